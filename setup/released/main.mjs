@@ -1,11 +1,11 @@
-// `npm run test:released -- [FILTER…]` checks that the programs of the last release work with today's package, and ends
-// with the line `N passed, N failed`. `npm run types:report` writes the report of the public types. See docs/releasing.md.
+// `npm run test:released -- [FILTER…]` checks that the programs of each release in RELEASES work with today's package, and
+// ends with the line `N passed, N failed`. `npm run types:report` writes the report of the public types. See docs/releasing.md.
 import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { ensureBuilt } from '../build.mjs';
 import { ensurePackages } from '../debian.mjs';
-import { builtRelease } from '../last-release.mjs';
+import { builtRelease, RELEASES } from '../last-release.mjs';
 import { ensureModules } from '../npm.mjs';
 import { print } from '../progress.mjs';
 import { passSignals, SetupProblem, Stopped } from '../run.mjs';
@@ -29,13 +29,20 @@ async function main(filters) {
   await ensureModules(root);
   if (!(await ensureBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
   // It imports packages, which a fresh clone has only now.
-  const { compareWithRelease, writeReport } = await import('./suite.mjs');
+  const { compareWithReleases, writeReport } = await import('./suite.mjs');
   if (filters[0] === '--write-report') return writeReport(root);
-  const release = await builtRelease(root);
+  const releases = [];
+  for (const { version } of RELEASES) releases.push({ version, checkout: await builtRelease(root, version) });
   if (!findNatsServer()) await ensurePackages(join(root, 'setup'));
   const work = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-released-')));
   try {
-    const results = await compareWithRelease({ root, release, work, natsServer: findNatsServer(), filters });
+    const results = await compareWithReleases({
+      root,
+      releases,
+      work,
+      natsServer: findNatsServer(),
+      filters,
+    });
     report(verdictOf(results, CORRECTED, filters.length > 0));
   } finally {
     rmSync(work, { recursive: true, force: true });

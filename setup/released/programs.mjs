@@ -1,5 +1,5 @@
 // Finds the documented programs of a release, and compares what they and its examples print with two builds.
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { run } from '../run.mjs';
@@ -8,8 +8,8 @@ import { COMMANDS, PROGRAMS } from './selection.mjs';
 
 const HANG_MS = 180_000;
 const BLOCK = /(?:as `(\S+)`:\n\n)?^```(tsx?|js)\n(.*?)^```/gms;
-/** What differs between two runs of one build. */
-const RANDOM_ID = /\b[0-9a-f]{8}-[0-9a-f-]{27}/g;
+/** What differs between two runs of one build: UIDs and idempotency keys. The probes compare the form of keys. */
+const RANDOM_ID = /\b[0-9a-f]{8}[0-9a-f.-]{28,}/g;
 
 /** The code blocks that import Troupe, as `[path, text]`. Each page is a folder, and a block with a test is a spec. */
 export function documentedPrograms(release) {
@@ -33,43 +33,55 @@ function isRunnable([, text]) {
   return /console\.log|stdout\.write/.test(text) && !/'containerd'|nats:\/\/\w|process\.argv/.test(text);
 }
 
-/** Yields a result for each program and command whose name `isChosen`. `projects` are the release's and today's. */
-export async function* comparePrograms(projects, documented, isChosen) {
+/**
+ * Resolves to a result for each program whose name `isChosen` and whose code, with its own modules, `isNew`. `projects`
+ * are the release's and today's.
+ */
+export async function comparePrograms(projects, documented, isChosen, isNew) {
   const programs = [...documented.filter(isRunnable).map(([path]) => path), ...PROGRAMS];
+  const results = [];
   for (const name of programs.filter(isChosen)) {
+    const [path, ...args] = name.split(' ');
+    const code = bundled(join(projects[0], path));
+    if (!isNew(code)) continue;
+    for (const project of projects) writeFileSync(join(project, `${path}.mjs`), code);
     const [before, now] = await Promise.all(
-      projects.map((project) => runProgram(project, ...name.split(' '))),
+      projects.map((project) => node(project, [`${path}.mjs`, ...args])),
     );
     const [expected, actual] = [before, now].map(({ output }) => output.replace(RANDOM_ID, 'ID'));
     const isSame = before.code === 0 && now.code === 0 && actual === expected;
-    yield {
+    results.push({
       name,
       difference: isSame ? undefined : `the release ${outcomeOf(before)}\nthis build ${outcomeOf(now)}`,
-    };
+    });
   }
+  return results;
+}
+
+/** Resolves to a result for each command whose name `isChosen`. `project` is today's. */
+export async function compareCommands(project, isChosen) {
+  const results = [];
   for (const [folder, command, code, verdict] of COMMANDS) {
     const name = `${folder}: troupe ${command}`;
     if (!isChosen(name)) continue;
-    const now = await node(join(projects[1], folder), [
-      join(projects[1], 'dist/bin/main.js'),
-      ...command.split(' '),
-    ]);
+    const now = await node(join(project, folder), [join(project, 'dist/bin/main.js'), ...command.split(' ')]);
     const isSame = now.code === code && verdict.test(now.output);
-    yield {
+    results.push({
       name,
       difference: isSame ? undefined : `expected exit code ${code} and ${verdict}, but it ${outcomeOf(now)}`,
-    };
+    });
   }
+  return results;
 }
 
 const outcomeOf = ({ code, late, output }) =>
   `${late ? 'did not end' : `exited with ${code}`} and printed:\n${output}`;
 
-function runProgram(project, path, ...args) {
-  const outfile = join(project, `${path}.mjs`);
+/** Without the comments that name the project's path. */
+function bundled(path) {
   const options = { bundle: true, packages: 'external', platform: 'node', format: 'esm', target: 'node20' };
-  buildSync({ ...options, entryPoints: [join(project, path)], outfile });
-  return node(project, [outfile, ...args]);
+  return buildSync({ ...options, entryPoints: [path], minifyWhitespace: true, write: false }).outputFiles[0]
+    .text;
 }
 
 /** With NATS_URL, the programs would write to that server. */

@@ -1,4 +1,4 @@
-// A user's project that has one build of Troupe installed, and the programs of the last release as its sources.
+// A user's project that has one build of Troupe installed, and the programs of a release as its sources.
 import {
   cpSync,
   existsSync,

@@ -26,9 +26,14 @@ export class PublicSpecs {
   #release;
   #entryOf = new Map();
   #tools;
+  #isNew;
 
-  /** `entries` are those of `Declarations`. `tools` has the module that replaces each of some internal names. */
-  constructor(release, entries, tools = new Map()) {
+  /**
+   * `entries` are those of `Declarations`. `tools` has the module that replaces each of some internal names. A test is
+   * also removed unless `isNew` accepts its text, which is given without white space.
+   */
+  constructor(release, entries, tools = new Map(), isNew = () => true) {
+    this.#isNew = isNew;
     this.#release = release;
     this.#tools = tools;
     for (const [entry, exports] of [...entries].reverse())
@@ -43,10 +48,13 @@ export class PublicSpecs {
     const edits = body
       .filter(({ source }) => source)
       .flatMap((one) => this.#rewriteImport(path, one, file.uses));
+    const isWanted = ({ span }) =>
+      this.#isNew(bytes.toString('utf8', span.start, span.end).replace(/\s/g, ''));
     file.tests = prune(
       body.filter(({ source }) => !source),
       file.uses,
       edits,
+      isWanted,
     );
     file.text = applied(edits, bytes);
     return file;
@@ -81,7 +89,7 @@ export class PublicSpecs {
 }
 
 /** Adds the edits that remove statements, and returns how many statements with tests remain. */
-function prune(statements, uses, edits, outer = NOTHING) {
+function prune(statements, uses, edits, isWanted, outer = NOTHING) {
   const all = statements.map((statement) => {
     const block = blockOf(statement);
     const names = namesIn(block ? statement.expression.callee : statement);
@@ -108,8 +116,8 @@ function prune(statements, uses, edits, outer = NOTHING) {
     const use = Math.max(shared, useOf(one));
     const inner = [];
     const count = one.block
-      ? prune(one.block, new Map(uses), inner, use)
-      : Number(one.isTest && use === PUBLIC);
+      ? prune(one.block, new Map(uses), inner, isWanted, use)
+      : Number(one.isTest && use === PUBLIC && isWanted(one.statement));
     const isKept = one.block || one.isTest ? count > 0 : useOf(one) !== INTERNAL;
     edits.push(...(isKept ? inner : [{ ...one.statement.span, text: '' }]));
     tests += count;

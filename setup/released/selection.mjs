@@ -1,10 +1,51 @@
-// What `npm run test:released` runs of the last release, and which differences it accepts.
+// What `npm run test:released` runs of the releases, and which differences it accepts.
+
+const DEFAULT_WAIT = 'probes/defaultTimes: the seconds that ask?until= waits';
 
 /**
- * Wrong results that this version corrects, as `{ name, reason }` with the name that the failure prints. An entry that
- * no longer differs fails too.
+ * Wrong results that this version corrects, as `{ name, reason }` with the name that the failure prints. With
+ * `difference`, only that one is accepted. An entry that no longer differs fails too.
  */
-export const CORRECTED = [];
+export const CORRECTED = [
+  {
+    name: `0.5.0 ${DEFAULT_WAIT}`,
+    difference: 'was 55, and is 59',
+    reason: 'It ended waits that 0.4.0 answered.',
+  },
+  {
+    name: `0.4.0 ${DEFAULT_WAIT}`,
+    difference: 'was 60, and is 59',
+    reason: "A proxy with nginx's default of 60 s replaced the response with its own.",
+  },
+  {
+    name:
+      '0.4.0 specs/unit/serve/handlers.long.spec.ts: ' +
+      'a repeated requestId gets the first result, or an error if that is no longer kept',
+    reason: 'It expects a result to be lost within the retention of its request ID.',
+  },
+  ...['behind a leaf node', 'connected directly'].map((link) => ({
+    name:
+      `0.4.0 specs/unit/node/edge-outage.long.spec.ts: a node ${link} ` +
+      'keeps the pods that tolerate the cut, and stops the replaced ones',
+    reason: 'It expects a pod with a ConfigMap to stay down after an offline reboot.',
+  })),
+];
+
+/** The option with which a release's probes run where a later release contradicts it. */
+export const COMPATIBILITY = { '0.4.0': '0.4' };
+
+/** Changes that broke programs. They show that the probes can fail. */
+export const KNOWN_BREAKS = {
+  from: '0.4.0',
+  to: '0.5.0',
+  names: [
+    "probes/keys: the length of handlers' keys",
+    'probes/orderOfReplies: a plain ask',
+    'probes/asyncContext: of a handler',
+    'probes/bucket: drafts with 20000 characters',
+    DEFAULT_WAIT,
+  ],
+};
 
 /** The spec files that run without a filter. Those of specs/system need only nats-server. */
 export const SPECS = [

@@ -1,4 +1,4 @@
-// Runs the programs of the last release against today's package. A result is `{ name, difference }`.
+// Runs the programs of the releases against today's package. A result is `{ name, difference }`.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TOOLS } from '../build.mjs';
@@ -8,7 +8,8 @@ import { run } from '../run.mjs';
 import { filesUnder } from '../tree.mjs';
 import { compareTypes, EXPORTS_FILE, exportsProgram } from './compile.mjs';
 import { Declarations } from './declarations.mjs';
-import { comparePrograms, documentedPrograms } from './programs.mjs';
+import { compareProbes } from './observations.mjs';
+import { compareCommands, comparePrograms, documentedPrograms } from './programs.mjs';
 import { createProject } from './project.mjs';
 import { PublicSpecs } from './public-specs.mjs';
 import { NOT_PUBLIC, SPECS } from './selection.mjs';
@@ -20,29 +21,47 @@ export function writeReport(root, file = join(root, REPORT_FILE)) {
   writeFileSync(file, typesReport(new Declarations(root)));
 }
 
-/** `work` is an empty directory. With `filters`, it runs what has one of them in its name. */
-export async function compareWithRelease({ root, release, work, natsServer, filters }) {
+/**
+ * `releases` are `{ version, checkout }`, the newest first. What an older one shares with a newer one runs only once.
+ * `work` is an empty directory. With `filters`, it runs what has one of them in its name.
+ */
+export async function compareWithReleases({ root, releases, work, natsServer, filters }) {
   const isChosen = (name) => filters.length === 0 || filters.some((filter) => name.includes(filter));
   const isRun = (path) => (filters.length > 0 ? isChosen(path) : SPECS.some((one) => one.test(path)));
-  const documented = documentedPrograms(release);
-  const { files, roots } = sourcesOf(release, documented, natsServer);
-  const projects = Object.entries({ former: release, current: root }).map(([name, build]) =>
-    createProject(join(work, name), { root, release, build, files }),
-  );
   const results = isChosen(REPORT_FILE) ? [await checkReport(root, work)] : [];
-  const compiled = roots.filter((path) => /\.tsx?$/.test(path) && isChosen(`types of ${path}`));
-  const [types] = await Promise.all([
-    timed('compiling the programs', () => compareTypes(root, release, projects, compiled)),
-    timed('running the programs', async () => {
-      for await (const result of comparePrograms(projects, documented, isChosen)) results.push(result);
-    }),
-  ]);
-  const specs = roots.filter((path) => path.endsWith('.spec.ts') && isRun(path));
-  return [
-    ...results,
-    ...types,
-    ...(await timed(`running ${specs.length} spec files`, () => runSpecs(root, projects[1], specs))),
-  ];
+  const seen = new Set();
+  const probed = [];
+  for (const { version, checkout: release } of releases) {
+    const own = [];
+    const isNew = (text) => {
+      own.push(text);
+      return !seen.has(text);
+    };
+    const documented = documentedPrograms(release);
+    const { files, roots } = sourcesOf(release, documented, natsServer, isNew);
+    const projects = Object.entries({ former: release, current: root }).map(([name, build]) =>
+      createProject(join(work, version, name), { root, release, build, files }),
+    );
+    const compiled = roots.filter((path) => /\.tsx?$/.test(path) && isChosen(`types of ${path}`));
+    const specs = roots.filter((path) => path.endsWith('.spec.ts') && isRun(path));
+    const [types, programs] = await Promise.all([
+      timed(`compiling the programs of ${version}`, () => compareTypes(root, release, projects, compiled)),
+      timed(`running the programs of ${version}`, async () => [
+        ...(await comparePrograms(projects, documented, isChosen, isNew)),
+        ...(probed.length === 0 ? await compareCommands(projects[1], isChosen) : []),
+      ]),
+    ]);
+    const tests = await timed(`running ${specs.length} spec files of ${version}`, () =>
+      runSpecs(root, projects[1], specs),
+    );
+    for (const result of [...programs, ...types, ...tests])
+      results.push({ ...result, name: `${version} ${result.name}` });
+    for (const text of own) seen.add(text);
+    probed.push({ version, projects });
+  }
+  if (isChosen('probes'))
+    results.push(...(await timed('running the probes', () => compareProbes(probed, natsServer))));
+  return results;
 }
 
 async function timed(text, work) {
@@ -54,15 +73,16 @@ async function timed(text, work) {
 
 const isPublic = (name) => !NOT_PUBLIC.some((one) => one.test(name));
 
-/** The files of a project, and the paths of those that are programs or specs. */
-function sourcesOf(release, documented, natsServer) {
+/** The files of a project, and the paths of those programs and specs that a newer release does not have too. */
+function sourcesOf(release, documented, natsServer, isNew) {
   const declarations = new Declarations(release);
-  const rewriter = new PublicSpecs(release, declarations.entries, new Map([['findServer', 'find-server']]));
+  const tools = new Map([['findServer', 'find-server']]);
+  const rewriter = new PublicSpecs(release, declarations.entries, tools, isNew);
   const sources = (folder) => filesUnder(release, folder).filter((path) => /\.tsx?$/.test(path));
   const specs = sources('specs').filter(
     (path) => rewriter.rewrite(path).tests > 0 && path.endsWith('.spec.ts') && isPublic(path),
   );
-  for (const path of sources('examples')) rewriter.rewrite(path);
+  const examples = sources('examples').map((path) => [path, rewriter.rewrite(path).text]);
   const files = [
     ...[...rewriter.files].map(([path, { text }]) => [path, text]),
     ...documented,
@@ -72,10 +92,8 @@ function sourcesOf(release, documented, natsServer) {
       `exports.findServer = (env) => env.NATS_SERVER || ${JSON.stringify(natsServer)};`,
     ],
   ];
-  return {
-    files,
-    roots: [EXPORTS_FILE, ...documented.map(([path]) => path), ...sources('examples'), ...specs],
-  };
+  const programs = [...documented, ...examples].filter(([, text]) => isNew(text)).map(([path]) => path);
+  return { files, roots: [EXPORTS_FILE, ...programs, ...specs] };
 }
 
 async function checkReport(root, work) {
@@ -85,7 +103,7 @@ async function checkReport(root, work) {
     cwd: root,
     quiet: true,
   });
-  const advice = 'If programs of the last release compile with these types, run "npm run types:report".';
+  const advice = 'If the programs of the releases compile with these types, run "npm run types:report".';
   return { name: REPORT_FILE, difference: code === 0 ? undefined : `${output}\n${advice}` };
 }
 

@@ -4,9 +4,11 @@
 export function verdictOf(results, corrected, isFiltered) {
   const names = corrected.map(({ name }) => name);
   const stale = 'It does not differ from the release, so remove it from CORRECTED.';
-  const failures = results
-    .filter(({ name, difference }) => names.includes(name) === (difference === undefined))
-    .map(({ name, difference = stale }) => `${name}\n${difference}`);
+  const failures = results.flatMap(({ name, difference }) => {
+    const entry = corrected.find((one) => one.name === name);
+    if (difference === undefined) return entry ? [`${name}\n${stale}`] : [];
+    return entry && (entry.difference ?? difference) === difference ? [] : [`${name}\n${difference}`];
+  });
   const passed = results.length - failures.length;
   for (const name of isFiltered ? [] : names)
     if (!results.some((result) => result.name === name))

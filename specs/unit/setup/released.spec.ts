@@ -123,3 +123,49 @@ test('a difference fails unless it is listed as corrected, and so does an entry 
     ['stale', 'broken', 'gone'],
   ]);
 });
+
+test('an entry with a difference accepts no other', () => {
+  const { failures } = evaluate(
+    'verdict',
+    `const results = [{ name: 'a', difference: 'is 59' }, { name: 'b', difference: 'is 55' }];
+    return it.verdictOf(results, ['a', 'b'].map((name) => ({ name, difference: 'is 59' })), false);`,
+  );
+  expect(failures).toEqual(['b\nis 55']);
+});
+
+test('a test that a newer release has too is removed', () => {
+  const spec = evaluate(
+    'public-specs',
+    `const isNew = (text) => text !== "test('public',()=>start().inspect);";
+    return new it.PublicSpecs(release, declarations.entries, undefined, isNew).rewrite('specs/a.spec.ts').text;`,
+  );
+  expect(spec.match(/(?<=test\(')\w+/g)).toEqual(['nested']);
+});
+
+test('an observation differs only in the direction that can break a program', () => {
+  const record = (length: number, alphabet: string, routes: string, order: string) => ({
+    probe: {
+      length: { atMost: length },
+      alphabet: { within: [...alphabet] },
+      routes: { includes: [...routes] },
+      order: { same: [...order] },
+    },
+  });
+  const todays = [
+    record(39, 'a', 'xyz', '12'),
+    record(41, 'abc', 'x', '21'),
+    { probe: {} },
+    { probe: { error: 'threw' } },
+  ];
+  const differences = evaluate(
+    'observations',
+    `return ${JSON.stringify(todays)}.map((today) =>
+      it.compareObservations(${JSON.stringify(record(40, 'ab', 'xy', '12'))}, today).flatMap(({ difference }) => difference ?? []));`,
+  );
+  expect(differences).toEqual([
+    [],
+    ['was 40, and is 41', 'now also has ["c"]', 'no longer has ["y"]', 'was ["1","2"], and is ["2","1"]'],
+    Array(4).fill('is no longer seen'),
+    ['threw'],
+  ]);
+});
