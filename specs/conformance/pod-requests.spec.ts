@@ -7,6 +7,7 @@ import { realRequests } from '../../actors/node/drivers/nats-proxy/real.ts';
 import type { PodRequests } from '../../actors/node/ports/pod-requests.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
+import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { until } from '../support/real-cluster.ts';
 import { selectSides } from '../support/sides.ts';
@@ -14,6 +15,7 @@ import { selectSides } from '../support/sides.ts';
 interface RequestsWorld {
   readonly requests: PodRequests;
   readonly ports: { http: number; nats: number; closesEarly: number; closed: number };
+  /** The number of the adapter's pending timers and open connections. */
   open(): number;
   remove(): Promise<void>;
 }
@@ -21,6 +23,31 @@ interface RequestsWorld {
 const clock = systemClock();
 const bytes = (text: string) => new TextEncoder().encode(text);
 const LONG = 'x'.repeat(2_000);
+
+/** A clock that keeps its pending timers and sleeps in `open`. */
+function trackingClock(open: Set<object>): Clock {
+  return {
+    ...clock,
+    after(ms, run) {
+      const timer = clock.after(ms, () => {
+        open.delete(timer);
+        run();
+      });
+      open.add(timer);
+      return {
+        cancel() {
+          open.delete(timer);
+          timer.cancel();
+        },
+      };
+    },
+    sleep(ms, signal) {
+      const sleep = clock.sleep(ms, signal);
+      open.add(sleep);
+      return sleep.finally(() => open.delete(sleep));
+    },
+  };
+}
 
 /** The response of the test pods. By default it echoes the request. */
 function scripted(method: string, path: string, given: string | undefined, body: string) {
@@ -37,11 +64,18 @@ async function simulated(): Promise<RequestsWorld> {
     const takesMs = path.endsWith('slow') ? 60_000 : 0;
     return { ...answer, takesMs, headers: { 'content-type': 'text/plain' }, body: bytes(answer.body) };
   };
-  return { requests: memoryRequests(clock, script), ports, open: () => 0, remove: async () => {} };
+  const timers = new Set<object>();
+  return {
+    requests: memoryRequests(trackingClock(timers), script),
+    ports,
+    open: () => timers.size,
+    remove: async () => {},
+  };
 }
 
 async function real(): Promise<RequestsWorld> {
   const open = new Set<Socket>();
+  const timers = new Set<object>();
   const http = createServer((request: IncomingMessage, response: ServerResponse) => {
     let body = '';
     request.on('data', (chunk) => {
@@ -72,9 +106,9 @@ async function real(): Promise<RequestsWorld> {
   await new Promise((resolve) => closed.close(resolve));
   const nats = await natsPod();
   return {
-    requests: realRequests(clock),
+    requests: realRequests(trackingClock(timers)),
     ports: { http: ports[0]!, closesEarly: ports[1]!, closed: ports[2]!, nats: nats.port },
-    open: () => open.size,
+    open: () => open.size + timers.size,
     async remove() {
       await nats.remove();
       for (const socket of open) socket.destroy();
@@ -192,8 +226,9 @@ describe.each(
     await expect(send('/', { port: closesEarly })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test('leaves no connection open', async () => {
-    await send('/echo');
+  test('leaves no timer or connection behind', async () => {
+    await send('/echo', { timeoutMs: 60_000 });
+    await expect(send('/slow', { timeoutMs: 50 })).rejects.toMatchObject({ code: 'TIMEOUT' });
     const until = clock.monotonic() + 30_000;
     while (world.open() > 0 && clock.monotonic() < until) await clock.sleep(10);
     expect(world.open()).toBe(0);
