@@ -116,7 +116,13 @@ async function runSpecs(root, project, specs) {
   const reporters = [join(root, 'setup/reporter.mjs')];
   writeFileSync(
     join(project, 'jest.config.json'),
-    JSON.stringify({ ...config, moduleNameMapper: {}, reporters, cacheDirectory: '<rootDir>/.cache' }),
+    JSON.stringify({
+      ...config,
+      moduleNameMapper: {},
+      setupFilesAfterEnv: [],
+      reporters,
+      cacheDirectory: '<rootDir>/.cache',
+    }),
   );
   const [resultsFile, countsFile] = [join(project, 'results.json'), join(project, 'counts.json')];
   const args = [

@@ -20,7 +20,13 @@ function runJest(files: Record<string, string>, length = '') {
   for (const [path, text] of Object.entries(files)) writeFileSync(join(root, path), text);
   const configText = readFileSync(join(PROJECT, 'jest.config.json'), 'utf8');
   const config = JSON.parse(configText.replaceAll('<rootDir>/setup', SETUP));
-  const own = { ...config, rootDir: root, cacheDirectory: join(root, 'cache'), transform: {} };
+  const own = {
+    ...config,
+    rootDir: root,
+    cacheDirectory: join(root, 'cache'),
+    transform: {},
+    setupFilesAfterEnv: [],
+  };
   const jest = join(PROJECT, 'node_modules/jest/bin/jest.js');
   const { stdout } = spawnSync(process.execPath, [jest, '-i', '--json', `--config=${JSON.stringify(own)}`], {
     encoding: 'utf8',
