@@ -1,5 +1,6 @@
 // Slow is not dead. The only host of three NATS servers gets a tenth of a core, hears from NATS after two seconds, or
-// both. `SLOW_MOTION=all` also runs each fault alone. Beside another cluster, the host would get less than its share.
+// both. `SLOW_MOTION=all` also runs each fault alone. The rollout is measured in the host's CPU seconds, because on a
+// busy computer the host can get less than its share.
 import { join } from 'node:path';
 import { cpuSeconds } from '../../bench/process-usage.ts';
 import { libraryClient } from '../../lab/history/api-client.ts';
@@ -17,7 +18,12 @@ import { CounterService } from '../support/outcomes/counter-service.ts';
 import { SlowRelay } from '../support/slow-relay.ts';
 
 const REPLICAS = 200;
-const ROLLOUT_MS = 900_000;
+/** What a tenth of a core gives in 15 minutes. */
+const ROLLOUT_CPU_SECONDS = 90;
+/** It only catches a hang. */
+const ROLLOUT_MS = 1_200_000;
+/** The host keeps the unused share of this much time, so that a late timer of the spec does not take it away. */
+const BURST_MS = 1_000;
 const CASES = [
   { name: 'a tenth of a core and slow NATS', percent: 10, delayMs: 2_000 },
   { name: 'a tenth of a core', percent: 10, delayMs: 0 },
@@ -74,7 +80,7 @@ async function slowDown({ percent, delayMs }: (typeof CASES)[number]): Promise<(
   let baseMs = unusedMs();
   const unthrottle = throttle(clock, percent, () => {
     const creditMs = unusedMs() - baseMs;
-    baseMs += Math.max(0, creditMs - percent);
+    baseMs += Math.max(0, creditMs - (BURST_MS * percent) / 100);
     if (creditMs >= 0) return () => {};
     host!.kill('SIGSTOP');
     return () => host!.kill('SIGCONT');
@@ -117,7 +123,18 @@ test.each(CASES)(
 
     const heal = await slowDown(faults);
     const servedBefore = workload.history.operations.filter(hasSucceeded).length;
-    await rollOut('web', `web:${faults.percent}-${faults.delayMs}-new`).finally(heal);
+    const usage = () => ({ cpu: cpuSeconds(plane.hosts[0]!.pid), wall: clock.monotonic() / 1_000 });
+    const before = usage();
+    await rollOut('web', `web:${faults.percent}-${faults.delayMs}-new`)
+      .catch((cause) => {
+        const [cpu, wall] = [usage().cpu - before.cpu, usage().wall - before.wall];
+        throw new Error(
+          `the host got ${cpu.toFixed(1)} CPU seconds in ${wall.toFixed(0)} s: ${cause.message}`,
+          { cause },
+        );
+      })
+      .finally(heal);
+    expect(usage().cpu - before.cpu).toBeLessThan(ROLLOUT_CPU_SECONDS);
     const served = workload.history.operations.filter(hasSucceeded).slice(servedBefore);
 
     expect(summarize(checkHistory(await workload.finish()))).toEqual([]);
