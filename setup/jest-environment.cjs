@@ -2,6 +2,7 @@
 // cannot share modules or optimized code with the next one, and in which every use of a global is slow. This one
 // restores what Jest and specs change in the global scope, so that the next file does not see it.
 const { ModuleMocker } = require('jest-mock');
+const { cpuMs } = require('./cpu-time.cjs');
 const { keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
 const { startSteadyTime } = require('./steady-clock.cjs');
 
@@ -22,6 +23,9 @@ function multiplyTimeouts(block, defaultMs, factor) {
 module.exports = class WorkerEnvironment {
   global = globalThis;
   moduleMocker = new ModuleMocker(globalThis);
+  /** The `{ title, cpuMs }` of each spec that has run, with its `beforeEach` and `afterEach`. */
+  specCosts = [];
+  #cpuAtStartMs;
   #before = { console, exit: process.exit, env: { ...process.env } };
   #path;
   #stopSteadyTime;
@@ -30,7 +34,10 @@ module.exports = class WorkerEnvironment {
     this.#path = testPath;
   }
 
-  handleTestEvent({ name }, state) {
+  handleTestEvent({ name, test }, state) {
+    if (name === 'test_started') this.#cpuAtStartMs = cpuMs();
+    if (name === 'test_done')
+      this.specCosts.push({ title: test.name, cpuMs: Math.round(cpuMs() - this.#cpuAtStartMs) });
     const length = this.#before.env.TROUPE_SPEC_LENGTH;
     if (name === 'setup' && CPU_BOUND.test(this.#path)) state.testTimeout = HANG_MS;
     if (name === 'run_start' && length)

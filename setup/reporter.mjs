@@ -24,6 +24,7 @@ export default class CountReporter {
         path: relative('.', testFilePath),
         cpuMs: Math.round(perfStats.cpuMs ?? 0),
         wallMs: perfStats.runtime,
+        specs: perfStats.specs,
       })),
     };
     writeFileSync(process.env.TROUPE_SPEC_COUNTS, JSON.stringify(counts));

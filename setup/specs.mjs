@@ -2,17 +2,18 @@
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
 // - `npm run test:system`: the long specs, the real side of specs/conformance, specs/exclusive one file at a time, and
-//   then specs/system. specs/kernel runs beside them in an emulated machine.
+//   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
 // - `npm run test:core`: the part of that which selections.json lists.
 // - `npm run test:lts`: the specs of `npm test`, and those of the package. lts.mjs selects the Node.js.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOOLS } from './build.mjs';
-import { costTable, jestPart, specFolders, summaryOf } from './decide.mjs';
+import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
 import { LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
 import { ensureNewerPrograms } from './newer-programs.mjs';
+import { filesOfPart, PART_NAMES } from './parts.mjs';
 import { print, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
@@ -41,25 +42,64 @@ const SHORT_FLAGS = [
   '--no-flush-bytecode',
   ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=400000'] : []),
 ];
+/**
+ * Each further checker repeats much of the first one's work. The state of the last check makes the next one incremental,
+ * and Go's collector takes less CPU time with a larger heap.
+ */
+const TYPE_FLAGS = [
+  '--checkers',
+  '1',
+  '--incremental',
+  '--tsBuildInfoFile',
+  'node_modules/.cache/types.tsbuildinfo',
+];
+const TYPE_ENV = { GOGC: '400' };
+const PART_FLAG = '--part=';
 const SELECTIONS = 'setup/selections.json';
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
-  const parts = [
-    await check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false']),
+  const checks = async () => [
+    await check(
+      root,
+      'types',
+      [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false', ...TYPE_FLAGS],
+      TYPE_ENV,
+    ),
     await check(root, 'lint', [TOOLS.biome, 'check', '.']),
   ];
-  return report(parts, [await quickSpecs(root, args)], args);
+  // The checks use the CPU while specs wait.
+  const [parts, specs] = await Promise.all([checks(), quickSpecs(root, args)]);
+  // In a filtered run, a few specs would pay for warming up the whole product.
+  const { lines, failed } = slowSpecs(args.length === 0 ? (specs.files ?? []) : []);
+  for (const line of lines) print(line);
+  if (failed > 0)
+    parts.push({ name: 'short specs', failed, why: `too slow, so add ${LONG_TAG} to their titles` });
+  return report(parts, [specs], args);
 }
 
 /** The suites that need a built tree and system packages. They are called like `runNodeSuite`. */
 export const BUILT_SUITES = {
-  'test:system': (root, args) => runSlowerSpecs(root, args, filesUnder(root, 'specs')),
+  'test:system': runSystemSuite,
   'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core')),
   'test:lts': async (root, args) =>
     runSlowerSpecs(root, args, selection(root, 'lts'), [await quickSpecs(root, args)]),
 };
+
+function runSystemSuite(root, args) {
+  const files = filesUnder(root, 'specs');
+  const flag = args.find((word) => word.startsWith(PART_FLAG));
+  if (flag === undefined) return runSlowerSpecs(root, args, files);
+  const name = flag.slice(PART_FLAG.length);
+  if (!PART_NAMES.includes(name))
+    throw new SetupProblem(`unknown part "${name}"; use one of ${PART_NAMES.join(', ')}`);
+  return runSlowerSpecs(
+    root,
+    args.filter((word) => word !== flag),
+    filesOfPart(name, files),
+  );
+}
 
 function quickSpecs(root, args) {
   const endsAt = performance.now() + NODE_TIMEOUT_MS;
@@ -137,9 +177,9 @@ function part(name, passed) {
   return { name, passed: passed ? 1 : 0, failed: passed ? 0 : 1, skipped: 0 };
 }
 
-async function check(root, name, command) {
+async function check(root, name, command, env) {
   const done = step(`checking ${name}`);
-  const { code, output } = await run(process.execPath, command, { cwd: root, quiet: true });
+  const { code, output } = await run(process.execPath, command, { cwd: root, env, quiet: true });
   done(code === 0 ? 'passed' : 'failed');
   if (code !== 0) print(output.trim());
   return part(name, code === 0);

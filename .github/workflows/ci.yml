@@ -1,4 +1,4 @@
-# Runs both tiers of tests in parallel. Each command installs its own dependencies.
+# Runs the first tier of tests and each part of the second in parallel. Each command installs its own dependencies.
 name: CI
 
 on:
@@ -21,7 +21,17 @@ jobs:
       matrix:
         include:
           - { command: bash .ci/run, minutes: 45 }
-          - { command: "npm run test:system", minutes: 120 }
+          # The parts of setup/parts.mjs. Each has 25 minutes, and 10 to install and build.
+          - { command: "npm run test:system -- --part=simulation", minutes: 35 }
+          - { command: "npm run test:system -- --part=unit", minutes: 35 }
+          - { command: "npm run test:system -- --part=ports", minutes: 35 }
+          - { command: "npm run test:system -- --part=faults", minutes: 35 }
+          - { command: "npm run test:system -- --part=exclusive", minutes: 35 }
+          - { command: "npm run test:system -- --part=lab", minutes: 35 }
+          - { command: "npm run test:system -- --part=data", minutes: 35 }
+          - { command: "npm run test:system -- --part=nodes", minutes: 35 }
+          - { command: "npm run test:system -- --part=api", minutes: 35 }
+          - { command: "npm run test:system -- --part=actors", minutes: 35 }
     name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.minutes }}
@@ -33,7 +43,7 @@ jobs:
         - /tmp
         - /lib/modules:/lib/modules:ro
     steps:
-      # The last release is built from the history. The checkout belongs to another user than the container's.
+      # The releases are built from the history. The checkout belongs to another user than the container's.
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0

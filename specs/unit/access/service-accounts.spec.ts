@@ -241,7 +241,7 @@ describe('token volumes', () => {
   ];
   const volumeMounts = [{ name: 't', mountPath: '/t' }];
 
-  test('a token is rotated before it expires, and is invalid once its pod is deleted', async () => {
+  test('a token is rotated before it expires, and is invalid once its pod is deleted [long]', async () => {
     await start('web', { volumes }, { volumeMounts });
     const [api, first] = [file('web')!, file('web', '/t/vault')!];
     expect(file('web', `${TOKEN_PATH}/namespace`)).toBe('default');

@@ -91,7 +91,7 @@ test('no endpoint shows the value of a Secret', async () => {
   expect((await json(`object?${query}`)).yaml).toContain('password: (hidden)');
 });
 
-test('streams changes, serves past snapshots, and does not advance virtual time', async () => {
+test('streams changes, serves past snapshots, and does not advance virtual time [long]', async () => {
   const stop = new AbortController();
   const response = await fetch(`http://127.0.0.1:${port}/api/watch`, {
     headers: { authorization },

@@ -101,7 +101,7 @@ test('a compacted resourceVersion gets an Expired error, so that clients relist'
   });
 });
 
-test('disconnects a watcher that does not read once its buffer limit is reached', async () => {
+test('disconnects a watcher that does not read once its buffer limit is reached [long]', async () => {
   const small = await startSpecGateway({ limits: { unreadBytes: 100_000 } });
   try {
     const response = await small.open('GET', `${MAPS}?watch=true`);

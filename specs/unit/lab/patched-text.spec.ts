@@ -92,7 +92,7 @@ function expectValid(text: string, isJson: boolean) {
   else expect(parseAllDocuments(text).flatMap(({ errors }) => errors)).toEqual([]);
 }
 
-test('setting a field keeps every byte before and after it', () => {
+test('setting a field keeps every byte before and after it [long]', () => {
   forAll(({ text, field: { path, start, end }, value, isJson }) => {
     const result = patch(text, path, value);
     expect(read(result)).toEqual(withField(read(text), path, value));

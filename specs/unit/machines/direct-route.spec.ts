@@ -95,7 +95,7 @@ test('without a service the error is NO_HOST, and the next service is found', as
   expect(await run(ledger.ask(add(3)))).toEqual({ position: 2 });
 });
 
-test('events are applied once and in order while the shard moves', async () => {
+test('events are applied once and in order while the shard moves [long]', async () => {
   const { world, run, serve, service, ledger } = await start();
   await run(ledger.send(add(0)));
   world.network.faults = { onMessage: () => ({ delayMs: 5 }), onWrite: () => ({ delayMs: 20 }) };

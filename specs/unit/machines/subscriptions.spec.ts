@@ -118,16 +118,19 @@ async function serve(kind = Journal) {
 test.each([
   ['count', 300, 0, 256],
   ['bytes', 30, 600_000, 14],
-])('a slow store holds back the stream by %s, and nothing is acknowledged', async (_, count, bytes, held) => {
-  const { world, publish, position } = await serve(journalKind({ event: ({ sequence }) => add(sequence) }));
-  world.network.faults = { onWrite: (_, __, key) => (key.includes('.default.') ? 'loseRequest' : 'ok') };
-  for (let item = 0; item < count; item += 1) publish(`a${item % 10}`, { padding: 'x'.repeat(bytes) });
-  await world.clock.advance(15_000);
-  expect(await position()).toMatchObject({ ackFloor: 0, delivered: held, pending: count });
-  world.network.faults = {};
-  await world.clock.advance(30_000);
-  expect(await position()).toMatchObject({ pending: 0 });
-});
+])(
+  'a slow store holds back the stream by %s, and nothing is acknowledged [long]',
+  async (_, count, bytes, held) => {
+    const { world, publish, position } = await serve(journalKind({ event: ({ sequence }) => add(sequence) }));
+    world.network.faults = { onWrite: (_, __, key) => (key.includes('.default.') ? 'loseRequest' : 'ok') };
+    for (let item = 0; item < count; item += 1) publish(`a${item % 10}`, { padding: 'x'.repeat(bytes) });
+    await world.clock.advance(15_000);
+    expect(await position()).toMatchObject({ ackFloor: 0, delivered: held, pending: count });
+    world.network.faults = {};
+    await world.clock.advance(30_000);
+    expect(await position()).toMatchObject({ pending: 0 });
+  },
+);
 
 test('readers that fail before the end of a backlog continue where the last one stopped', async () => {
   const { world, jetStream, publish, position } = await serve();

@@ -42,7 +42,7 @@ async function start(options: object = {}) {
 
 const failureOf = (work: Promise<unknown>): Promise<any> => work.catch((error) => error);
 
-test('200 callers get the result of an invocation that a second replica finishes', async () => {
+test('200 callers get the result of an invocation that a second replica finishes [long]', async () => {
   const { host, charges, Booking, booking } = await start();
   const paid = booking.ask({ type: 'pay' }, { until: 'paid' });
   await host.clock.advance(100);

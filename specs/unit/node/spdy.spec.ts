@@ -157,7 +157,7 @@ class Compressor {
   }
 }
 
-test('decodes compressed header blocks, using the earlier blocks as the dictionary', async () => {
+test('decodes compressed header blocks, using the earlier blocks as the dictionary [long]', async () => {
   const compressor = new Compressor();
   const reader = new HeaderReader();
   for (let round = 0; round < 1_000; round += 1) {

@@ -76,7 +76,7 @@ describe('a delayed duplicate', () => {
     });
   });
 
-  test('of a delete does not delete a new object with the same name', async () => {
+  test('of a delete does not delete a new object with the same name [long]', async () => {
     const { client, other, run, holdFirstCopies, replaceHost } = await started();
     await run(times(200, (n) => other.create(map(`m${n}`))));
     const release = holdFirstCopies();

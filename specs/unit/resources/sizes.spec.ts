@@ -16,7 +16,7 @@ test.each([
   ['a Secret', secret('big', Buffer.alloc(MIB, 1))],
   ['a ConfigMap', configMap('big', { value: 'x'.repeat(MIB) })],
   ['a ConfigMap that JSON escapes', configMap('big', { value: '\u0001'.repeat(MIB) })],
-])('%s of 1 MiB is applied, patched, listed, pruned and deleted', async (_title, object) => {
+])('%s of 1 MiB is applied, patched, listed, pruned and deleted [long]', async (_title, object) => {
   const { client, until } = await apiWorld();
   await until(client.apply(object));
   expect((await until(client.apply(object)))[0]!.result).toBe('unchanged');

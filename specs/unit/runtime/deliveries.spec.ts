@@ -35,7 +35,7 @@ test('a full table refuses new senders until one is released, and fits in a tomb
   expect(JSON.stringify(withoutResults(full, 0)).length + keyBytes).toBeLessThan(MAX_MARKER_BYTES - 2_048);
 });
 
-test('a full table that must shrink still names the senders whose acks may be lost', () => {
+test('a full table that must shrink still names the senders whose acks may be lost [long]', () => {
   let deliveries: Deliveries | undefined;
   for (let sender = 0; sender < MAX_SENDERS; sender += 1) {
     const entry = named(deliveries, [1, { value: 1 }], `orders_example_dev.default.o${sender}`);

@@ -228,3 +228,30 @@ test('an unavailable newer nats-server counts as a failure, and the specs still 
     /failed in programs for specs of clusters: 1: no newer nats-server \(.+\); name your own in NATS_SERVER\n$/,
   );
 });
+
+test('`npm test` fails for a slow short spec, unless it is near the limit or the whole run is slow', async () => {
+  const runWith = async (usualMs: number, slowMs: number) => {
+    const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs: slowMs }];
+    const files = [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }];
+    await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
+    const { status, stderr } = bootstrap('test');
+    return [status, /^.*: big$/m.exec(stderr)?.[0]];
+  };
+  expect(await runWith(20, 900)).toEqual([0, undefined]);
+  expect(await runWith(20, 1_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
+  expect(await runWith(20, 2_500)).toEqual([1, 'too slow: 0.0 s of CPU time in a.spec.ts: big']);
+  expect(await runWith(60, 2_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
+});
+
+test('`--part` runs only the files of that part, and refuses an unknown one', async () => {
+  const show = `console.log(...process.argv.filter((word) => word.startsWith('--testMatch')));`;
+  await write({ [JEST]: show + jestStub(PASSING, 0), 'specs/system/lab-start.spec.ts': '' });
+  expect(bootstrap('test:system', '--part=lab').stdout).toBe(
+    '--testMatch=**/specs/system/lab-start.spec.ts\nreal system --passWithNoTests\n20 passed, 0 failed\n',
+  );
+  const { status, stderr } = bootstrap('test:system', '--part=typo');
+  expect([status, stderr]).toEqual([
+    1,
+    expect.stringContaining('unknown part "typo"; use one of simulation, '),
+  ]);
+});

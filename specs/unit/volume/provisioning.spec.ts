@@ -143,7 +143,7 @@ test('pins a zonal volume to its node if the node lacks the zone label', async (
   });
 });
 
-test('retries failed provisioning with back-off, and records an Event', async () => {
+test('retries failed provisioning with back-off, and records an Event [long]', async () => {
   await world.create(storageClass('fast'));
   agent.storage.refusalReason = 'no space left on device';
   await world.create(claim('web', '1Gi', FAST));

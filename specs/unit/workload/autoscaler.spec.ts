@@ -30,7 +30,7 @@ describe('in a cluster', () => {
     return [target?.spec?.replicas, ...conditions.map(({ reason }) => reason)];
   };
 
-  test('scales up on CPU, writes nothing while steady, and scales down after five minutes', async () => {
+  test('scales up on CPU, writes nothing while steady, and scales down after five minutes [long]', async () => {
     await spec.cluster.create(deployment(1, { resources: { requests: { cpu: '2m' } } }));
     await spec.cluster.advance('5s');
     await autoscale({ metrics: [cpu(10)] });

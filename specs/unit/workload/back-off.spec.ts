@@ -135,7 +135,7 @@ test('a quota that admits some of the pods does not reset the back-off', async (
   expect(await count(cluster, 'pods')).toBe(4);
 });
 
-test('invalid pods are retried with a back-off, and at once when the template is corrected', async () => {
+test('invalid pods are retried with a back-off, and at once when the template is corrected [long]', async () => {
   await using cluster = await start();
   // The default limit is below the pods' request.
   await cluster.apply(

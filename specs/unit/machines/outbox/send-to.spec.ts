@@ -70,7 +70,7 @@ async function started() {
   return { ...kinds, ledgers, sender, ledger, received, items, failures };
 }
 
-test('messages arrive in order, also from a timer and a final state, and leave nothing behind', async () => {
+test('messages arrive in order, also from a timer and a final state, and leave nothing behind [long]', async () => {
   const { world, run, api, sender, items } = await started();
   await run(sender.send(relay(add(1), add(2), add(3))));
   await run(sender.send({ type: 'later' }));
@@ -183,7 +183,7 @@ test('deleted actors that have messages for each other are both removed', async 
   expect([before.length, (await uids()).filter((uid) => before.includes(uid))]).toEqual([2, []]);
 });
 
-test('at most 64 events to a kind are in flight, and one that does not answer delays no other', async () => {
+test('at most 64 events to a kind are in flight, and one that does not answer delays no other [long]', async () => {
   const { world, run, api, sender } = await started();
   const asked = new Set<string>();
   world.network.faults = {
@@ -255,7 +255,7 @@ test.each(['QUARANTINED', 'FORBIDDEN', 'TOO_LARGE', 'INVALID'] as const)(
   },
 );
 
-test("a deleted receiver's tombstone is kept until the sender has released it", async () => {
+test("a deleted receiver's tombstone is kept until the sender has released it [long]", async () => {
   const { world, run, serve, service, sender, ledger } = await started();
   await world.host('h2', { historyRetention: { maxAgeMs: 30_000 } });
   world.network.faults = {

@@ -194,7 +194,7 @@ describe('WaitForFirstConsumer when provisioning fails on the selected node', ()
     },
   );
 
-  test('retries on the same node with back-off if no other node fits', async () => {
+  test('retries on the same node with back-off if no other node fits [long]', async () => {
     await world.create(podUsing('a', ['web'], only));
     await world.advanceSeconds(600);
     expect(await world.stateOf('web')).toBe('Pending ');

@@ -1,0 +1,34 @@
+// Divides `npm run test:system` into parts, each of which should take at most 25 minutes on two cores. Each is a job of
+// .github/workflows/ci.yml. Pure.
+
+const named = (folder, words) => new RegExp(`^specs/${folder}/(${words.split(' ').join('|')})[.-]`);
+
+/** A file is in the first part that matches its path, so a new file of a known folder is always in one. */
+const PARTS = {
+  simulation: /^specs\/sim\//,
+  ports: /^specs\/(conformance|kernel)\//,
+  faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
+  exclusive: /^specs\/exclusive\//,
+  lab: named('system', 'lab faults operator-faults sim-command'),
+  data: named(
+    'system',
+    'data-lifecycle members? backup scheduled-backup store stored aged-store key-rotation hosts retention',
+  ),
+  nodes: named(
+    'system',
+    'up pod node csi images registry registries runtime lifecycle machines join run-a-service large-scale',
+  ),
+  api: named(
+    'system',
+    'kubectl charts helm differential embedded access audit nats install package released',
+  ),
+  actors: /^specs\/system\//,
+  // specs/machine is not part of the suite.
+  unit: /^specs\/(?!machine\/)[^/]+\//,
+};
+
+export const PART_NAMES = Object.keys(PARTS);
+
+export function filesOfPart(name, files) {
+  return files.filter((path) => PART_NAMES.find((one) => PARTS[one].test(path)) === name);
+}

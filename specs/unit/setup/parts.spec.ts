@@ -1,0 +1,22 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { inNode, SETUP } from './in-node.ts';
+
+const ROOT = join(SETUP, '..');
+
+test('each spec file, also a later one, is in exactly one job of the workflow', () => {
+  const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8'));
+  const names: string[] = jobs.test.strategy.matrix.include.flatMap(
+    ({ command }: { command: string }) => /--part=(\S+)/.exec(command)?.[1] ?? [],
+  );
+  const later = ['system', 'exclusive', 'unit', 'sim', 'new-folder'].map(
+    (one) => `specs/${one}/later.spec.ts`,
+  );
+  const files = [...(inNode('tree.mjs', 'filesUnder', ROOT, 'specs') as string[]), ...later].filter((path) =>
+    path.endsWith('.spec.ts'),
+  );
+  const parts = names.map((name) => inNode('parts.mjs', 'filesOfPart', name, files) as string[]);
+  expect(parts.flat().sort()).toEqual(files.filter((path) => !path.startsWith('specs/machine/')).sort());
+  expect(names.filter((_, index) => parts[index]!.length === 0)).toEqual([]);
+});
