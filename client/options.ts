@@ -20,6 +20,7 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   trace: hidden,
   tracer: hidden,
   onError: hidden,
+  inStartContext: hidden,
   audit: hidden,
   worker: hidden,
   isSimulated: hidden,
