@@ -139,9 +139,9 @@ export class ActorRef<
   }
 
   /**
-   * Continues the actor's failed work with the same idempotency keys, and redelivers the dead letters that are addressed
-   * to it in their order. It changes nothing if nothing has failed. Errors: that of the first dead letter that fails
-   * again, which is kept with those after it.
+   * Continues the actor's failed work with the same idempotency keys, and redelivers the dead letters that are
+   * addressed to it in their order. It changes nothing if nothing has failed. Errors: `STEP_FAILED` if the machine
+   * throws on a dead letter again, which is kept with those after it; `CONFLICT` if the work cannot continue.
    */
   async retry(options?: RepairOptions): Promise<RepairResult> {
     const ask = async (body?: object, given = options) =>
@@ -149,7 +149,8 @@ export class ActorRef<
     let total = await ask();
     while (total.continue !== undefined) {
       const next = await ask({ continue: total.continue }, { dryRun: options?.dryRun });
-      total = { ...next, work: total.work, messages: total.messages + next.messages };
+      const counts = { messages: total.messages + next.messages, skipped: total.skipped + next.skipped };
+      total = { ...next, work: total.work, ...counts };
     }
     return total;
   }

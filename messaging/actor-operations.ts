@@ -34,6 +34,8 @@ export interface RepairResult {
   readonly work: number;
   /** The number of dead letters that were redelivered. */
   readonly messages: number;
+  /** The number of dead letters that stay: `spec.final` is set, or the actor has not accepted them. */
+  readonly skipped: number;
   /** Set if further dead letters wait. Send it in the body of another `retry`, as the client does. */
   readonly continue?: string;
 }

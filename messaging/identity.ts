@@ -104,3 +104,8 @@ export function hashOf(text: string): number {
 export function isCustomPlural(plural: string): boolean {
   return plural.includes('_');
 }
+
+/** True for a kind that can have more objects than a process holds: a custom kind, or the dead letters. */
+export function isUnboundedPlural(plural: string): boolean {
+  return plural === 'deadletters' || isCustomPlural(plural);
+}

@@ -37,15 +37,35 @@ const deadLetterSpec = struct(
     receiver: meta(receiver, 'The actor that it was sent to.'),
     type: meta(text, 'The type of the event, or the subject of the publication.'),
     event: meta(text, 'The event, as JSON.'),
+    packedEvent: meta(text, 'In place of an `event` that would not fit: its JSON, deflated and in base64.'),
+    run: meta(text, "For a handler's call: its idempotency key and the calls that it has made, as JSON."),
     publication: meta(text, 'The options of `publish`, as JSON.'),
     streamMessage: meta(streamMessage, 'The message that the event came from.'),
     truncated: meta(flag, 'The event, the publication or the data was too large to keep.'),
     redeliveries: meta(int32, 'The number of redeliveries that were refused.'),
+    order: meta(int64, 'The revision that it had before the first of those.'),
+    final: meta(
+      choice('Answered', 'Reported', 'Refused'),
+      'Why `retry` skips it: a caller got the error, its sender handled `outbox.failed`, or its receiver refused it.',
+    ),
   },
 );
 
 export type DeadLetterSpec = t.TypeOf<typeof deadLetterSpec>;
 export type DeadLetter = KubeObject<DeadLetterSpec>;
+
+/** The annotation on a kind's definition with the milliseconds for which the limits spare its dead letters. */
+export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
+
+/** True if it only repeats an error that a client has got. Any other can be the only copy of accepted work. */
+export function isCopy({ spec }: DeadLetter): boolean {
+  return spec?.origin === 'client' && spec.final === 'Answered';
+}
+
+/** The order of redelivery: that in which they were stored. */
+export function orderOf({ spec, metadata }: DeadLetter): number {
+  return spec?.order ?? Number(metadata.resourceVersion);
+}
 
 function receiverText({ spec }: DeadLetter): string {
   return spec?.receiver ? `${spec.receiver.kind.split('.')[0]}/${spec.receiver.name}` : '<none>';

@@ -4,16 +4,18 @@
 import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
 import { hasLongKeys } from '../../schemas/custom/releases.ts';
-import type { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
   type ActorMessage,
   type ActorRecord,
   committedLog,
+  DEADLINE,
   DELETE,
   type Decision,
   FORGET,
   factSettingIn,
+  hostMessage,
   type LoadedRecord,
   type PendingRequest,
   type RunningWork,
@@ -22,6 +24,8 @@ import {
   UPGRADE,
 } from '../runtime/index.ts';
 import { DURABLE_RULES, eventsDueBefore, isUserEvent } from './decisions/decide-durable.ts';
+import { failureEvent } from './decisions/decide-outbox.ts';
+import { REPEAT, RETRY, type Repeat } from './decisions/decide-repair.ts';
 import { completeDecision, decideStep } from './decisions/pipeline.ts';
 import { isReadOnly, replyTo, wantsObject } from './decisions/replies.ts';
 import type {
@@ -39,6 +43,7 @@ import { RetriedEffects } from './effects/retried-effects.ts';
 import { callErrorHook, reportError } from './effects/user-code.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import { CALL_FAILED, type FailedCall, reportFailedCall } from './failures/failed-calls.ts';
+import { FailingEffects } from './failures/failing-effects.ts';
 import { StuckTracker } from './failures/stuck.ts';
 import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
 import { stepsOfCalls } from './handlers/call-steps.ts';
@@ -56,7 +61,8 @@ import { Outbox } from './outbox/outbox.ts';
 import { largeInputsOf, sharedFormOf } from './record/repeated-values.ts';
 import { IDLE, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
-import { needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
+import { hasFailed, needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
+import { framesOf } from './record/stored-stuck.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
@@ -173,6 +179,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   readonly callers: Callers | undefined = undefined;
   /** An upgrade has entered a state with entry effects, or a pause has ended. */
   private mustResume = false;
+  private failing: FailingEffects | undefined;
   private retried: RetriedEffects | undefined;
   private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
 
@@ -194,11 +201,15 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     const { origin } = message;
     if (origin.type === 'timer' && origin.deadline === RECALL)
       return this.openDeferrals().beforeRecall(this.turnOf(message, this.actor.current?.record));
+    const { type } = message.event;
+    const record = this.actor.current?.record;
     // COMPAT(0.2.0): only its earlier versions show which timers of such a record have fired.
-    if (message.event.type !== UPGRADE || this.actor.current?.record.actor.release) return undefined;
+    const lacksRelease = type === UPGRADE && !record?.actor.release;
+    const lacksState = type === RETRY && record && hasFailed(record) && !record.actor.failedMachine?.before;
+    if (!lacksRelease && !lacksState) return undefined;
     return this.host.bucket.history(this.actor.key).then((entries) => {
       const past = entries.flatMap((entry) => recordIn(entry) ?? []);
-      return { ...message, event: { type: UPGRADE, past } };
+      return { ...message, event: { type, past } };
     });
   }
 
@@ -210,11 +221,14 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   fail(message: ActorMessage, error: TroupeError): void {
     if (isDeferral(error) && this.openDeferrals().hold(message)) return;
-    message.answer({ ok: false, error });
-    this.stuck.onFailed(message, error);
     const { origin, event } = message;
     const isQuery = this.definition.kind.functions?.get(event.type) === 'query';
-    if (!isQuery) storeIfDropped(this.host, this.actor.id, message, error);
+    const answer = () => message.answer({ ok: false, error: this.withOrigin(error, message) });
+    if (origin.type !== 'report') answer();
+    const storing = isQuery ? undefined : storeIfDropped(this, message, error);
+    if (storing) void storing.then(answer);
+    else if (origin.type === 'report') answer();
+    this.stuck.onFailed(message, error);
     if (error.code !== 'STEP_FAILED' || error.cause === undefined) return;
     const name = origin.type === 'timer' ? origin.deadline : event.type;
     // The runtime has logged the exception of a step.
@@ -222,8 +236,21 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     else callErrorHook(this, error.cause, { type: 'step', name }, this.actor.span);
   }
 
-  failed({ type: name }: Effect, error: unknown, span: Span | undefined): void {
-    callErrorHook(this, error, { type: 'effect', name }, span);
+  /** An outbox or a stream turns the error into a dead letter, which names the code that threw. */
+  private withOrigin(error: TroupeError, { origin: { type }, options }: ActorMessage): TroupeError {
+    const isUnawaited = (type === 'outbox' || type === 'stream') && options?.wants === 'nothing';
+    if (!isUnawaited || error.code !== 'STEP_FAILED') return error;
+    const details = {
+      ...error.details,
+      stack: framesOf(error.cause),
+      release: this.definition.announced().id,
+    };
+    return new TroupeError(error.code, error.message, { cause: error.cause, details });
+  }
+
+  failed(effect: Effect, error: unknown, span: Span | undefined): void {
+    this.failing?.failed(effect, error);
+    callErrorHook(this, error, { type: 'effect', name: effect.type }, span);
   }
 
   private openDeferrals(): Deferrals {
@@ -242,11 +269,37 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
       this.mustResume = true;
       return undefined;
     }
-    if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
+    if (effect.type === REPEAT) return void this.repeat(effect.params as Repeat, stored);
+    if (effect.type !== LOCAL) return this.runEffect(effect, stored);
     this.retried?.exited(effect);
     const invocations = this.openInvocations();
     if (invocations) (effect.params as (runtime: StepRuntime) => void)(invocations);
     return undefined;
+  }
+
+  private runEffect(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
+    const running = this.effects.perform(effect, stored);
+    const signal = stored.record.actor.settled ? undefined : this.signalOf(effect);
+    if (!running || !signal || signal.aborted) return running;
+    this.failing ??= new FailingEffects(this);
+    this.failing.watch(effect, signal, running);
+    return running;
+  }
+
+  /** Ends the back-off of stuck steps. Work whose result cannot be stored, or that has none, runs again. */
+  private repeat({ causes, restartsEffects }: Repeat, stored: LoadedRecord): void {
+    for (const { source, reason } of causes) {
+      const runsAgain = reason === 'NotStorable' || reason === 'TooLarge';
+      if (source.type === 'invocation') this.invocations?.repeat(source.ref, runsAgain);
+      if (source.type === 'timer')
+        this.actor.deliver(hostMessage(this.host.nextId(), { type: DEADLINE, deadline: source.deadline }));
+    }
+    if (!restartsEffects || !this.hasEffects || stored.record.actor.settled) return;
+    this.invocations?.exitAll();
+    this.retried = undefined;
+    const { stepper, layout } = this.definition;
+    for (const effect of stepper.resume(layout.stateOf(stored.record)).effects)
+      void this.perform(effect, stored);
   }
 
   signalOf({ state }: Effect): AbortSignal | undefined {
@@ -298,9 +351,16 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   private openOutbox(): Outbox {
-    this.outbox = new Outbox(this.actor, this.host, (sequence, text) =>
-      this.stuck.mark({ type: 'outbox', sequence }, 'OutboxBlocked', text),
-    );
+    this.outbox = new Outbox(this.actor, this.host, {
+      onBlocked: (sequence, text) =>
+        this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
+      handlesFailure: (message, refusal) =>
+        orElse(false, () => {
+          const { stepper, layout } = this.definition;
+          const event = failureEvent(this, message, refusal);
+          return stepper.step(layout.stateOf(this.observed[0]!), event, this.host.world.clock.now()).changed;
+        }),
+    });
     this.outbox.observe(...this.observed);
     return this.outbox;
   }
@@ -357,6 +417,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   close(): void {
     this.deferrals?.asks.close();
+    this.failing?.close();
     this.invocations?.close();
   }
 }

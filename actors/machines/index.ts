@@ -11,6 +11,7 @@ export {
   withoutDeadline,
 } from './decisions/decide.ts';
 export { isUserEvent } from './decisions/decide-durable.ts';
+export { CANCEL, RETRY, repairableWork } from './decisions/decide-repair.ts';
 export { isQuery, replyToWait } from './decisions/replies.ts';
 export {
   type MachineDecider,
@@ -42,6 +43,7 @@ export {
   type StreamSubscription,
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
+export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS, type Returned } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
 export { scopeOfInvocation } from './invocations/live-actor.ts';
@@ -82,6 +84,7 @@ export {
 } from './record/stored-log.ts';
 export {
   digestIfIdle,
+  hasFailed,
   type MachineRecord,
   messageOf,
   needsActivation,

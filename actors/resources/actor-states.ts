@@ -1,9 +1,11 @@
 // The states of a host's actors, for its gauges, of one kind that its view does not follow. The first scrape after the
 // host has acquired shards reads the kind, and the host's own commits then keep the result current. Of a large kind it
 // knows only the stuck and quarantined actors and those with a late timer, which the index names.
+
 import { idOfKey } from '../../messaging/identity.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import { type FailureSort, OVERDUE_MS, sortOfReason } from '../../schemas/custom/failures.ts';
+import { hasFailed } from '../machines/index.ts';
 import {
   type ActorRecord,
   isLargeByHeaders,
@@ -30,13 +32,15 @@ export interface Summary {
 const MIN_BYTES = 512;
 const PARALLEL_READS = 16;
 
-export function summaryOf({ actor }: ActorRecord): Summary {
-  const { value, quarantine, stuck, isPaused } = actor;
+export function summaryOf(record: ActorRecord): Summary {
+  const { actor } = record;
+  const reason = hasFailed(record) ? 'Failed' : actor.stuck?.[0]?.reason;
+  const { value, quarantine, isPaused } = actor;
   return {
     state: stateName(value).slice(0, 128),
     isQuarantined: !!quarantine,
-    isStuck: !!stuck,
-    failure: stuck || quarantine ? sortOfReason(stuck?.[0]?.reason ?? '') : undefined,
+    isStuck: reason !== undefined,
+    failure: reason || quarantine ? sortOfReason(reason ?? '') : undefined,
     isPaused,
     dueAt: firstDeadline(actor),
   };

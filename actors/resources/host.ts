@@ -16,6 +16,7 @@ import { indexRules } from './index-rules.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { forgetErasedActors } from './operations/erased-actors.ts';
+import { isIdleLetter } from './operations/letter-queue.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
 import { KindUpgrade } from './upgrades/kind-upgrade.ts';
@@ -56,7 +57,7 @@ export class Host extends Runtime implements MachineHost {
       ...buckets,
       shardGroup: options.hostedKind,
       secretPlural: SECRET_PLURAL,
-      digestIfIdle,
+      digestIfIdle: (record) => (isIdleLetter(record) ? '' : digestIfIdle(record)),
       indexRules,
     });
     const { name, limits, view, bucket } = this;

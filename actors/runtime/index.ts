@@ -105,6 +105,7 @@ export { RecentCache } from './store/recent.ts';
 export {
   type ActorRecord,
   type ActorState,
+  type BeforeFailure,
   type Call,
   type CallLog,
   type Cause,
@@ -115,6 +116,8 @@ export {
   type EventMessage,
   encodeRecord,
   encodeTombstone,
+  type FailedMachine,
+  type FailedRun,
   isErasure,
   isPending,
   type LoadedRecord,

@@ -4,6 +4,9 @@ import type { ActorRecord, StuckCause } from '../../actors/runtime/index.ts';
 import type { Problem } from './check.ts';
 import { labelOf, type ObjectIndex } from './objects.ts';
 
+/** Work with these reasons waits for something outside its actor. */
+const MAY_END: readonly StuckCause['reason'][] = ['OutboxBlocked', 'KeepsFailing', 'NoResult'];
+
 /** The first actor that is stuck, has stopped or is in a deadlock. */
 export function actorProblem(objects: ObjectIndex): Problem | undefined {
   for (const { key, object, halt, awaited = [] } of objects.all()) {
@@ -29,7 +32,7 @@ export function haltOf(
   if (error !== undefined)
     return { check: 'stopped', text: `has stopped, because no onError handles this error: ${error}` };
   // A receiver may defer a message until a client acts, as a lock does.
-  const cause = actor.stuck?.find((one) => one.reason !== 'OutboxBlocked' && counts(one));
+  const cause = actor.stuck?.find((one) => !MAY_END.includes(one.reason) && counts(one));
   return cause && { check: 'stuck', text: `is stuck (${cause.reason}): ${cause.message}` };
 }
 

@@ -69,7 +69,7 @@ export function failureOfActor(object: KubeObject): FailureDetails | undefined {
 
 /** The sort of a `Stuck` condition. */
 export function sortOfReason(reason: string): FailureSort {
-  return reason === 'Failed' ? 'failed' : reason === 'KeepsFailing' ? 'failing' : 'stuck';
+  return reason === 'Failed' ? 'failed' : ['KeepsFailing', 'NoResult'].includes(reason) ? 'failing' : 'stuck';
 }
 
 export function failureOfDeadLetter({ metadata, spec }: DeadLetter): FailureDetails {

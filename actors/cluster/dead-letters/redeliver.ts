@@ -12,13 +12,13 @@ import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts'
 import { actorNameErrors } from '../../../schemas/custom/actor-name.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import type { DeadLetter, DeadLetterSpec } from '../../../schemas/dead-letter.ts';
-import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { fromStatus, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
-import { republish } from '../../machines/index.ts';
+import { republish, unpackEvent } from '../../machines/index.ts';
 import {
   checkDepth,
   checkHosted,
@@ -43,7 +43,7 @@ export const redeliver: KindVerb = async (id, body, host, { options: _none, ...s
     await finalizeRefusal(host.router, id, DELETE, how, notFound(id));
     return SUCCESS;
   }
-  await sendAgain(host, id, letter, sender.user);
+  await sendAgain(host, id, letter, entry!.revision, sender.user);
   const preconditions = { uid: letter.metadata.uid };
   await host.router.ask(id, { type: DELETE, body: { preconditions } }, how).catch((error: unknown) => {
     if (hasCode(error, 'NOT_FOUND')) return;
@@ -56,6 +56,7 @@ async function sendAgain(
   host: VerbHost,
   id: ActorId,
   letter: DeadLetter,
+  revision: number,
   user: UserInfo | undefined,
 ): Promise<void> {
   const spec = letter.spec!;
@@ -71,6 +72,8 @@ async function sendAgain(
     code,
     message: message.slice(0, MAX_MESSAGE_LENGTH),
     redeliveries: (spec.redeliveries ?? 0) + 1,
+    order: spec.order ?? revision,
+    final: spec.final ?? (refusal.details.refused ? 'Refused' : undefined),
   };
   await host.router.ask(id, { type: 'object.patch', body: { spec: counted } }, { from: 'host' });
   throw refusal;
@@ -80,10 +83,11 @@ async function sendAgain(
 async function sendEvent(
   host: VerbHost,
   id: ActorId,
-  { receiver, event: text, truncated }: DeadLetterSpec,
+  { receiver, event: plain, packedEvent, run, truncated }: DeadLetterSpec,
   messageId: string,
   user: UserInfo | undefined,
 ): Promise<TroupeError | undefined> {
+  const text = packedEvent === undefined ? plain : orElse('', () => unpackEvent(packedEvent));
   if (text === undefined)
     throw cannotRedeliver(id, truncated ? 'its event was too large to keep' : 'it has no event');
   if (!receiver) throw cannotRedeliver(id, 'it has no receiver');
@@ -103,7 +107,7 @@ async function sendEvent(
       id: messageId,
       identity: 'key',
       user,
-      options: { mustHandle: true, wants: 'nothing' },
+      options: { mustHandle: true, wants: 'nothing', run },
       hasShardGroup: true,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     });

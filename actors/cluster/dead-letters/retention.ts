@@ -1,25 +1,24 @@
-// Bounds the stored dead letters. Those beyond a limit delete themselves: first the events of clients, whose senders
-// got an error, and then the oldest. Every host derives the same order from its view.
+// Bounds the dead letters that only repeat an error which a client has got. The oldest beyond a limit are deleted.
+// Every host derives the same order from its view. expiry.ts applies the same limits to the other dead letters.
 
 import type { Timer } from '../../../messaging/ports.ts';
-import type { DeadLetter } from '../../../schemas/dead-letter.ts';
+import { type DeadLetter, isCopy } from '../../../schemas/dead-letter.ts';
 import { type Notify, readModel, type SourceHost } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 
-interface Amount {
+export interface Amount {
   count: number;
   bytes: number;
 }
 
 export const PER_KIND: Amount = { count: 1_000, bytes: 16 * 2 ** 20 };
-const PER_CLUSTER: Amount = { count: 10_000, bytes: 64 * 2 ** 20 };
+export const PER_CLUSTER: Amount = { count: 10_000, bytes: 64 * 2 ** 20 };
 const COLLECT_MS = 1_000;
 
 export interface StoredLetter {
   readonly key: string;
   readonly kind: string;
   readonly bytes: number;
-  readonly isFromClient: boolean;
   readonly revision: number;
 }
 
@@ -36,10 +35,8 @@ export function excessOf(
     used.bytes += bytes;
     return used.count > limit.count || used.bytes > limit.bytes;
   };
-  const mostValuableFirst = [...letters].sort(
-    (left, right) => Number(left.isFromClient) - Number(right.isFromClient) || right.revision - left.revision,
-  );
-  return mostValuableFirst.flatMap(({ key, kind, bytes }) => {
+  const newestFirst = [...letters].sort((left, right) => right.revision - left.revision);
+  return newestFirst.flatMap(({ key, kind, bytes }) => {
     if (!kinds.has(kind)) kinds.set(kind, { count: 0, bytes: 0 });
     return exceeds(kinds.get(kind)!, bytes, perKind) || exceeds(total, bytes, perCluster) ? key : [];
   });
@@ -57,7 +54,9 @@ class Retention {
   constructor(host: SourceHost, notify: Notify) {
     this.host = host;
     this.notify = notify;
-    this.unsubscribe = host.view.onEach(['deadletters'], ({ key, now }) => this.update(key, now));
+    // Not onEach(), which would keep every dead letter in the view.
+    for (const entry of host.view.all('deadletters')) this.update(entry.key, entry);
+    this.unsubscribe = host.view.onChange(({ key, now }) => this.update(key, now), ['deadletters']);
   }
 
   stop(): void {
@@ -72,14 +71,14 @@ class Retention {
   private update(key: string, entry: ViewEntry<DeadLetter> | undefined): void {
     this.excess.delete(key);
     const object = entry?.record.object;
-    if (!entry || !object || object.metadata.deletionTimestamp) {
+    entry?.compact();
+    if (!entry || !object || object.metadata.deletionTimestamp || !isCopy(object)) {
       this.letters.delete(key);
       return;
     }
-    const { kind = '', origin } = object.spec ?? {};
+    const { kind = '' } = object.spec ?? {};
     const bytes = Buffer.byteLength(JSON.stringify(object));
-    this.letters.set(key, { key, kind, bytes, isFromClient: origin === 'client', revision: entry.revision });
-    entry.compact();
+    this.letters.set(key, { key, kind, bytes, revision: entry.revision });
     this.schedule();
   }
 

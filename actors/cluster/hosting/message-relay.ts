@@ -18,7 +18,7 @@ import {
   HOSTED,
 } from '../../../schemas/custom/definition.ts';
 import { parseUpgradeProgress, UPGRADE_PROGRESS } from '../../../schemas/custom/upgrade.ts';
-import { deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { DEAD_LETTER_RETENTION, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
@@ -217,7 +217,10 @@ function ownProgress(type: string, body: unknown): object {
 function ownDefinition(name: string, body: unknown): object {
   const { group, names, scope, versions } = (body as CustomResourceDefinition | undefined)?.spec ?? {};
   const { apiVersion, kind } = definitionKind;
-  const release = (body as CustomResourceDefinition | undefined)?.metadata?.annotations?.[CHECKED_RELEASE];
-  const metadata = { name, annotations: { [HOSTED]: 'true', [CHECKED_RELEASE]: release } };
+  const given = (body as CustomResourceDefinition | undefined)?.metadata?.annotations ?? {};
+  const metadata = {
+    name,
+    annotations: { [HOSTED]: 'true', ...pick(given, [CHECKED_RELEASE, DEAD_LETTER_RETENTION]) },
+  };
   return { apiVersion, kind, metadata, spec: { group, names, scope, versions } };
 }

@@ -38,10 +38,13 @@ export function ownDeadLetter(
   return { id, event: { type: CREATE, body } };
 }
 
-function maySend(grant: ServiceGrant, { receiver, event, publication }: DeadLetterSpec): boolean {
+function maySend(
+  grant: ServiceGrant,
+  { receiver, event, packedEvent, publication }: DeadLetterSpec,
+): boolean {
   try {
     if (publication !== undefined) checkPublish(grant, JSON.parse(publication).subject);
-    if (!receiver || event === undefined) return true;
+    if (!receiver || (event ?? packedEvent) === undefined) return true;
     return (
       allowsKind(grant, 'sends', storagePlural(receiver.kind)) &&
       allowsNamespace(grant, receiver.namespace ?? '')

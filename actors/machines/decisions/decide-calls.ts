@@ -3,7 +3,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ActorRecord, type Decision, hasKey } from '../../runtime/index.ts';
+import { type ActorRecord, type Decision, type FailedRun, hasKey } from '../../runtime/index.ts';
 import { CALL_FAILED, type FailedCall, failureMessage } from '../failures/failed-calls.ts';
 import {
   awaitsHandler,
@@ -13,6 +13,7 @@ import {
   formerResultsAfter,
 } from '../handlers/call-outcomes.ts';
 import { EDITED } from '../lifecycle/release.ts';
+import { runOfInvocation } from '../outbox/runs.ts';
 import {
   type CallEnd,
   HANDLER,
@@ -23,16 +24,17 @@ import {
   runningCallOf,
   withNewFields,
 } from '../record/stored-call.ts';
-import { outboxOf, withFields } from '../record/stored-machine.ts';
-import { fits, withMessages } from '../record/stored-outbox.ts';
+import { hasFailed, outboxOf, withFields } from '../record/stored-machine.ts';
+import { withoutFailedCalls } from '../record/stored-outbox.ts';
+import { framesOf } from '../record/stored-stuck.ts';
 import { ticketOf } from '../visits/visits.ts';
+import { causeOf, failedRunIn } from '../xstate/causes.ts';
+import { describes } from '../xstate/charts.ts';
 import { readStored, textIfJson } from '../xstate/json.ts';
-import { SEND } from '../xstate/protocol.ts';
+import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
+import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
 import type { Commit, DurableTurn } from './turn.ts';
-
-/** The share of the outbox up to which it takes dead letters, so that they never block a handler's sends. */
-const FAILURES_SHARE = 0.5;
 
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (!turn.definition.handlers) return given;
@@ -83,18 +85,28 @@ function started(decision: Commit, { message, before, definition, actor }: Durab
     const sent = definition.eventCodec ? textIfJson(event) : undefined;
     const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
     const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
-    return withCaller({
+    const run = recalled ? recalled.run : causeOf(message).run;
+    const unawaited = withCaller({
       from,
       ...(sendId && { sendId }),
       ...(sent && sent !== textIfJson(runningEvent(record)) && { sent }),
     });
+    return run === undefined ? unawaited : withEarlierCalls(unawaited, failedRunIn(run));
   }
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
   const pending = withCaller({ request: actor.pendingRequest(message), ticket });
   return { ...pending, object: undefined, isPending: true };
 }
 
-function ended(given: Commit, running: RunningCall, { before, message, memory, actor }: DurableTurn): Commit {
+/** A call that is redelivered does not repeat the calls that its failed run has made. */
+function withEarlierCalls(decision: Commit, { ref, calls }: FailedRun): Commit {
+  if (!calls) return decision;
+  const params = { calls: { [runOfInvocation(ref)]: calls } };
+  return { ...decision, effects: [...decision.effects, { type: RESTORE_RUNS, params }] };
+}
+
+function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
+  const { before, message, memory } = turn;
   const whole = handlersContextOf(given.record);
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
   const end: CallEnd = readStored(stored!);
@@ -113,11 +125,24 @@ function ended(given: Commit, running: RunningCall, { before, message, memory, a
   if (!end.error) return { ...decision, object: undefined };
   const error = failureOf({ ...end.error, fields: undefined });
   const event = running.sent ? JSON.parse(running.sent) : runningEvent(before!);
-  const failed = { id: message.id, from, event, error };
-  const letter = failureMessage(actor, failed);
-  if (!fits(withMessages(outboxOf(before), [letter]), FAILURES_SHARE)) return withFailure(decision, failed);
-  const effects = [...decision.effects, { type: SEND, params: letter }];
-  return withFailure({ ...decision, effects }, { ...failed, isInOutbox: true });
+  const report = (message.event as ReportEvent)[REPORT];
+  const stack = report?.type === 'error' && !error.details.refused ? framesOf(report.value) : undefined;
+  return withFailure(decision, turn, {
+    id: message.id,
+    from,
+    event,
+    error,
+    stack,
+    run: failedRunOf(before!),
+  });
+}
+
+function failedRunOf(record: ActorRecord): string {
+  const { children, actors } = record.actor.machine!;
+  const ref = children![HANDLER]!;
+  const calls = outboxOf(record)?.calls?.[runOfInvocation(ref)];
+  const run: FailedRun = { ref, cause: actors![ref]!.cause, calls: calls && withoutFailedCalls(calls) };
+  return JSON.stringify(run);
 }
 
 /** With `retry`, the input is in the context of the retry machine. */
@@ -127,14 +152,32 @@ function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
   return readStored(input.event);
 }
 
-/** Any other sender of such an event is refused, but a client's `send` only learns that nothing has changed. */
-export function withUnknownHandler(decision: Decision, { message, definition }: DurableTurn): Decision {
+/**
+ * Keeps an event that a bug has left unhandled: it has no handler, or its machine has failed. Any other sender of
+ * it is refused, but a client's `send` only learns that nothing has changed.
+ */
+export function withUnhandledSend(decision: Decision, turn: DurableTurn): Decision {
+  const { message, before, definition, nowMs } = turn;
   const { id, from, event } = message;
-  if (!isUserEvent(message) || Object.hasOwn(definition.replies!, event.type)) return decision;
-  const error = new TroupeError('CONFLICT', `${definition.kind.kind} has no handler with this name`);
-  return withFailure(decision, { id, from, event, error });
+  const { handlers, replies, kind, stepper } = definition;
+  if (!before || !(handlers || hasFailed(before)) || !isUserEvent(message)) return decision;
+  if (Object.hasOwn(replies ?? {}, event.type) && (handlers || message.options?.mustHandle)) return decision;
+  if (!handlers && !stepper.charts.root.machine.events.some((known) => describes(known, event.type)))
+    return decision;
+  const text = handlers ? `${kind.kind} has no handler with this name` : 'an error has stopped the machine';
+  const failed = { id, from, event, error: new TroupeError('CONFLICT', text) };
+  return withFailure({ ...decision, record: recommitted(before, nowMs) }, turn, failed);
 }
 
-function withFailure<D extends Decision>(decision: D, params: FailedCall): D {
-  return { ...decision, effects: [...decision.effects, { type: CALL_FAILED, params }] };
+function withFailure<D extends Decision>(
+  decision: D,
+  { actor, definition }: DurableTurn,
+  given: Omit<FailedCall, 'release'>,
+): D {
+  const failed = { ...given, release: definition.announced().id };
+  const report = definition.handlers ? [{ type: CALL_FAILED, params: failed }] : [];
+  return {
+    ...decision,
+    effects: [...decision.effects, { type: SEND, params: failureMessage(actor, failed) }, ...report],
+  };
 }

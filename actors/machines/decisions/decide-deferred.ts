@@ -39,10 +39,10 @@ export function decideDeferral(turn: DurableTurn, before: ActorRecord, deferral:
   const { message, nowMs } = turn;
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
-  const cause = causeOf(message).type;
+  const { type: cause, run } = causeOf(message);
   const deferred = [
     ...(before.actor.deferred ?? []),
-    { id, from, cause, event, traceparent: traceOfStep(turn) },
+    { id, from, cause, run, event, traceparent: traceOfStep(turn) },
   ];
   const { events, bytes } = DEFERRAL_LIMITS;
   if (
@@ -64,7 +64,7 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const cause = { id: entry.id, type: entry.cause };
+      const cause = { id: entry.id, type: entry.cause, run: entry.run };
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
@@ -74,7 +74,9 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
         const isRefusal = error instanceof TroupeError;
         return {
           entry,
-          error: isRefusal ? error : new TroupeError('STEP_FAILED', `${type}: ${messageOf(error)}`),
+          error: isRefusal
+            ? error
+            : new TroupeError('STEP_FAILED', `${type}: ${messageOf(error)}`, { cause: error }),
         };
       }
       if (!hasGuard(definition.machine, type)) stillDeferred.add(type);

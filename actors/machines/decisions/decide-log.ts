@@ -5,7 +5,7 @@ import { type Decision, EMPTY_LOG, PROGRESS } from '../../runtime/index.ts';
 import {
   appendedBytes,
   checkAppendedBytes,
-  MAX_APPEND_BYTES,
+  MAX_WAITING_BYTES,
   withChanges,
   withProgress,
 } from '../record/stored-log.ts';
@@ -43,7 +43,7 @@ export function withLog(decision: Decision, { definition, memory, message }: Dur
   // Nobody could repeat the result of an effect, and the outbox must not wait for the log.
   const mayWait = message.origin.type !== 'result' && message.event.type !== PROGRESS;
   const waitingBytes = log.tail.reduce((sum, { bytes }) => sum + bytes, 0);
-  if (mayWait && waitingBytes > MAX_APPEND_BYTES && appendedBytes(changes) > 0)
+  if (mayWait && waitingBytes > MAX_WAITING_BYTES && appendedBytes(changes) > 0)
     throw busyError(
       `the actor's log has ${waitingBytes} bytes to write; ${writer?.failure ?? 'try again later'}`,
     );

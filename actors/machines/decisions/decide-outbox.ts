@@ -30,6 +30,7 @@ import {
   callOf,
   checkMessagesFit,
   fits,
+  isLetter,
   OUTBOX_LIMITS,
   withCallsOf,
   withMessages,
@@ -38,7 +39,7 @@ import { releasesIn } from '../releases/kind-releases.ts';
 import { matchEffects } from '../upgrades/match-effects.ts';
 import { outlinesOf } from '../upgrades/outline.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';
-import { localEffect, SEND } from '../xstate/protocol.ts';
+import { localEffect, RESTORE_RUNS, type RestoredRuns, SEND } from '../xstate/protocol.ts';
 import { withSlots } from '../xstate/slots.ts';
 import { noChange, storing } from './decide.ts';
 import { resultOfAsk } from './decide-asks.ts';
@@ -50,6 +51,9 @@ const OUTBOX_FAILED = 'outbox.failed';
 
 /** A larger step gets a commit of its own, so that a size limit cannot keep the outbox from storing the reply. */
 const MAX_SHARED_BYTES = 256 * 1024;
+
+/** The share of the outbox that dead letters may take, so that they leave room for a handler's sends. */
+const LETTERS_SHARE = 0.5;
 
 /** An event that would create the next actor is retried, unless two deleted actors could wait for each other. */
 export function deletedError({ message, before, actor: { id }, definition }: DurableTurn): TroupeError {
@@ -70,6 +74,11 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
     (outbox?.slots || effects.some(({ type }) => type === RESUME_EFFECTS))
   )
     outbox = upgradedOutbox(outbox ?? { sequence: 0 }, decision, turn);
+  const restored = effects.find(({ type }) => type === RESTORE_RUNS)?.params as RestoredRuns | undefined;
+  if (restored) {
+    const calls = { ...outbox?.calls, ...restored.calls };
+    outbox = { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots, calls };
+  }
   return withSends(decision, outbox, headroomFor(message), turn, traceOfStep(turn, record));
 }
 
@@ -121,11 +130,11 @@ function withSends(
     const id = `${record.object.metadata.uid}-${epoch + (before?.sequence ?? 0) + index + 1}`;
     return { ...one, headers: { 'Nats-Msg-Id': id, ...one.headers } };
   });
-  const effects = withSlots(decision.effects.filter(({ type }) => type !== SEND));
+  const effects = withSlots(decision.effects.filter(({ type }) => type !== SEND && type !== RESTORE_RUNS));
   const slots = slotsAfter(before?.slots, effects, message.id);
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
-  if (sent.length > 0 && !fits(added, headroom))
+  if (sent.length > 0 && !hasRoom(added, sent, headroom))
     throw busyError(`the actor's outbox is full (${OUTBOX_LIMITS}); try again later`);
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
@@ -134,13 +143,20 @@ function withSends(
   return record.object.metadata.finalizers?.length ? stored : { ...stored, remove: true, fact: 'deleted' };
 }
 
+/** A dead letter of any size waits only for other dead letters, since it is the only copy of its event. */
+function hasRoom(added: StoredOutbox, sent: readonly NewMessage[], headroom: number): boolean {
+  if (!sent.every(isLetter)) return fits(added, headroom);
+  const letters = added.messages!.filter(isLetter);
+  return letters.length === sent.length || fits({ sequence: 0, messages: letters }, LETTERS_SHARE);
+}
+
 /** An invalid message is a fault of the machine, so it is not thrown as a refusal. */
 function messagesIn({ effects }: Decision, sender: ActorId): NewMessage[] {
   try {
     const sent = effects
       .filter(({ type }) => type === SEND)
       .map(({ params }) => outboxMessageOf(params, sender));
-    if (sent.length > 0) checkMessagesFit(sent);
+    if (!sent.every(isLetter)) checkMessagesFit(sent);
     return sent;
   } catch (cause) {
     throw new Error((cause as Error).message, { cause });
@@ -204,7 +220,11 @@ function receiverOf(key: string): OutboxFailed['to'] {
   return { kind: fromToken(plural), namespace, id: idOf({ metadata: { name } }) };
 }
 
-function failureEvent({ definition }: DurableTurn, failed: OutboxMessage, refusal: Status): AnyEventObject {
+export function failureEvent(
+  { definition }: Pick<DurableTurn, 'definition'>,
+  failed: OutboxMessage,
+  refusal: Status,
+): AnyEventObject {
   const { code, message } = fromStatus(refusal);
   const what =
     'to' in failed

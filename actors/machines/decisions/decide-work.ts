@@ -1,7 +1,7 @@
 // The stages that store the trace that each invocation continues, and its failure for history. Pure.
 
 import { isTraceparent } from '../../../messaging/telemetry/tracer.ts';
-import type { ActorRecord, Ref, StoredTimer } from '../../runtime/index.ts';
+import type { ActorRecord, Ref } from '../../runtime/index.ts';
 import { shortMessageOf } from '../effects/user-code.ts';
 import { ATTEMPT_TIMEOUT, policyOf } from '../invocations/retry.ts';
 import { traceOfWork, workNameOf, workRefOf } from '../invocations/work.ts';
@@ -19,11 +19,9 @@ export function withFailure(decision: Commit, turn: DurableTurn): Commit {
   const report = (message.event as ReportEvent)[REPORT];
   if (report?.type === 'error')
     return report.value instanceof Refusal ? decision : failed(decision, turn, report.from, report.value);
-  const timer = timerOf(turn);
-  if (timer?.id !== ATTEMPT_TIMEOUT) return decision;
-  const ref = machine.actors[timer.from]?.children?.[ATTEMPT];
+  const ref = timedOutAttempt(turn);
   if (ref === undefined || decision.record.actor.machine?.actors?.[ref]?.isInvocation) return decision;
-  const error = policyOf(definition.stepper.charts.logicOf(machine, timer.from))?.timeout();
+  const error = policyOf(definition.stepper.charts.logicOf(machine, workRefOf(machine, ref)))?.timeout();
   const effects = [localEffect((runtime) => runtime.failed(ref, error)), ...decision.effects];
   return failed({ ...decision, effects }, turn, ref, error);
 }
@@ -79,6 +77,9 @@ export function traceOfStep(turn: DurableTurn, after?: ActorRecord): string | un
   return traceOfWork(before, ended);
 }
 
-function timerOf({ message: { origin }, before }: DurableTurn): StoredTimer | undefined {
-  return origin.type === 'timer' ? before?.actor.machine?.timers?.[origin.deadline] : undefined;
+/** The attempt of `withRetry` whose timeout the message is. */
+export function timedOutAttempt({ message: { origin }, before }: DurableTurn): Ref | undefined {
+  const machine = before?.actor.machine;
+  const timer = origin.type === 'timer' ? machine?.timers?.[origin.deadline] : undefined;
+  return timer?.id === ATTEMPT_TIMEOUT ? machine!.actors?.[timer.from]?.children?.[ATTEMPT] : undefined;
 }

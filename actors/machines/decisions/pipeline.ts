@@ -47,7 +47,7 @@ import {
   recommitted,
 } from './decide.ts';
 import { withAsks } from './decide-asks.ts';
-import { withCalls, withUnknownHandler } from './decide-calls.ts';
+import { withCalls, withUnhandledSend } from './decide-calls.ts';
 import { decideDeferral, withRecall } from './decide-deferred.ts';
 import {
   decideEvent,
@@ -56,8 +56,10 @@ import {
   firstOfSameTime,
   isUserEvent,
 } from './decide-durable.ts';
+import { withFailedMachine, withFailingAttempts } from './decide-failures.ts';
 import { checkLogChanges, withLog } from './decide-log.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
+import { CANCEL, decideCancel, decideRetry, RETRY } from './decide-repair.ts';
 import { withFailure, withTraces } from './decide-work.ts';
 import { isQuery, withReply } from './replies.ts';
 import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts';
@@ -67,6 +69,8 @@ export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
   withTimers,
   withRecall,
   withFailure,
+  withFailedMachine,
+  withFailingAttempts,
   withTraces,
   withHistory,
   checkLogChanges,
@@ -118,6 +122,7 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
     if (isUserEvent(message)) throw deletedError(turn);
     return noChange();
   }
+  if (before && event.type === CANCEL) return decideCancel(turn, before, stepMachine);
   if (options?.until) checkUntil(definition, options, isQuery(definition, event));
   return undefined;
 }
@@ -126,7 +131,7 @@ function stepMachine(given: DurableTurn): Decision {
   const turn = prepared(given);
   const { before, definition, nowMs } = turn;
   let decision = turn.write ? decideWrite(turn, turn.write) : decideByOrigin(turn);
-  if (!decision.record && definition.handlers) decision = withUnknownHandler(decision, turn);
+  if (!decision.record) decision = withUnhandledSend(decision, turn);
   // A message that changes nothing still restarts the idle timer.
   if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))
     decision = { ...decision, record: recommitted(before, nowMs) };
@@ -156,6 +161,7 @@ function decideByOrigin(turn: DurableTurn): Decision {
   const skipped = turn.before && event.type === UPGRADE ? undefined : decideSkipped(turn);
   if (skipped) return skipped;
   const before = turn.before!;
+  if (event.type === RETRY) return decideRetry(turn, before, event.past as ActorRecord[]);
   try {
     switch (origin.type) {
       case 'timer':
@@ -227,7 +233,7 @@ function withHistory(decision: Commit, { message, before, write, definition, now
 }
 
 function withStuckCauses(decision: Decision, { message, before, memory }: DurableTurn): Decision {
-  return before && (before.actor.stuck || isMark(message))
+  return before && (before.actor.stuck || decision.record?.actor.failedMachine || isMark(message))
     ? memory.stuck.complete(decision, message, before)
     : decision;
 }

@@ -6,7 +6,12 @@ import type { ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/ind
 import { nextRecalled } from '../decisions/decide-deferred.ts';
 import type { Turn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
-import { originOfSender, storeDeadLetter } from '../failures/dead-letters.ts';
+import {
+  type FailedMessage,
+  originOfSender,
+  storeDeadLetter,
+  storeUntilStopped,
+} from '../failures/dead-letters.ts';
 import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
@@ -53,25 +58,33 @@ export class Deferrals {
     if (!next?.error) return undefined;
     checkStoredEvent(this.owner, next.entry.event.type);
     const event = { ...message.event, dropped: next.entry.id };
-    return this.drop(next.entry, next.error).then(() => ({ ...message, event }));
+    return storeDeadLetter(this.owner.host, this.dropped(next.entry, next.error)).then(() => ({
+      ...message,
+      event,
+    }));
   }
 
   /** The events of a deleted actor. A crash can skip their dead letters. */
   async onRemoved({ actor: { deferred = [] } }: ActorRecord): Promise<void> {
     const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
-    try {
-      for (const entry of deferred) await this.drop(entry, error);
-    } catch (fault) {
-      const fields = { key: this.owner.actor.key, message: String(fault) };
-      this.owner.host.world.trace.log('error', 'failed to store a dead letter', fields);
-    }
+    for (const entry of deferred) await storeUntilStopped(this.owner.host, this.dropped(entry, error));
   }
 
-  private drop({ id, from, event }: DeferredEvent, error: TroupeError): Promise<void> {
-    const { actor, host } = this.owner;
+  /** Publishes the event, and returns its dead letter. */
+  private dropped({ id, from, event, run }: DeferredEvent, error: TroupeError): FailedMessage {
+    const { actor, definition } = this.owner;
     actor.deadLetter(actor.id, { event, id, from }, error);
     const to = actor.id;
-    const origin = originOfSender(from);
-    return storeDeadLetter(host, { id: `${keyOf(to)} ${id}`, origin, owner: to, to, event, error });
+    const release = definition.announced().id;
+    return {
+      id: `${keyOf(to)} ${id}`,
+      origin: originOfSender(from),
+      owner: to,
+      to,
+      event,
+      error,
+      run,
+      release,
+    };
   }
 }

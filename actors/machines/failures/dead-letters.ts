@@ -1,64 +1,97 @@
 // Stores the messages that a service gives up on, as DeadLetter objects. Their names follow from the IDs of the
 // messages, so storing one again after a crash changes nothing.
 
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { wasApplied } from '../../../messaging/outcome.ts';
+import { exponential, retryUntilAborted } from '../../../messaging/retry.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
-import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, CREATE, type Publication, type Runtime } from '../../runtime/index.ts';
+import type { DurableOwner } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
+import { framesOf } from '../record/stored-stuck.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 
-/** Any message of an outbox fits. */
-const MAX_CONTENT_BYTES = 256 * 1024;
+/** For the content of a dead letter that only repeats a client's error. */
+const MAX_COPY_BYTES = 256 * 1024;
+const MAX_EVENT_BYTES = 16 * 2 ** 20;
 const MAX_TEXT_LENGTH = 512;
-/** The dead letters of one host that nothing waits for. Further ones are only logged. */
+/** The copies that one host stores at once. Further ones are only logged. */
 const MAX_UNAWAITED = 256;
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS'];
+const RETRY_DELAY = exponential(250, 10_000);
 
 export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 
-export interface FailedMessage extends Pick<DeadLetterSpec, 'origin' | 'sender' | 'streamMessage'> {
+export interface FailedMessage
+  extends Pick<
+    DeadLetterSpec,
+    'origin' | 'sender' | 'streamMessage' | 'final' | 'run' | 'stack' | 'release'
+  > {
   readonly id: string;
   /** The actor that gives up on the message. The dead letter is in its namespace, and counts for its kind. */
   readonly owner: ActorId;
   readonly to?: ActorId;
   readonly event?: AnyEventObject;
   readonly publication?: Publication;
+  /** Its `details` can have the `stack` and the `release` of the receiver. */
   readonly error: TroupeError;
 }
 
+type Content = Pick<DeadLetterSpec, 'event' | 'packedEvent' | 'publication' | 'streamMessage' | 'truncated'>;
+
 const unawaited = new WeakMap<DeadLetterHost, number>();
 
-/** Rejects while the cluster cannot store it, and the caller tries again. If the cluster refuses it, that is logged. */
+/** Rejects unless it is stored, or its caller has got the error. The caller keeps the message, and tries again. */
 export async function storeDeadLetter(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
-  try {
-    await create(host, failed, MAX_CONTENT_BYTES).catch((error: unknown) => {
-      if (!hasCode(error, 'TOO_LARGE')) throw error;
-      return create(host, failed, 0);
-    });
-  } catch (thrown) {
-    const error = asTroupeError(thrown);
-    if (error.code === 'ALREADY_EXISTS' || wasApplied(error)) return;
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
-    logUnstored(host, failed, thrown);
+  let error: TroupeError | undefined;
+  for (const content of contentsOf(failed)) {
+    error = await create(host, failed, content).then(() => undefined, asTroupeError);
+    if (error?.code !== 'TOO_LARGE') break;
   }
+  if (!error || error.code === 'ALREADY_EXISTS' || wasApplied(error)) return;
+  if (TRANSIENT.includes(error.code)) throw error;
+  if (failed.final === 'Answered') return logUnstored(host, failed, error);
+  throw new TroupeError('UNAVAILABLE', `its dead letter cannot be stored: ${error.message}`, {
+    cause: error,
+  });
 }
 
-/** Stores a client's event on which the machine threw, or an invocation's event that is dropped. Never throws. */
+/** For a message that only this process has. It tries until the host stops, and never rejects. */
+export async function storeUntilStopped(
+  host: DeadLetterHost & Pick<Runtime, 'stopped'>,
+  failed: FailedMessage,
+): Promise<void> {
+  const onRetry = (error: unknown) => logUnstored(host, failed, error);
+  const policy = { clock: host.world.clock, delayMs: RETRY_DELAY, onRetry };
+  await retryUntilAborted(policy, host.stopped, () => storeDeadLetter(host, failed));
+}
+
+/**
+ * Stores a client's event on which the machine threw, or an invocation's event that is dropped. Returns a promise,
+ * which never rejects, if the sender's next message must wait for that.
+ */
 export function storeIfDropped(
-  host: DeadLetterHost,
-  owner: ActorId,
-  message: ActorMessage,
+  { host, actor, definition }: DurableOwner,
+  { id, from, event }: ActorMessage,
   error: TroupeError,
-): void {
-  const dropped = droppedEvent(owner, message, error);
-  if (dropped)
-    void storeInBackground(host, { ...dropped, id: `${keyOf(owner)} ${message.id}`, owner, error });
+): Promise<void> | undefined {
+  const { id: owner, key } = actor;
+  const common = () => ({ id: `${key} ${id}`, owner, error, release: definition.announced().id });
+  if (from === 'api' && error.code === 'STEP_FAILED' && !RESERVED_EVENT.test(event.type))
+    return void storeCopy(host, { ...common(), origin: 'client', final: 'Answered', to: owner, event });
+  const report = (event as ReportEvent)[REPORT];
+  if (!report || !('event' in report) || !['STEP_FAILED', 'TOO_LARGE', 'CONFLICT'].includes(error.code))
+    return undefined;
+  const to = report.to === ROOT ? owner : undefined;
+  const failed = { ...common(), origin: 'invocation', sender: key, to, event: report.event } as const;
+  return storeUntilStopped(host, failed).finally(actor.begin());
 }
 
 export function originOfSender(from: string | undefined): FailedMessage['origin'] {
@@ -66,8 +99,12 @@ export function originOfSender(from: string | undefined): FailedMessage['origin'
   return from.startsWith('stream.') ? 'stream' : 'actor';
 }
 
-/** Never rejects. A dead letter that cannot be stored is logged. */
-export async function storeInBackground(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
+/** The JSON in a `packedEvent`. Throws if there is none. */
+export function unpackEvent(packed: string): string {
+  return inflateRawSync(Buffer.from(packed, 'base64'), { maxOutputLength: MAX_EVENT_BYTES }).toString();
+}
+
+async function storeCopy(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
   const count = (change: number) => unawaited.set(host, (unawaited.get(host) ?? 0) + change);
   if ((unawaited.get(host) ?? 0) >= MAX_UNAWAITED) {
     logUnstored(host, failed, 'too many are being stored');
@@ -79,52 +116,44 @@ export async function storeInBackground(host: DeadLetterHost, failed: FailedMess
     .finally(() => count(-1));
 }
 
-function droppedEvent(
-  self: ActorId,
-  message: ActorMessage,
-  { code }: TroupeError,
-): Pick<FailedMessage, 'origin' | 'to' | 'event'> | undefined {
-  if (message.from === 'api' && code === 'STEP_FAILED' && !RESERVED_EVENT.test(message.event.type))
-    return { origin: 'client', to: self, event: message.event };
-  const report = (message.event as ReportEvent)[REPORT];
-  if (!report || !('event' in report) || !['STEP_FAILED', 'TOO_LARGE', 'CONFLICT'].includes(code))
-    return undefined;
-  return { origin: 'invocation', to: report.to === ROOT ? self : undefined, event: report.event };
+/** The forms to try, the most complete first. A message in a record is not truncated, since it can stay there. */
+function* contentsOf(failed: FailedMessage): Generator<Content> {
+  const { origin, final, streamMessage } = failed;
+  const [event, publication] = [failed.event, failed.publication].map(textIfJson);
+  const isCopy = origin === 'client' && final === 'Answered';
+  const position = streamMessage && { ...streamMessage, data: undefined };
+  if (!isCopy || Buffer.byteLength(event ?? '') <= MAX_COPY_BYTES)
+    yield { event, publication, streamMessage, truncated: failed.event && !event ? true : undefined };
+  if (event && !isCopy)
+    yield { packedEvent: deflateRawSync(event).toString('base64'), streamMessage: position };
+  if (isCopy || origin === 'stream' || origin === 'invocation')
+    yield { streamMessage: position, truncated: true };
 }
 
-function create(
-  { router }: DeadLetterHost,
-  failed: FailedMessage,
-  maxContentBytes: number,
-): Promise<unknown> {
+function create({ router }: DeadLetterHost, failed: FailedMessage, content: Content): Promise<unknown> {
   const { apiVersion, kind, plural } = deadLetterKind;
   const { owner, id } = failed;
   const name = `${owner.plural.split('_')[0]}-${sha256(id).slice(0, 16)}`;
   const namespace = owner.namespace || 'default';
-  const body = { apiVersion, kind, metadata: { name, namespace }, spec: specOf(failed, maxContentBytes) };
+  const body = { apiVersion, kind, metadata: { name, namespace }, spec: { ...specOf(failed), ...content } };
   return router.ask({ plural, namespace, name }, { type: CREATE, body }, { from: keyOf(owner) });
 }
 
-function specOf(failed: FailedMessage, maxContentBytes: number): DeadLetterSpec {
-  const { owner, origin, sender, to, error, streamMessage } = failed;
-  const [event, publication] = [failed.event, failed.publication].map(textIfJson);
-  const [keptEvent, keptPublication, data] = [event, publication, streamMessage?.data].map((text) =>
-    text !== undefined && Buffer.byteLength(text) <= maxContentBytes ? text : undefined,
-  );
-  const isWhole =
-    !failed.event === !keptEvent && publication === keptPublication && streamMessage?.data === data;
+function specOf(failed: FailedMessage): DeadLetterSpec {
+  const { owner, origin, sender, to, error, run, final } = failed;
+  const told = (value: unknown) => (typeof value === 'string' ? value : undefined);
   return {
     kind: fromToken(owner.plural),
     origin,
     code: error.code,
     message: error.message.slice(0, MAX_TEXT_LENGTH),
+    stack: failed.stack ?? told(error.details.stack) ?? framesOf(error.cause),
+    release: told(error.details.release) ?? failed.release,
     sender,
     receiver: to && { kind: fromToken(to.plural), namespace: to.namespace || undefined, name: to.name },
     type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
-    event: keptEvent,
-    publication: keptPublication,
-    streamMessage: streamMessage && { ...streamMessage, data },
-    truncated: isWhole ? undefined : true,
+    run,
+    final: final ?? (error.details.refused ? 'Refused' : undefined),
   };
 }
 

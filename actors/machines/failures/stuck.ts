@@ -4,6 +4,7 @@
 // actor stores the cause in a commit of its own, which does not run the machine. Each later commit keeps the causes
 // whose source is still in the record, so the commit with which the actor proceeds also removes the condition.
 
+import { workName } from '../../../schemas/custom/work-names.ts';
 import { type ErrorCode, hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -20,10 +21,13 @@ import {
   withInputs,
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { workNameOf } from '../invocations/work.ts';
+import { isKernelTimer } from '../lifecycle/kernel-timers.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
-import { messageOf, outboxOf, ROOT, withFields } from '../record/stored-machine.ts';
-import { withStuck } from '../record/stored-stuck.ts';
+import { AppendTooLarge } from '../record/stored-log.ts';
+import { messageOf, outboxOf, ROOT, timerEventType, withFields } from '../record/stored-machine.ts';
+import { causeFrom, type Finding, withStuck } from '../record/stored-stuck.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
 import { NotJsonError } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
@@ -35,9 +39,6 @@ const CAUSE = Symbol('cause');
 
 /** A further cause is stored when its source fails again after one of these has ended. */
 const MAX_CAUSES = 8;
-const MAX_MESSAGE_LENGTH = 512;
-const MAX_STACK_LENGTH = 2_048;
-const MAX_FRAMES = 10;
 
 /** The errors that the same message gets again. */
 const PERMANENT: readonly ErrorCode[] = ['STEP_FAILED', 'TOO_LARGE', 'CONFLICT', 'INVALID', 'BAD_REQUEST'];
@@ -50,6 +51,8 @@ export class StuckTracker {
   private readonly owner: DurableOwner;
   /** True if the result of an effect has failed in this activation, which then repeats it. */
   private repeatsResult = false;
+  /** The effects that have succeeded since they became a cause. */
+  private readonly recovered = new Set<string>();
 
   constructor(owner: DurableOwner) {
     this.owner = owner;
@@ -66,29 +69,44 @@ export class StuckTracker {
     const record = this.owner.actor.current?.record;
     const unreadable = record && error.code === 'STEP_FAILED' && this.readError(record);
     const source = sourceOf(message, this.owner.host.world.clock.now());
-    if (unreadable) this.mark({ type: 'record' }, 'Unreadable', messageOf(unreadable), unreadable);
+    if (unreadable)
+      this.mark(
+        { type: 'record' },
+        { reason: 'Unreadable', text: messageOf(unreadable), thrown: unreadable },
+      );
     else if (source) {
       this.repeatsResult ||= message.origin.type === 'result';
       const isFault = error.code === 'STEP_FAILED';
       const name = source.type === 'timer' ? source.deadline : message.event.type;
       const text = isFault ? error.message : `${name}: ${error.message}`;
-      this.mark(source, reasonOf(error), text, isFault ? error.cause : undefined);
+      const thrown = isFault ? error.cause : undefined;
+      this.mark(source, { reason: reasonOf(error), text, thrown, name: this.nameOf(source, record) });
     }
   }
 
   /** The source fails again later, so a mark that cannot be stored now is not repeated here. */
-  mark(source: StuckSource, reason: StuckCause['reason'], text: string, thrown?: unknown): void {
-    const cause = this.causeOf(source, reason, text, thrown);
+  mark(source: StuckSource, found: Finding): void {
+    const cause = this.causeOf(source, found);
+    if (source.type === 'effect') this.recovered.delete(source.name);
     const stored = this.owner.actor.current?.record.actor.stuck;
     if (stored && withCause(stored, cause) === stored) return;
     const event = { type: MARK, [CAUSE]: cause };
     this.owner.actor.deliver(
       hostMessage(this.owner.host.nextId(), event, (reply) => {
         if (reply.ok || !hasCode(reply.error, 'TOO_LARGE')) return;
-        if (cause.stack) this.mark(source, reason, text);
+        if (cause.stack) this.mark(source, { ...found, thrown: undefined });
         else this.warn(reply.error);
       }),
     );
+  }
+
+  /** An effect need not have a result, so the end of its cause gets a commit of its own. */
+  onEffectDone(name: string): void {
+    const { actor, host } = this.owner;
+    const isCause = ({ source }: StuckCause) => source.type === 'effect' && source.name === name;
+    if (!actor.current?.record.actor.stuck?.some(isCause)) return;
+    this.recovered.add(name);
+    actor.deliver(hostMessage(host.nextId(), { type: MARK, [CAUSE]: undefined }));
   }
 
   /** Adds the causes that still hold to a decision. It needs a commit if they change, also if the machine does not. */
@@ -117,6 +135,16 @@ export class StuckTracker {
         return (deadlines[source.deadline] ?? Infinity) <= source.failedAt;
       case 'invocation':
         return machine?.actors?.[source.ref]?.isInvocation === true;
+      case 'attempts':
+        return machine?.actors?.[source.ref] !== undefined && !machine.actors[source.ref]!.status;
+      case 'effect': {
+        // A machine can repeat an effect by way of a state that only waits.
+        const isRetrying = message.origin.type === 'timer' || message.origin.type === 'result';
+        const mayRun = !after.actor.settled || Object.keys(deadlines).some((id) => !isKernelTimer(id));
+        return (
+          !this.recovered.has(source.name) && mayRun && (isRetrying || sameJson(before.actor.value, value))
+        );
+      }
       case 'outbox':
         return outboxOf(after)?.messages?.some(({ sequence }) => sequence === source.sequence) === true;
       case 'record':
@@ -155,7 +183,10 @@ export class StuckTracker {
     } catch (error) {
       // A newer version is left to the replicas that can read it.
       if (error instanceof TroupeError) return;
-      const cause = this.causeOf({ type: 'record' }, 'Unreadable', `upgrades: ${messageOf(error)}`, error);
+      const cause = this.causeOf(
+        { type: 'record' },
+        { reason: 'Unreadable', text: `upgrades: ${messageOf(error)}`, thrown: error },
+      );
       const causes = withCause(actor.stuck ?? [], cause);
       if (causes === actor.stuck || !this.owner.host.owns(this.owner.actor.id)) return;
       const message = hostMessage(this.owner.host.nextId(), { type: MARK });
@@ -165,20 +196,16 @@ export class StuckTracker {
     }
   }
 
-  private causeOf(
-    source: StuckSource,
-    reason: StuckCause['reason'],
-    text: string,
-    thrown: unknown,
-  ): StuckCause {
-    const stack = (thrown as { stack?: unknown } | null | undefined)?.stack;
-    return {
-      source,
-      since: timestamp(this.owner.host.world.clock.now()),
-      reason,
-      message: text.slice(0, MAX_MESSAGE_LENGTH),
-      ...(typeof stack === 'string' && { stack: framesOf(stack) }),
-    };
+  private causeOf(source: StuckSource, found: Finding): StuckCause {
+    const { host, definition } = this.owner;
+    return causeFrom(source, found, timestamp(host.world.clock.now()), definition.announced().id);
+  }
+
+  private nameOf(source: StuckSource, record: ActorRecord | undefined): string | undefined {
+    if (source.type === 'timer') return workName(timerEventType(record?.actor.machine, source.deadline));
+    if (source.type === 'event') return source.event;
+    const isStored = source.type === 'invocation' && record?.actor.machine?.actors?.[source.ref];
+    return isStored ? workNameOf(record, source.ref, this.owner.definition).name : undefined;
   }
 
   private warn(error: unknown): void {
@@ -198,6 +225,7 @@ function sourceOf({ origin, event }: ActorMessage, nowMs: number): StuckSource |
 
 function reasonOf(error: TroupeError): StuckCause['reason'] {
   if (error.cause instanceof NotJsonError) return 'NotStorable';
+  if (error.cause instanceof AppendTooLarge) return 'TooLarge';
   return error.code === 'STEP_FAILED' ? 'StepFailed' : error.code === 'TOO_LARGE' ? 'TooLarge' : 'Refused';
 }
 
@@ -209,13 +237,4 @@ function withCause(causes: readonly StuckCause[], added: StuckCause): readonly S
   if (!earlier) return causes.length < MAX_CAUSES ? [...causes, added] : causes;
   if (earlier.reason === added.reason) return causes;
   return causes.map((one) => (one === earlier ? { ...added, since: earlier.since } : one));
-}
-
-/** A stack starts with the message, which can be of any length. */
-function framesOf(stack: string): string {
-  const start = Math.max(0, stack.search(/^ +at /m));
-  return stack
-    .slice(start, start + MAX_STACK_LENGTH)
-    .split('\n', MAX_FRAMES)
-    .join('\n');
 }

@@ -139,8 +139,8 @@ export class Callers {
 }
 
 /** True for the result of a handler, and for the timeout of an attempt. */
-export function mayEndCall({ origin: { type } }: ActorMessage): boolean {
-  return type === 'report' || type === 'timer';
+export function mayEndCall({ origin: { type }, event }: ActorMessage): boolean {
+  return type === 'report' || type === 'timer' || event.type === 'actor.cancel';
 }
 
 /** An outbox takes an applied event for a success, but a handler whose outcome is lost may have thrown. */

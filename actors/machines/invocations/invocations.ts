@@ -8,18 +8,19 @@ import { failureTitle } from '../../../messaging/history.ts';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import { type LoadedRecord, objectAttributes, type Ref } from '../../runtime/index.ts';
+import { type LoadedRecord, objectAttributes, type Ref, type StuckSource } from '../../runtime/index.ts';
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { callErrorHook, reportError, runUserCode, shortMessageOf, stackOf } from '../effects/user-code.ts';
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
+import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
 import { isPromiseLogic, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 import { Starts } from './starts.ts';
-import { traceOfWork, type WorkName, workNameOf } from './work.ts';
+import { hasTimeLimit, traceOfWork, type WorkName, workNameOf } from './work.ts';
 
 /** The events that are kept for a callback that has not started yet. */
 const MAX_EARLY_EVENTS = 1_000;
@@ -51,6 +52,7 @@ interface Run {
 /** What the invocations use of their activation. */
 export interface InvocationOwner extends DurableOwner {
   readonly effects: EffectRunner;
+  readonly stuck: { mark(source: StuckSource, found: Finding): void };
 }
 
 export class Invocations implements StepRuntime {
@@ -81,6 +83,11 @@ export class Invocations implements StepRuntime {
       report: (report) => this.report(report),
       stopsMachine: (report) => this.stopsMachine(report),
       warn: (reason, message) => this.warn(reason, message),
+      keepsCrashing: (ref, text) =>
+        owner.stuck.mark(
+          { type: 'invocation', ref },
+          { reason: 'KeepsFailing', text, name: this.runs.get(ref)?.work.name },
+        ),
     });
     this.reports = new Reports({
       clock: host.world.clock,
@@ -208,7 +215,7 @@ export class Invocations implements StepRuntime {
   private launch(run: Run, isRestart: boolean): void {
     const events = run.earlyEvents!;
     run.earlyEvents = undefined;
-    run.allowHandover = this.delayHandover();
+    run.allowHandover = this.delayHandover(() => this.watchForHang(run));
     if (run.logic === 'promise')
       run.allowMove = this.host.departures.begin(this.owner.actor.id, run.work.name);
     if (this.host.world.tracer) this.startSpan(run);
@@ -229,6 +236,26 @@ export class Invocations implements StepRuntime {
       this.warn('InvocationFailed', `${run.id} cannot start: ${messageOf(error)}`);
     }
     for (const event of events) this.forward(run.ref, event);
+  }
+
+  /** A callback may never end, and an `askActor` waits in the outbox, which reports its own delay. */
+  private watchForHang({ ref, logic, work, ended }: Run): void {
+    const { definition, stuck } = this.owner;
+    if (logic !== 'promise' || ended.signal.aborted) return;
+    const timer = this.host.world.clock.after(STUCK_AFTER_MS, () => {
+      if (orElse(true, () => hasTimeLimit(this.current.record, ref, definition))) return;
+      stuck.mark({ type: 'invocation', ref }, noResultOf(work.name));
+    });
+    ended.signal.addEventListener('abort', () => timer.cancel());
+  }
+
+  /** Offers a waiting result again now. Without one, or with `runsAgain`, the invocation restarts with its key. */
+  repeat(ref: Ref, runsAgain: boolean): void {
+    const keepsResult = !runsAgain && this.hasResult(ref);
+    this.reports.endDelay(ref, keepsResult);
+    if (keepsResult) return;
+    this.stop(ref);
+    this.start(ref);
   }
 
   private startSpan(run: Run): void {
@@ -321,14 +348,17 @@ export class Invocations implements StepRuntime {
   }
 
   /** A handover lets recent work finish. It does not wait for an older invocation, which may never end. */
-  private delayHandover(): () => void {
+  private delayHandover(onLate?: () => void): () => void {
     let end: (() => void) | undefined = this.owner.actor.begin();
     const allow = () => {
       timer.cancel();
       end?.();
       end = undefined;
     };
-    const timer = this.host.world.clock.after(this.host.limits.releaseMs, allow);
+    const timer = this.host.world.clock.after(this.host.limits.releaseMs, () => {
+      allow();
+      onLate?.();
+    });
     return allow;
   }
 

@@ -1,10 +1,10 @@
 // Sends the results and events of one actor's invocations to its mailbox: one at a time, in order, and again while the
 // store or the mailbox cannot take them. The events that wait behind an event may share its commit.
 
-import type { Clock } from '../../../messaging/ports.ts';
+import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ActorMessage, ActorReply, Origin } from '../../runtime/index.ts';
+import type { ActorMessage, ActorReply, Origin, Ref } from '../../runtime/index.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type Report, type ReportEvent, reportId } from '../xstate/protocol.ts';
 
@@ -43,6 +43,8 @@ interface Pending {
 export class Reports {
   private readonly options: ReportsOptions;
   private readonly queue: Pending[] = [];
+  /** By invocation: the result that could not be stored, and waits for its next attempt. */
+  private readonly delayed = new Map<Ref, { readonly timer: Timer; repeat(): void }>();
   private id: string | undefined;
   private count = 0;
   private bytes = 0;
@@ -58,6 +60,14 @@ export class Reports {
     if (bytes > 0 && (this.queue.length >= MAX_REPORTS || this.bytes + bytes > MAX_BYTES)) return false;
     this.enqueue(type, report, bytes, 0);
     return true;
+  }
+
+  /** Sends a delayed result now, or drops it. */
+  endDelay(from: Ref, isWanted: boolean): void {
+    const delayed = this.delayed.get(from);
+    this.delayed.delete(from);
+    delayed?.timer.cancel();
+    if (isWanted) delayed?.repeat();
   }
 
   private enqueue(type: string, report: Report, bytes: number, failures: number): void {
@@ -112,8 +122,13 @@ export class Reports {
       // The activation has reported an exception of the machine already.
       if (reply.error.code !== 'STEP_FAILED') onRefused(pending.event.type, reply.error);
       // The state would wait forever without its result. Later reports go first, since they may change the context.
-      if (isResult(report))
-        clock.after(delayMs, () => this.enqueue(pending.event.type, report, 0, pending.failures));
+      if (!isResult(report)) return;
+      const repeat = () => this.enqueue(pending.event.type, report, 0, pending.failures);
+      this.endDelay(report.from!, false);
+      this.delayed.set(report.from!, {
+        repeat,
+        timer: clock.after(delayMs, () => this.endDelay(report.from!, true)),
+      });
       return;
     }
   }

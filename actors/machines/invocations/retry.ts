@@ -76,6 +76,7 @@ interface RetryArgs {
 
 interface KnownPolicy {
   readonly attempts: number;
+  readonly timeoutMs: number | undefined;
   /** The error of an attempt that has timed out. */
   timeout(): TroupeError;
 }
@@ -131,7 +132,9 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   policy: RetryPolicy = {},
 ): Logic {
   checkDefinition(isPlainObject(policy) ? RETRY_OPTIONS : tolerated(RETRY_OPTIONS), policy, 'withRetry');
-  const { attempts = 3, timeoutMs, retryIf = () => true } = policy;
+  const { attempts = 3, timeoutMs, retryIf: mayRetry = () => true } = policy;
+  const retryIf = (error: unknown) =>
+    !(hasCode(error, 'CONFLICT') && error.details.cancelled) && mayRetry(error);
   const timeout = () => new TroupeError('TIMEOUT', `the attempt did not finish within ${timeoutMs} ms`);
   // The error is thrown on an event of its own, because xstate does not stop the children of a machine that throws.
   const onFailure = (errorOf: (event: AnyEventObject) => unknown) => [
@@ -185,7 +188,7 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
     config as UnknownMachineConfig,
     { actors: { [ATTEMPT]: logic }, delays } as Implementations,
   );
-  policies.set(machine, { attempts, timeout });
+  policies.set(machine, { attempts, timeoutMs, timeout });
   return machine as unknown as Logic;
 }
 

@@ -31,6 +31,7 @@ export interface StartsOptions extends DurableOwner {
   report(report: Report): void;
   stopsMachine(report: Report): boolean;
   warn(reason: string, message: string): void;
+  keepsCrashing(ref: Ref, text: string): void;
 }
 
 export interface Start {
@@ -112,7 +113,7 @@ export class Starts {
 
   /** Returns true if it waits for more than its commit. */
   private restart(work: Work): boolean {
-    const { host, definition, report, stopsMachine, warn } = this.options;
+    const { host, definition, report, stopsMachine, warn, keepsCrashing } = this.options;
     const { count, strikes = 0 } = this.restartsOf(work);
     const excess = strikes - definition.invocations.crashLimit;
     if (excess < 0) return this.restartInTurn(work);
@@ -127,6 +128,7 @@ export class Starts {
     }
     const delayMs = Math.min(BACK_OFF_MS * 4 ** excess, MAX_BACK_OFF_MS);
     warn('InvocationBackOff', `"${work.name}" starts again in ${delayMs / 1_000} s: ${cause}`);
+    keepsCrashing(work.ref, cause);
     const timer = host.world.clock.after(delayMs, () => this.restartInTurn(work));
     work.ended.addEventListener('abort', () => timer.cancel());
     return true;

@@ -6,6 +6,7 @@ import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { HANDLER, runningCallOf } from '../record/stored-call.ts';
 import { ROOT } from '../record/stored-machine.ts';
+import { activeMachines } from '../xstate/declarations.ts';
 import { ATTEMPT, isInline } from '../xstate/invoke-identity.ts';
 import { policyOf } from './retry.ts';
 
@@ -51,6 +52,21 @@ export function finishedWorkName(before: ActorRecord, after: ActorRecord, type: 
 
 function authorsNameOf({ id, src }: { readonly id: string; readonly src: string }): string {
   return isInline(src) ? id.replace(POSITION, '') : src;
+}
+
+/** True if a `timeoutMs`, or an `after` of the invoking state or one around it, says how long it may run. */
+export function hasTimeLimit(
+  { actor }: ActorRecord,
+  ref: Ref,
+  { stepper: { charts } }: DurableDefinition,
+): boolean {
+  const work = workRefOf(actor.machine, ref);
+  if (policyOf(charts.logicOf(actor.machine, work))?.timeoutMs !== undefined) return true;
+  const { id, parent } = actor.machine!.actors![work]!;
+  const { nodes = [] } = activeMachines(charts, actor).find((one) => one.ref === parent) ?? {};
+  let node = nodes.find(({ invoke }) => invoke.some((one) => one.id === id));
+  while (node && node.after.length === 0) node = node.parent;
+  return node !== undefined;
 }
 
 /** The traceparent of the step that started the invocation, or its first attempt. */

@@ -30,6 +30,7 @@ export function shapeText({ object, actor }: ActorRecord): string {
       version,
       hasSpec: Object.keys((object as { spec?: object }).spec ?? {}).length > 0,
       hasDeferred: actor.deferred !== undefined,
+      hasFailure: actor.failedMachine && true,
       root: isOrdinary ? machineShape(actor, 0, own) : undefined,
     } satisfies Shape);
     return text.length <= MAX_LENGTH ? text : JSON.stringify({ release: release.digest, version });

@@ -8,7 +8,7 @@ import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts'
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, inputPagesOf, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
-import { ROOT } from '../record/stored-machine.ts';
+import { isUnlistedFailure, ROOT } from '../record/stored-machine.ts';
 import { checkEffects } from '../upgrades/match-effects.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';
 import { leaves } from '../upgrades/state-graph.ts';
@@ -89,7 +89,7 @@ export function needsUpgradeNow(
 ): boolean {
   if (!isOutdated(stored, definition)) return false;
   // Only its activation has the whole record.
-  if (inputPagesOf(stored).length > 0) return true;
+  if (inputPagesOf(stored).length > 0 || isUnlistedFailure(stored)) return true;
   try {
     const record = inNewestVersion(stored, definition, '');
     const { object, actor } = record;

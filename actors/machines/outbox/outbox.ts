@@ -1,11 +1,12 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
 // outcome, and only then sends the next. The receiver gets an ack for the last one (runtime/ledger/deliveries.ts). All
 // state that matters is in the record, so the next owner continues after a crash.
+
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { staleStamp, staleStampRevision } from '../../../messaging/outcome.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { fromStatus } from '../../../schemas/errors.ts';
+import { fromStatus, type Status } from '../../../schemas/errors.ts';
 import {
   ACK_DELAY_MS,
   type ActorHandle,
@@ -25,6 +26,7 @@ import { storeFailedCall } from '../failures/failed-calls.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callId, callOf, laneOf } from '../record/stored-outbox.ts';
+import { STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isOverload, RetryLine } from './retry-line.ts';
@@ -38,10 +40,13 @@ const MAX_RETRY_MS = 5_000;
 const CHECK_AFTER_FAILURES = 6;
 /** The lanes of a fan-out fail together, and share a warning. */
 const WARNING_INTERVAL_MS = 5_000;
-/** The actor is stuck when a message has failed for this long. A deploy of its receiver takes less. */
-const BLOCKED_AFTER_MS = 5 * 60_000;
 
-type OnBlocked = (sequence: number, text: string) => void;
+/** What the outbox needs of its actor's machine. */
+export interface OutboxHooks {
+  onBlocked(sequence: number, text: string): void;
+  /** True if the machine would take a transition on `outbox.failed`, and so may compensate for the message. */
+  handlesFailure(message: OutboxMessage, refusal: Status): boolean;
+}
 
 interface Lane {
   readonly name: string;
@@ -61,7 +66,7 @@ interface Lane {
 export class Outbox {
   private readonly actor: ActorHandle;
   private readonly host: Runtime;
-  private readonly onBlocked: OnBlocked;
+  private readonly hooks: OutboxHooks;
   private readonly transport: Transport;
   private readonly writer: ProgressWriter;
   private readonly lanes = new Map<string, Lane>();
@@ -78,8 +83,8 @@ export class Outbox {
   private uid = '';
   private revision = 0;
 
-  constructor(actor: ActorHandle, host: Runtime, onBlocked: OnBlocked) {
-    this.onBlocked = onBlocked;
+  constructor(actor: ActorHandle, host: Runtime, hooks: OutboxHooks) {
+    this.hooks = hooks;
     this.actor = actor;
     this.host = host;
     this.transport = new Transport(host, actor);
@@ -189,8 +194,11 @@ export class Outbox {
       });
     }
     const head = this.head(lane);
-    if (head && isCheckDue(lane) && clock.monotonic() - lane.failingSince! >= BLOCKED_AFTER_MS)
-      this.onBlocked(head.sequence, `cannot deliver to ${'to' in head ? head.to : head.subject}: ${message}`);
+    if (head && isCheckDue(lane) && clock.monotonic() - lane.failingSince! >= STUCK_AFTER_MS)
+      this.hooks.onBlocked(
+        head.sequence,
+        `cannot deliver to ${'to' in head ? head.to : head.subject}: ${message}`,
+      );
   }
 
   private deliverInLine(lane: Lane): Promise<void> {
@@ -335,7 +343,10 @@ export class Outbox {
         : [actor.id, { type: 'publish', ...publication }];
     const failed = { event, id: `${uid}-${sequence}`, from: actor.key };
     const content = 'to' in message ? { to, event } : { publication: publication as Publication };
+    const isReported =
+      !callOf(message) && !error.details.refused && this.hooks.handlesFailure(message, refusal!);
     await storeDeadLetter(this.host, {
+      final: callOf(message) ? 'Answered' : isReported ? 'Reported' : undefined,
       ...content,
       id: failed.id,
       owner: actor.id,

@@ -8,7 +8,12 @@ import { bytesOf } from './stored-outbox.ts';
 
 /** Each commit writes the open page again. A smaller one would save little, and need more keys and reads. */
 const PAGE_BYTES = 768;
-export const MAX_APPEND_BYTES = 128 * 1024;
+/** As for an input. The record must also fit in a NATS message. */
+export const LOG_LIMITS = { appendBytes: 1024 * 1024 };
+/** Further entries wait while the record would hold more than this. */
+export const MAX_WAITING_BYTES = 128 * 1024;
+
+export class AppendTooLarge extends RangeError {}
 
 /** Removes all but the newest `keep` entries, or those up to and including the position `through`. */
 export type LogTrim = { readonly keep: number } | { readonly through: number };
@@ -44,9 +49,9 @@ export function appendedBytes(changes: readonly LogChange[]): number {
 }
 
 export function checkAppendedBytes(bytes: number): void {
-  if (bytes > MAX_APPEND_BYTES)
-    throw new RangeError(
-      `${bytes} bytes are appended to the log at once, and the limit is ${MAX_APPEND_BYTES}`,
+  if (bytes > LOG_LIMITS.appendBytes)
+    throw new AppendTooLarge(
+      `${bytes} bytes are appended to the log at once, and the limit is ${LOG_LIMITS.appendBytes}`,
     );
 }
 

@@ -108,9 +108,22 @@ export function wantedInvocations(record: ActorRecord | undefined): readonly Ref
   return invocationsOf(quarantine || outboxOf(record)?.isDeleted ? undefined : machine);
 }
 
+/** True if an error has stopped the machine, and no operator has given it up. */
+export function hasFailed({ actor }: ActorRecord): boolean {
+  return actor.machine?.status === 'error' && !actor.failedMachine?.isCancelled && !actor.outgoing?.isDeleted;
+}
+
+// COMPAT(0.5.0): it stores a failed machine without the `Stuck` condition, which an upgrade adds.
+export function isUnlistedFailure(record: ActorRecord): boolean {
+  return hasFailed(record) && !record.actor.failedMachine && !record.actor.quarantine;
+}
+
 /** True if a user's actor must be in memory. */
 export function needsActivation(record: ActorRecord | undefined): boolean {
-  return wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined;
+  if (!record) return false;
+  return (
+    wantedInvocations(record).length > 0 || record.actor.stuck !== undefined || isUnlistedFailure(record)
+  );
 }
 
 /**
@@ -129,6 +142,7 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
       actor.settled &&
       !actor.quarantine &&
       !actor.stuck &&
+      !hasFailed(record) &&
       // Its owner must notice the resume.
       !actor.isPaused &&
       (!actor.outgoing || !isPending(actor.outgoing)) &&

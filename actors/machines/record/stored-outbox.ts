@@ -1,7 +1,7 @@
 // The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
 // Pure.
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Call, CallLog, NewMessage, StoredOutbox } from '../../runtime/index.ts';
 
@@ -31,6 +31,11 @@ export function laneOf(message: NewMessage): string {
 
 export function callOf(message: NewMessage): Call | undefined {
   return 'to' in message ? message.call : undefined;
+}
+
+/** True for a message that is not sent, but becomes a dead letter. */
+export function isLetter(message: NewMessage): boolean {
+  return 'to' in message && message.failure !== undefined;
 }
 
 export function callId({ run, name, index }: Call): string {
@@ -74,4 +79,13 @@ export function withCallsOf(outbox: StoredOutbox, isActive: (run: string) => boo
   if (!outbox.calls) return outbox;
   const kept = Object.entries(outbox.calls).filter(([run]) => isActive(run));
   return { ...outbox, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };
+}
+
+/** Drops the calls that have failed without a decision of their receiver, so that the next run makes them again. */
+export function withoutFailedCalls(logs: Readonly<Record<string, CallLog>>): Record<string, CallLog> {
+  const hasFailed = ({ count, skipped, results }: CallLog) => {
+    const error = results?.[0]?.refusal && fromStatus(results[0].refusal);
+    return count === 1 && (skipped || (error && !error.details.refused && !error.details.applied));
+  };
+  return Object.fromEntries(Object.entries(logs).filter(([, log]) => !hasFailed(log)));
 }

@@ -1,12 +1,16 @@
 // Derives the names of a step's new children from the cause of that step. An idempotency key is a digest of the actor's
 // uid and such a name, so work that is repeated after the store went back gets its former key, and other work gets a
 // new one. A counter would go back with the store, unnoticed (docs/decisions/0081-keys-from-causes.md). Pure.
+
 import type { AnyActorLogic } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import type {
   ActorMessage,
   ActorRecord,
   Cause,
+  FailedRun,
   Ref,
   StoredCauses,
   StoredMachine,
@@ -25,12 +29,23 @@ export const REF_BASE = 2 ** 44;
 const ROUND_SIZE = 32;
 const SEEN_LENGTH = 5;
 
-export function causeOf({ origin, id }: ActorMessage, before?: ActorRecord): Cause {
+export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRecord): Cause {
   const { type, identity } = origin;
   if (type === 'stream' || type === 'outbox') return { type: 'once', id };
   if (type === 'timer') return { type: 'reusable', id: `${before?.actor.deadlines[origin.deadline]}` };
   const hasKey = identity === 'key' || (typeof identity === 'object' && identity.hasKey);
+  if (hasKey && typeof options?.run === 'string') return { type: 'reusable', id, run: options.run };
   return hasKey ? { type: 'reusable', id } : { id };
+}
+
+/** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */
+export function failedRunIn(text: string): FailedRun {
+  const { ref, cause, calls } = orElse({}, () => JSON.parse(text) ?? {});
+  const isLog = (log: unknown) => isPlainObject(log) && typeof log.count === 'number' && !log.skipped;
+  const hasCalls = calls === undefined || (isPlainObject(calls) && Object.values(calls).every(isLog));
+  if (Number.isFinite(ref) && ref > 0 && typeof (cause ?? '') === 'string' && hasCalls)
+    return { ref, cause, calls };
+  throw new TroupeError('BAD_REQUEST', 'the `run` of the dead letter is not valid');
 }
 
 export function digestOfCause(...parts: readonly unknown[]): string {
@@ -65,6 +80,8 @@ export class StepNames {
   /** The next value of {@link StoredMachine.causes}. */
   readonly stored: StoredCauses;
   private readonly seed: string;
+  /** The name for the first child, if the step repeats a failed call. */
+  private former: ChildName | undefined;
   private readonly counts = new Map<string, number>();
   private readonly keys: KeyRule | undefined;
 
@@ -78,9 +95,10 @@ export class StepNames {
   ) {
     const origin = given && 'message' in given ? given : undefined;
     this.keys = given?.rules;
-    const { type, id }: Cause = origin
+    const { type, id, run }: Cause = origin
       ? (causeOfResult(charts, event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before))
       : { type: 'once', id: `upgrade ${machine?.sequence ?? 0}` };
+    this.former = run === undefined ? undefined : failedRunIn(run);
     const counters = `${(machine?.sequence ?? 0) % REF_BASE}.${outboxOf(origin?.before)?.sequence ?? 0}`;
     this.stored = machine?.causes ?? { since: counters };
     // One message can take several steps, as when it creates its actor, and two timers can be due at once.
@@ -92,6 +110,9 @@ export class StepNames {
 
   /** Names the next child that runs this logic. */
   child(src: string, logic: AnyActorLogic): ChildName {
+    const { former } = this;
+    this.former = undefined;
+    if (former) return { ref: former.ref, cause: former.cause };
     const digest = sha256(this.next(src));
     const work = withoutRetry(logic);
     const ref = 2 * REF_BASE + Number.parseInt(digest.slice(0, 13), 16);

@@ -1,7 +1,7 @@
 // What passes between the pure step of a user's machine and the code that runs after the commit.
 
 import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
-import type { Ref, Restarts } from '../../runtime/index.ts';
+import type { Ref, Restarts, StoredOutbox } from '../../runtime/index.ts';
 import type { LogChange } from '../record/stored-log.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { Charts } from './charts.ts';
@@ -28,6 +28,10 @@ export const LOG_TARGET = {} as AnyActorRef;
 
 /** An effect whose parameter is a function of the {@link StepRuntime}. */
 export const LOCAL = 'troupe.local';
+
+/** An effect with {@link RestoredRuns}, which the same commit adds to the outbox. */
+export const RESTORE_RUNS = 'troupe.restoreRuns';
+export type RestoredRuns = Pick<StoredOutbox, 'slots' | 'calls'>;
 
 /** The operations that a step can request from its activation. */
 export interface StepRuntime {

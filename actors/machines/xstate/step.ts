@@ -29,6 +29,8 @@ export interface Effect extends ActorEffect {
   readonly traceparent?: string;
   /** Marks the exit of a state that has entry effects. */
   readonly exits?: string;
+  /** For the announcement that an error has stopped the machine: that error, which still has its stack. */
+  readonly thrown?: unknown;
 }
 
 /** The result of a step: the new state, with the requested effects and deadlines. */

@@ -265,7 +265,7 @@ function progressOf(
 function failureEffects(error: unknown): Effect[] {
   const message = messageOf(error);
   return [
-    { type: 'announce', params: { fact: 'failed', message } },
+    { type: 'announce', params: { fact: 'failed', message }, thrown: error },
     {
       type: 'note',
       params: { type: 'Warning', reason: 'MachineFailed', message: `unhandled error: ${message}` },

@@ -11,6 +11,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { erase } from '../operations/erase.ts';
 import { type OperationRequest, operate } from '../operations/operate.ts';
+import { repair } from '../operations/repair.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
@@ -47,6 +48,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
       options,
     },
   };
+  if (verb === 'retry' || verb === 'cancel') return repair(host, operation);
   return verb === 'erase' ? erase(host, operation, request.events) : operate(host, operation);
 }
 

@@ -4,7 +4,7 @@
 // A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
 
 import { HEADER } from '../../../messaging/envelope.ts';
-import { type ActorId, isCustomPlural, keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, isCustomPlural, isUnboundedPlural, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
@@ -145,7 +145,7 @@ export class ReadHandler {
       maxBytes: pageBytes(bus) / (kind.convertAll ? 2 : 1),
     };
     const isLarge = view.idle.summaryIfLarge(kind.plural) !== undefined;
-    if (position ? isStorePosition(position.after) && isCustomPlural(kind.plural) : isLarge)
+    if (position ? isStorePosition(position.after) && isUnboundedPlural(kind.plural) : isLarge)
       return { value: await pageFromStore(source, kind, revision, request) };
     // A list that began in key order also ends in it.
     if (isLarge) await view.idle.load(kind.plural);

@@ -17,7 +17,8 @@ const ofViews = new WeakMap<View, IndexedFields>();
 
 export function indexedFields(view: View): IndexedFields {
   if (ofViews.has(view)) return ofViews.get(view)!;
-  const indexed: IndexedFields = { byPlural: new Map(), schemas: {} };
+  // COMPAT(0.5.0): it does not index dead letters, and its checkpoint shows that by lacking their schema.
+  const indexed: IndexedFields = { byPlural: new Map(), schemas: { deadletters: 'receiver' } };
   ofViews.set(view, indexed);
   view.onEach([definitionKind.plural], ({ key, now }) => {
     const plural = storagePlural(idOfKey(key).name);

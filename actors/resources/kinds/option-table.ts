@@ -25,7 +25,7 @@ import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
 import type { RequestIdOptions } from './request-ids.ts';
 import { OPERATIONS, type UserAdmission, type UserScale } from './user-admission.ts';
 import type { Options } from './user-options.ts';
-import { isCodec } from './user-schema.ts';
+import { isCodec, retentionMsOf } from './user-schema.ts';
 
 const isFunction = (value: unknown) => typeof value === 'function';
 const [callback, string] = [ofType('function'), ofType('string')];
@@ -104,6 +104,10 @@ export const KIND_OPTIONS = fields<Options>({
     ),
   ),
   log: must('the result of defineLog', (log) => isPlainObject(log) && isFunction(log.append)),
+  deadLetterRetention: must(
+    'a duration of at least "1h"',
+    (value) => Number(retentionMsOf(value)) >= 3_600_000,
+  ),
   requestIds: fields<RequestIdOptions>({
     retention: mandatory(checkedLater('a duration')),
     maxBytes: checkedLater('a whole number'),

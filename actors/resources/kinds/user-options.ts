@@ -185,6 +185,8 @@ export interface UserKindOptions<
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
   readonly requestIds?: RequestIdOptions;
+  /** The age before which no limit deletes a dead letter of this kind, such as `'2160h'`. Default: 30 days. */
+  readonly deadLetterRetention?: number | string;
   /** The release of Troupe whose behaviour the kind gets where releases differ. Default: `'0.5'`. */
   readonly compatibility?: '0.3' | '0.4' | '0.5';
   /**

@@ -10,12 +10,14 @@ import {
   standardShape,
   structuralSchemaOf,
 } from '../../../schemas/custom/standard-schema.ts';
+import { DEAD_LETTER_RETENTION } from '../../../schemas/dead-letter.ts';
 import { describe } from '../../../schemas/describe.ts';
 import type { Kind, ScalePaths } from '../../../schemas/kind.ts';
 import { objectMeta, objectOf } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { anything, text } from '../../../schemas/scalars.ts';
 import { struct } from '../../../schemas/shape.ts';
+import { parseDuration } from '../../../schemas/time.ts';
 import { validate } from '../../../schemas/validate.ts';
 import type { Codec, Options } from './user-options.ts';
 
@@ -41,6 +43,10 @@ export function schemaFor({ kind, spec }: Options, crd: CustomResourceDefinition
     hasOpaqueIds: true,
     codec: struct(kind, required, { spec: anything, status: anything }),
   };
+}
+
+export function retentionMsOf(value: unknown): number | undefined {
+  return typeof value === 'string' ? parseDuration(value) : typeof value === 'number' ? value : undefined;
 }
 
 function specSchema(spec: Codec | undefined): JsonSchema {
@@ -78,10 +84,12 @@ export function crdFor(options: Options, scale: ScalePaths | undefined): CustomR
       { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' },
     ],
   };
+  const retentionMs = retentionMsOf(options.deadLetterRetention);
+  const retention = retentionMs && { [DEAD_LETTER_RETENTION]: String(retentionMs) };
   const definition = {
     apiVersion: definitionKind.apiVersion,
     kind: definitionKind.kind,
-    metadata: { name: `${plural}.${group}`, annotations: { [HOSTED]: 'true' } },
+    metadata: { name: `${plural}.${group}`, annotations: { [HOSTED]: 'true', ...retention } },
     spec: {
       group,
       names: { kind, plural, shortNames, categories },

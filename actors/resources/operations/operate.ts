@@ -12,7 +12,7 @@ import { onCodes, retry } from '../../../messaging/retry.ts';
 import { mayHaveDuplicates } from '../../../messaging/session.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -53,8 +53,6 @@ export interface OperationRequest {
 /** Errors: `BAD_REQUEST`, `NOT_FOUND`, `CONFLICT`, `INVALID`, and those of the store. */
 export async function operate(host: ResourceHost, request: OperationRequest): Promise<ActorResponse> {
   const { operation, id, body } = request;
-  if (operation === 'retry' || operation === 'cancel')
-    throw new TroupeError('UNSUPPORTED', `${operation} is not served yet`);
   const edit = operation === 'edit' ? checkedEdit(body) : checkedOptions(operation, body);
   const warnings = (edit.state ?? edit.context) === undefined ? [] : await checkEdit(host, request, edit);
   const policy = { maxAttempts: host.limits.commitAttempts, retryIf: onCodes('STALE_REVISION') };

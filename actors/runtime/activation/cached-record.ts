@@ -2,7 +2,7 @@
 // compare-and-set and invalidates it. The cache can be stale; only the next compare-and-set confirms it.
 
 import { MAX_HISTORY, MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
-import { type ActorId, isCustomPlural } from '../../../messaging/identity.ts';
+import { type ActorId, isCustomPlural, isUnboundedPlural } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -308,7 +308,7 @@ export class CachedRecord {
 
   private indexedOf(record: ActorRecord | undefined): Indexed | undefined {
     const { plural } = this.id;
-    return isCustomPlural(plural) ? indexedOf(this.host.index.rules, plural, record) : undefined;
+    return isUnboundedPlural(plural) ? indexedOf(this.host.index.rules, plural, record) : undefined;
   }
 
   private async write(

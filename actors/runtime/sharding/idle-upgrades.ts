@@ -171,7 +171,9 @@ export class IdleUpgrades {
     const samples = await store.read(index, signal);
     if (!samples) return void (await this.upgradeRecords(plural, release, new Map(), visitor));
     const own = release.digest();
-    const isBehind = ({ shape }: Sample) => (shape.version ?? 1) < visitor.version;
+    // COMPAT(0.5.0): the machines that have failed under it have no `Stuck` condition until they are stored again.
+    const isBehind = ({ shape }: Sample) =>
+      (shape.version ?? 1) < visitor.version || (shape.root?.status === 'error' && !shape.hasFailure);
     const others = [...samples].filter(([, sample]) => sample.shape.release !== own || isBehind(sample));
     const isSettled = ({ shape, pass }: Sample) => {
       const checkedBy = shards.every((shard) => pass?.shards.includes(shard)) ? pass?.release : undefined;

@@ -3,7 +3,7 @@
 // Users' kinds can have millions of keys, so only their recent and their large values are kept exactly. The other keys
 // go into Bloom filters, at two bytes each. A write to such a key obsoletes everything before it, at an estimated size.
 // A false positive costs one removal that finds nothing.
-import { hashOf, isCustomPlural } from '../../../messaging/identity.ts';
+import { hashOf, isUnboundedPlural } from '../../../messaging/identity.ts';
 import { pluralOf } from './view-entry.ts';
 
 export interface CurrentValue {
@@ -41,15 +41,15 @@ export class CurrentValues {
 
   /** Records a write, and returns the value that it has replaced, if any. */
   replace(key: string, written: CurrentValue, isDeletion: boolean): CurrentValue | undefined {
-    const isCustom = isCustomPlural(pluralOf(key));
+    const isUnbounded = isUnboundedPlural(pluralOf(key));
     const before = this.exact.get(key) ?? this.recent.get(key) ?? this.older.get(key);
     this.exact.delete(key);
     this.recent.delete(key);
     this.older.delete(key);
     if (!isDeletion)
-      (isCustom && written.sizeBytes <= SMALL_BYTES ? this.recent : this.exact).set(key, written);
-    const isFiltered = !before && isCustom && this.isFiltered(key);
-    if (isFiltered || (isCustom && before)) this.repeats += 1;
+      (isUnbounded && written.sizeBytes <= SMALL_BYTES ? this.recent : this.exact).set(key, written);
+    const isFiltered = !before && isUnbounded && this.isFiltered(key);
+    if (isFiltered || (isUnbounded && before)) this.repeats += 1;
     if (this.recent.size >= this.maxExact / 2) this.moveOldest();
     if (!isFiltered) return before;
     const sizeBytes = Math.max(Math.min(written.sizeBytes, SMALL_BYTES), Math.round(this.meanBytes));

@@ -1,5 +1,5 @@
 // The terms under which the index finds an actor, and the header in which each commit names them. Pure.
-import { isCustomPlural } from '../../../messaging/identity.ts';
+import { isUnboundedPlural } from '../../../messaging/identity.ts';
 import { type ActorRecord, isPending } from './record.ts';
 import { type ShapeRules, shapeDigest } from './shape.ts';
 import { pluralOf } from './view-entry.ts';
@@ -59,9 +59,9 @@ export function wakeTerms({ actor }: ActorRecord, hasRunningWork: boolean): Term
   return first < Number.POSITIVE_INFINITY ? { [WAKE_TERM]: Math.max(0, first) } : NO_TERMS;
 }
 
-/** Only the actors of custom kinds are indexed, since every view holds the others. */
+/** Only custom kinds and dead letters are indexed, since every view holds the other kinds. */
 export function isIndexed(key: string): boolean {
-  return isCustomPlural(pluralOf(key)) && ACTOR_KEY.test(key);
+  return isUnboundedPlural(pluralOf(key)) && ACTOR_KEY.test(key);
 }
 
 /** `record` is undefined for an actor that does not exist. A malformed one is left to its owner. */

@@ -6,7 +6,7 @@ import { decode, encode, encodeText } from '../../../messaging/envelope.ts';
 import type { WorkFailure } from '../../../messaging/history.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
 import type { Entry, Headers } from '../../../messaging/ports.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import type { DeliveryResult } from '../ledger/deliveries.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 import type { ActorEvent } from '../message.ts';
@@ -85,6 +85,10 @@ interface MachineFields {
   readonly deferred?: readonly DeferredEvent[];
   /** Why a user's actor cannot proceed, oldest first. Absent while it can. */
   readonly stuck?: readonly StuckCause[];
+  /** Set while an error has stopped the machine. */
+  readonly failedMachine?: FailedMachine;
+  /** By the ref of a retry machine: the time at which its first attempt failed. */
+  readonly failingSince?: Readonly<Record<Ref, number>>;
   /** By the path of each state that an `ask` has waited for. The machine's states limit their number. */
   readonly visits?: Readonly<Record<string, Visits>>;
 }
@@ -177,6 +181,8 @@ export interface Cause {
    */
   readonly type?: 'once' | 'reusable';
   readonly id: string;
+  /** For a handler's call that is redelivered: its {@link FailedRun} as JSON. */
+  readonly run?: string;
 }
 
 /** Tells apart the uses of a `reusable` cause (machines/xstate/causes.ts). */
@@ -289,12 +295,40 @@ export interface EventMessage {
   /** What the caller waits for. */
   readonly wants?: 'object' | 'reply';
   /** The message is not sent: it becomes the dead letter of the failed call in `event.call`. */
-  readonly failure?: {
-    readonly id: string;
-    readonly from?: string;
-    readonly message: string;
-    readonly isRefusal?: true;
-  };
+  readonly failure?: StoredFailure;
+}
+
+export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'release'> {
+  readonly id: string;
+  readonly from?: string;
+  /** Default: `STEP_FAILED`. */
+  readonly code?: ErrorCode;
+  readonly isRefusal?: true;
+  readonly run?: Cause['run'];
+}
+
+/** What the next run of a failed call needs, so that it repeats no outside work. */
+export interface FailedRun extends Pick<StoredChild, 'cause'> {
+  readonly ref: Ref;
+  readonly calls?: Readonly<Record<string, CallLog>>;
+}
+
+export interface FailedMachine extends Pick<StuckCause, 'since' | 'stack' | 'release' | 'name'> {
+  /** An operator has given it up. */
+  readonly isCancelled?: true;
+  /** Absent if an earlier release has stored the failure. */
+  readonly before?: BeforeFailure;
+}
+
+/** What a machine loses when an error stops it. It keeps its state value and its context. */
+export interface BeforeFailure extends Pick<StoredOutbox, 'slots' | 'calls'>, Pick<MachineFields, 'release'> {
+  readonly machine: StoredMachine;
+  /** By deadline: the milliseconds that were left. */
+  readonly remaining: Readonly<Record<string, number>>;
+  /** The invocation that failed, if one did. */
+  readonly ref?: Ref;
+  /** The failing step has changed the state value, so `machine` has the children of another state. */
+  readonly hasMoved?: true;
 }
 
 export interface Publication {
@@ -331,6 +365,7 @@ export interface DeferredEvent {
   readonly id: string;
   readonly from?: string;
   readonly cause?: Cause['type'];
+  readonly run?: Cause['run'];
   readonly traceparent?: string;
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
@@ -354,7 +389,8 @@ export interface StuckCause {
     | 'Unreadable'
     | 'OutboxBlocked'
     | 'Failed'
-    | 'KeepsFailing';
+    | 'KeepsFailing'
+    | 'NoResult';
   readonly message: string;
   readonly stack?: string;
   readonly release?: string;
@@ -369,6 +405,10 @@ export type StuckSource =
   | { readonly type: 'invocation'; readonly ref: number }
   /** The result of an effect, or a change of related objects. */
   | { readonly type: 'event'; readonly event: string }
+  /** The attempts of the retry machine with this ref. */
+  | { readonly type: 'attempts'; readonly ref: number }
+  /** The entry effect with this name. */
+  | { readonly type: 'effect'; readonly name: string }
   /** The message with this number in the outbox. */
   | { readonly type: 'outbox'; readonly sequence: number }
   /** The stored state itself. */

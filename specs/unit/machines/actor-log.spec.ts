@@ -1,11 +1,14 @@
 // Each actor can have a log, whose entries are stored outside its record.
+
 import { createMachine } from 'xstate';
 import { objectsPage, scanPage } from '../../../actors/cluster/hosting/feed-handler.ts';
+import { LOG_LIMITS } from '../../../actors/machines/record/stored-log.ts';
 import { isLogKey } from '../../../actors/runtime/index.ts';
 import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { defineLog } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { Journal, Lines, linesOf, Room } from '../../support/log-kinds.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
@@ -125,6 +128,7 @@ test('a step that fails appends nothing, and bad input names its cause', async (
   await expect(read()).rejects.toMatchObject({ code: 'NOT_FOUND' });
   await post(['a']);
   await expect(host.run(room.ask({ type: 'veto' }))).rejects.toThrow('no');
+  injectLimits(LOG_LIMITS, { appendBytes: 131_072 });
   await expect(post(linesOf(2, 70_000))).rejects.toThrow('the limit is 131072');
   await expect(host.run(room.send({ type: 'trim', how: { keep: -1 } }))).rejects.toThrow('keep must be');
   await expect(host.run(room.send({ type: 'trim', how: {} as never }))).rejects.toThrow(
@@ -152,6 +156,7 @@ test("a handler's changes are committed with its result", async () => {
   const journal = Journal.of(host.api, 'r');
   await host.run(Promise.all(linesOf(20).map((line) => journal.post([line]))));
   await expect(host.run(journal.fail())).rejects.toThrow('must be JSON');
+  injectLimits(LOG_LIMITS, { appendBytes: 131_072 });
   await expect(host.run(journal.post(linesOf(2, 70_000)))).rejects.toThrow('the limit is 131072');
   expect(await host.run(journal.newest())).toBe('20');
   await host.run(journal.relay('both'));

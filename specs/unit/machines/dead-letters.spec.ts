@@ -56,6 +56,9 @@ test('the events of an actor, a client and a callback are stored, and each is re
     origin: 'actor',
     code: 'STEP_FAILED',
     message: 'add: broken',
+    stack: expect.stringContaining('dead-letters.spec.ts'),
+    release: expect.stringMatching(/^[0-9a-f]{12}$/),
+    final: 'Reported',
     sender: 'senders_actors_troupe_dev.default.a',
     receiver: { kind: INBOXES, namespace: 'default', name: 'main' },
     type: 'add',
@@ -138,17 +141,16 @@ test('a message to a kind that no service can host fails, and one whose service 
   expect((await status(sender)).conditions).toBeUndefined();
 });
 
-test("the limits drop clients' events first, and then the oldest", () => {
+test("the limits drop the oldest copies of clients' errors", () => {
   const letters = [
-    { key: 'old', kind: 'a', bytes: 1, isFromClient: false },
-    { key: 'large', kind: 'b', bytes: 8, isFromClient: false },
-    { key: 'newer', kind: 'b', bytes: 3, isFromClient: false },
-    { key: 'new', kind: 'a', bytes: 1, isFromClient: false },
-    { key: 'client', kind: 'a', bytes: 1, isFromClient: true },
+    { key: 'old', kind: 'a', bytes: 1 },
+    { key: 'large', kind: 'b', bytes: 8 },
+    { key: 'newer', kind: 'b', bytes: 3 },
+    { key: 'new', kind: 'a', bytes: 1 },
   ].map((letter, revision) => ({ ...letter, revision }));
   const perKind = { count: 2, bytes: 10 };
-  expect(excessOf(letters, perKind)).toEqual(['large', 'client']);
-  expect(excessOf(letters, perKind, { count: 2, bytes: 99 })).toEqual(['large', 'old', 'client']);
+  expect(excessOf(letters, perKind)).toEqual(['large']);
+  expect(excessOf(letters, perKind, { count: 2, bytes: 99 })).toEqual(['large', 'old']);
 });
 
 test.each([

@@ -1,0 +1,105 @@
+// Finds the dead letters that are addressed to one actor, in the order in which they were stored, in bounded memory.
+//
+// That order is the order of their revisions, so many of them are read from the store in pages, and a few are found
+// through the index. A refused redelivery rewrites a dead letter, which then names its place and has a term of its own.
+
+import { type ActorId, fromToken } from '../../../messaging/identity.ts';
+import { inParallel } from '../../../messaging/parallel.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import {
+  type DeadLetter,
+  type DeadLetterSpec,
+  deadLetterKind,
+  isCopy,
+  orderOf,
+} from '../../../schemas/dead-letter.ts';
+import { hasCode } from '../../../schemas/errors.ts';
+import { type ActorRecord, recordIn } from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { readStorePage } from '../history/store-page.ts';
+
+/** A view with up to `inView` dead letters is searched, and up to `page` are read at once. */
+export const QUEUE_LIMITS = { inView: 64, page: 512 };
+const PAGE_BYTES = 8 * 2 ** 20;
+const PARALLEL_READS = 16;
+
+const { plural } = deadLetterKind;
+
+export interface QueuedLetter extends Pick<DeadLetterSpec, 'code' | 'final'> {
+  readonly id: ActorId;
+  readonly order: number;
+}
+
+/** The dead letters with an order in the range `(after, upTo]`. */
+export interface LetterRange {
+  readonly after: number;
+  readonly upTo: number;
+}
+
+/** True for a dead letter that a view may omit. The limits bound the others. */
+export function isIdleLetter({ object }: ActorRecord): boolean {
+  const { kind, apiVersion, metadata } = object;
+  if (kind !== deadLetterKind.kind || apiVersion !== deadLetterKind.apiVersion) return false;
+  return !isCopy(object as DeadLetter) && !metadata.deletionTimestamp && !metadata.ownerReferences?.length;
+}
+
+export function letterTerms({ spec }: DeadLetter): Record<string, number> {
+  return spec?.receiver ? { [termOf(spec.receiver, spec.order !== undefined)]: 0 } : {};
+}
+
+function termOf(
+  { kind, namespace, name }: NonNullable<DeadLetterSpec['receiver']>,
+  isRewritten: boolean,
+): string {
+  return `d${sha256(JSON.stringify([kind, namespace || '', name, isRewritten])).slice(0, 24)}`;
+}
+
+/** The first dead letters of the range, which are all of it up to `end`. Errors: those of the store. */
+export async function nextLetters(
+  host: VerbHost,
+  to: ActorId,
+  { after, upTo }: LetterRange,
+): Promise<{ readonly letters: QueuedLetter[]; readonly end: number }> {
+  const { view, index, bucket } = host;
+  const receiver = { kind: fromToken(to.plural), namespace: to.namespace, name: to.name };
+  const terms = [termOf(receiver, false), termOf(receiver, true)] as const;
+  const found = new Map<string, QueuedLetter>();
+  const isQueued = (record: ActorRecord | undefined): record is ActorRecord =>
+    record !== undefined && terms.some((term) => term in letterTerms(record.object as DeadLetter));
+  const add = (key: string, record: ActorRecord | undefined, revision: number) => {
+    if (!isQueued(record) || record.object.metadata.deletionTimestamp) return;
+    const { metadata, spec } = record.object as DeadLetter;
+    const order = orderOf({
+      ...record.object,
+      metadata: { ...metadata, resourceVersion: `${revision}` },
+    } as DeadLetter);
+    const id = { plural, namespace: metadata.namespace ?? '', name: metadata.name };
+    if (order > after) found.set(key, { id, order, code: spec!.code, final: spec!.final });
+  };
+  const readTerm = async (term: string, maxKeys?: number) => {
+    const { keys } = await index.lookUp(term, { plural, maxKeys, signal: view.stopped });
+    await inParallel([...keys.keys()], PARALLEL_READS, async (key) => {
+      const entry = await bucket.get(key);
+      if (entry) add(key, recordIn(entry), entry.revision);
+    });
+  };
+  let end = upTo;
+  await view.freshness.confirm();
+  if (view.idle.isWhole(plural) && view.count(plural) <= QUEUE_LIMITS.inView)
+    for (const entry of view.all(plural)) add(entry.key, entry.record, entry.revision);
+  else {
+    try {
+      await readTerm(terms[0], QUEUE_LIMITS.page);
+    } catch (error) {
+      if (!hasCode(error, 'TOO_LARGE')) throw error;
+      const limits = { maxEntries: QUEUE_LIMITS.page, maxBytes: PAGE_BYTES };
+      const accepts = (entry: Parameters<typeof recordIn>[0]) => isQueued(recordIn(entry));
+      const page = await readStorePage(host, { filter: `${plural}.*.*`, after, upTo, ...limits, accepts });
+      for (const entry of page.entries) add(entry.key, recordIn(entry), entry.revision);
+      end = page.end;
+    }
+    await readTerm(terms[1]);
+  }
+  const letters = [...found.values()].filter(({ order }) => order <= end);
+  return { letters: letters.sort((left, right) => left.order - right.order), end };
+}

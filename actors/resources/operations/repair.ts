@@ -1,0 +1,130 @@
+// Serves `retry` and `cancel`. Only a replica has the machine, so the actor's owner continues or gives up its work,
+// once for each request. The dead letters follow one by one. Each is applied once, so any attempt may go on with them.
+
+import type { RepairResult } from '../../../messaging/actor-operations.ts';
+import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import { keyOf } from '../../../messaging/identity.ts';
+import { isRefusal } from '../../../messaging/outcome.ts';
+import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
+import { repairableWork } from '../../machines/index.ts';
+import { type ActorRecord, type ActorResponse, recordIn, throwNoLeader } from '../../runtime/index.ts';
+import { type ActionSubresource, subresourcesOf } from '../definition/definition.ts';
+import { checkHosted } from '../registry/hosted-kinds.ts';
+import type { ResourceHost } from '../registry/registry.ts';
+import { type LetterRange, nextLetters, type QueuedLetter } from './letter-queue.ts';
+import type { OperationRequest } from './operate.ts';
+
+/** A reply follows this soon, even if dead letters are left, so that the client does not repeat its request. */
+const REPLY_MS = 2_000;
+const SETTLE_CHECK_MS = 50;
+
+type Redelivered = Pick<RepairResult, 'messages' | 'skipped' | 'continue'>;
+
+/** Errors: `BAD_REQUEST`, `NOT_FOUND`, `CONFLICT`, `NO_HOST`, `STEP_FAILED`, `UNSUPPORTED`, and those of the store. */
+export async function repair(host: ResourceHost, request: OperationRequest): Promise<ActorResponse> {
+  const { operation, body } = request;
+  const { continue: token } = checkedOptions(operation, body, operation === 'retry' ? ['continue'] : []);
+  const untilMs = host.world.clock.monotonic() + REPLY_MS;
+  // A message that fails again becomes a later dead letter, which this `retry` leaves alone.
+  const upTo = token === undefined ? await host.bucket.lastRevision().catch(throwNoLeader) : undefined;
+  const range = upTo === undefined ? rangeIn(token) : { after: 0, upTo };
+  const work = token === undefined ? await repairWork(host, request) : 0;
+  const letters =
+    operation === 'retry'
+      ? await redeliver(host, request, range, work > 0, untilMs)
+      : { messages: 0, skipped: 0 };
+  const value: RepairResult = { apiVersion: 'troupe.dev/v1', kind: 'RepairResult', work, ...letters };
+  return { value, headers: { [HEADER.result]: work + letters.messages > 0 ? 'configured' : 'unchanged' } };
+}
+
+function rangeIn(token: unknown): LetterRange {
+  const [, after, upTo] = /^(\d{1,16})-(\d{1,16})$/.exec(String(token)) ?? [];
+  if (upTo) return { after: Number(after), upTo: Number(upTo) };
+  throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not from a reply to retry');
+}
+
+async function recordOf(
+  { bucket }: ResourceHost,
+  { id }: OperationRequest,
+): Promise<ActorRecord | undefined> {
+  const entry = await bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
+  return entry && recordIn(entry);
+}
+
+async function repairWork(host: ResourceHost, request: OperationRequest): Promise<number> {
+  const { operation, kind, id, message } = request;
+  const record = await recordOf(host, request);
+  if (!record && operation === 'cancel') throw notFound(id);
+  if (record?.actor.isPaused)
+    throw new TroupeError(
+      'CONFLICT',
+      `${kind.kind} "${id.name}" is paused; "troupe actor resume" continues it`,
+    );
+  const work = record ? repairableWork(record, message.event.type) : 0;
+  if (work === 0 || isDryRun(message.options)) return work;
+  // COMPAT(0.5.0): its replicas would pass the event to the machine.
+  host.peers.require(6, operation, id.plural);
+  await host.router.ask(id, message.event, {
+    from: 'api',
+    id: message.id,
+    identity: message.origin.identity,
+    user: message.user,
+    options: { wants: 'nothing' },
+    onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
+  });
+  return work;
+}
+
+async function redeliver(
+  host: ResourceHost,
+  request: OperationRequest,
+  range: LetterRange,
+  hasContinued: boolean,
+  untilMs: number,
+): Promise<Redelivered> {
+  const { clock } = host.world;
+  const isDry = isDryRun(request.message.options);
+  const { letters, end } = await nextLetters(host, request.id, range);
+  if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request, untilMs);
+  const counts = { messages: 0, skipped: 0 };
+  for (const letter of letters) {
+    // Sending what a service was not allowed to send needs the name of the dead letter.
+    const isSkipped = letter.final !== undefined || letter.code === 'FORBIDDEN';
+    const isSent = !isSkipped && (isDry || (await send(host, request, letter)));
+    counts[isSent ? 'messages' : 'skipped'] += 1;
+    if (clock.monotonic() > untilMs) return { ...counts, continue: `${letter.order}-${range.upTo}` };
+  }
+  return end < range.upTo ? { ...counts, continue: `${end}-${range.upTo}` } : counts;
+}
+
+/** The messages have arrived after the failed work, so they are usually meant for the state that follows it. */
+async function untilSettled(host: ResourceHost, request: OperationRequest, untilMs: number): Promise<void> {
+  const { clock } = host.world;
+  for (let ms = SETTLE_CHECK_MS; clock.monotonic() + ms < untilMs; ms *= 2) {
+    if ((await recordOf(host, request))?.actor.settled !== false) return;
+    await clock.sleep(ms);
+  }
+}
+
+/** Resolves to false if the actor does not accept the message. After an exception, later ones must not overtake it. */
+async function send(
+  host: ResourceHost,
+  { message }: OperationRequest,
+  { id }: QueuedLetter,
+): Promise<boolean> {
+  const verbs = new Map(subresourcesOf(host.registry.get(deadLetterKind.plural)!));
+  const { perform } = verbs.get('redeliver') as ActionSubresource;
+  try {
+    await perform(id, undefined, host, { user: message.user });
+    return true;
+  } catch (thrown) {
+    const error = asTroupeError(thrown);
+    // Another attempt has redelivered it.
+    if (error.code === 'NOT_FOUND' && error.details.name === id.name) return true;
+    if (!isRefusal(error) || ['STEP_FAILED', 'FORBIDDEN', 'NO_HOST'].includes(error.code)) throw error;
+    return false;
+  }
+}
