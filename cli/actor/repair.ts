@@ -20,11 +20,15 @@ function repair(
     async run(session, args, flags) {
       if (hasSelection(verb, flags, ['dryRun'])) return runOnSelection(session, { verb, args }, flags);
       const { actor, label } = await actorTarget(session, verb, args);
-      const { work, messages } = await actor[verb]({ dryRun: flags.dryRun });
+      const { work, messages, skipped } = await actor[verb]({ dryRun: flags.dryRun });
       const counts = [counted(work, 'failure'), ...(verb === 'retry' ? [counted(messages, 'message')] : [])];
       const result =
         work + messages > 0 ? `${PAST_TENSE[verb]}: ${counts.join(', ')}` : `has nothing to ${verb}`;
       session.print(`${label} ${result}${flags.dryRun ? ' (dry run)' : ''}`);
+      if (skipped > 0)
+        session.warn(
+          `Warning: skipped ${counted(skipped, 'dead letter')}; "troupe actor redeliver" lists them`,
+        );
       return 0;
     },
   };

@@ -53,11 +53,12 @@ export async function applyTo(
   try {
     const entry = await host.bucket.get(target.key);
     const obstacle = isLetter(target) ? undefined : obstacleOf(plan, target, entry, selectedAt);
-    if (!obstacle) return await request(host, plan, target);
-    // An earlier copy of the request may be the reason that the actor no longer matches.
+    const outcome = obstacle ?? (await request(host, plan, target));
+    // An earlier copy of the request may be the reason that the actor no longer matches, or has nothing to do.
     const mayBeApplied = entry !== undefined && entry.revision > target.since;
-    const earlier = mayBeApplied && (await storedOutcome(host.bucket, plan, target));
-    return typeof earlier === 'object' ? earlier : obstacle;
+    if (!mayBeApplied || !(obstacle || outcome.type === 'unchanged')) return outcome;
+    const earlier = await storedOutcome(host.bucket, plan, target);
+    return typeof earlier === 'object' ? earlier : outcome;
   } catch (error) {
     return outcomeOf(asTroupeError(error));
   }
@@ -115,14 +116,24 @@ async function send(host: SourceHost, plan: Plan, target: Target): Promise<Outco
   const subject = host.subjects.api(isLetter(target) ? 'redeliver' : spec.verb, id);
   const data = part ? encode({ continue: part.continue }) : encodeText(spec.body ?? '');
   const reply = await host.world.bus.request(subject, data, { headers, timeoutMs: REQUEST_MS });
-  const result = decodeReply(reply) as Partial<RepairResult> | undefined;
-  if (result?.kind !== 'RepairResult')
-    return { type: reply.headers[HEADER.result] === 'unchanged' ? 'unchanged' : 'succeeded' };
-  if (result.continue === undefined)
-    return { type: part || result.work || result.messages ? 'succeeded' : 'unchanged' };
-  const next = { number: sequence + 1, continue: result.continue };
-  const later = { ...target, part: next, attempts: undefined, since: await host.bucket.lastRevision() };
-  return { type: 'continued', target: later };
+  const result = decodeReply(reply) as RepairResult | undefined;
+  if (result?.kind === 'RepairResult') return afterRepair(host, target, result);
+  return { type: reply.headers[HEADER.result] === 'unchanged' ? 'unchanged' : 'succeeded' };
+}
+
+async function afterRepair(host: SourceHost, target: Target, result: RepairResult): Promise<Outcome> {
+  const sum = (count: 'work' | 'messages' | 'skipped') => result[count] + (target.part?.[count] ?? 0);
+  const total = { work: sum('work'), messages: sum('messages'), skipped: sum('skipped') };
+  if (result.continue !== undefined) {
+    const part = { ...total, number: (target.part?.number ?? 1) + 1, continue: result.continue };
+    const since = await host.bucket.lastRevision();
+    return { type: 'continued', target: { ...target, part, since, attempts: undefined } };
+  }
+  // The reply also counts as skipped the dead letters that `retry` never sends, which the selection has left out.
+  const refused = Math.min(total.skipped, target.messages - total.messages);
+  if (refused <= 0) return { type: total.work + total.messages > 0 ? 'succeeded' : 'unchanged' };
+  const text = `it did not accept ${refused} of its ${target.messages} dead letters, which are kept`;
+  return { type: 'failed', error: new TroupeError('CONFLICT', text) };
 }
 
 function messageIdOf({ object }: Plan, { key, part }: Target): string {

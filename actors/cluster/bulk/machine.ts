@@ -1,5 +1,6 @@
 // State machine of a BulkOperation. It stores the progress that each step reports.
 import { assign, enqueueActions, setup } from 'xstate';
+import type { RepairResult } from '../../../messaging/actor-operations.ts';
 import { type BulkCounts, type BulkOperation, NO_COUNTS } from '../../../schemas/bulk-operation.ts';
 import { effect } from '../../machines/index.ts';
 import { kernelEffects, machineTypes } from '../../resources/index.ts';
@@ -21,8 +22,8 @@ export interface Target extends Selected {
   readonly since: number;
   /** The attempts that have had no outcome. */
   readonly attempts?: number;
-  /** For a `retry` that takes several requests: the number of this one, and the token from the one before. */
-  readonly part?: { readonly number: number; readonly continue: string };
+  /** For a `retry` that takes several requests: the number of this one, and the sum of the earlier replies. */
+  readonly part?: { readonly number: number } & Omit<RepairResult, 'apiVersion' | 'kind'>;
 }
 
 export interface Progress {

@@ -159,7 +159,8 @@ async function addLetters(
       const entry = await source.bucket.get(own);
       const letter = (entry && recordIn(entry)?.object) as DeadLetter | undefined;
       if (!letter || !isRetried(letter)) return;
-      if (!actor) position = LETTER_POSITION + String(entry!.revision).padStart(16, '0');
+      if (!actor)
+        position = LETTER_POSITION + String(letter.spec!.order ?? entry!.revision).padStart(16, '0');
     }
     const candidate = candidates.at(key, position);
     if (!candidate) return;
@@ -174,6 +175,7 @@ async function addLetters(
     await inParallel(items.filter(isWanted), PARALLEL_READS, add);
 }
 
+/** As in the `retry` of one actor. */
 function isRetried({ spec }: DeadLetter): boolean {
-  return spec!.code !== 'FORBIDDEN' && !('final' in spec!);
+  return spec!.code !== 'FORBIDDEN' && spec!.final === undefined;
 }

@@ -317,11 +317,11 @@ export const DATA: Record<string, Data> = {
       if (!isIndexed) return;
       const name = `bulk-${number}`;
       for (const id of ['a', 'b', 'c']) {
-        await service.call('Vault', `${name}-${id}`, 'send', { type: 'add', amount: 0 });
-        await service.call('Vault', `${name}-${id}`, 'patch', { metadata: { labels: { bulk: name } } });
+        await service.call('Payer', `${name}-${id}`, 'pay');
+        await service.call('Payer', `${name}-${id}`, 'patch', { metadata: { labels: { bulk: name } } });
       }
       const spec = {
-        kind: 'vaults.actors.troupe.dev',
+        kind: 'payers.actors.troupe.dev',
         verb: 'delete',
         labelSelector: `bulk=${name}`,
         rate: 1,
@@ -330,7 +330,8 @@ export const DATA: Record<string, Data> = {
       await eventually(() => troupe.apply({ ...type, metadata: { name }, spec }));
       model.records.bulkOperations.push(name);
     },
-    async compare({ troupe, model }) {
+    async compare({ troupe, model, isIndexed }) {
+      if (!isIndexed) return;
       const status = { phase: 'Succeeded', actors: 3, succeeded: 3 };
       for (const name of model.records.bulkOperations)
         await eventually(async () =>

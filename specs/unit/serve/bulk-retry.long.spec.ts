@@ -1,0 +1,94 @@
+// `retry` and `cancel` of a cause, after a bug in an invocation and in a receiver.
+import { actorOf, defineKind, serve } from 'troupe/actors';
+import { assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+async function shop() {
+  const bugs = new Set(['street', 'truck', 'wallet']);
+  const runs: string[] = [];
+  const ship = fromPromise(async ({ input }: any) => {
+    runs.push(input.id);
+    if (bugs.has(input.needs)) throw new Error(`no ${input.needs}`);
+  });
+  const Order: any = defineKind({
+    kind: 'Order',
+    machine: setup({ actors: { ship } }).createMachine({
+      initial: 'new',
+      states: {
+        new: { on: { ship: 'shipping' } },
+        shipping: { invoke: { src: 'ship', input: ({ event }: any) => event, onDone: 'shipped' } },
+        shipped: {},
+      },
+    }),
+  });
+  const credit: any = assign(({ context, event }: any) => {
+    if (bugs.has('wallet')) throw new Error('bad sum');
+    return { credits: [...context.credits, event.cents] };
+  });
+  const Wallet: any = defineKind({
+    kind: 'Wallet',
+    machine: createMachine({ context: { credits: [] }, on: { credit: { actions: credit } } }),
+  });
+  const pay: any = sendTo(
+    ({ event }: any) => actorOf(Wallet, event.to),
+    ({ event }: any) => ({ type: 'credit', cents: event.cents }),
+  );
+  const Till: any = defineKind({ kind: 'Till', machine: createMachine({ on: { pay: { actions: pay } } }) });
+  const app = await serve({ kinds: [Order, Wallet, Till], time: 'virtual', logger });
+  return Object.assign(app, { bugs, runs, Order, Wallet, Till });
+}
+
+test('retry runs the failed work of one cause once, also if it fails again', async () => {
+  await using app = await shop();
+  const { bugs, runs, Order } = app;
+  for (const [id, needs] of Object.entries({ a: 'street', b: 'truck', c: 'street', d: 'nothing' }))
+    await app.actor(Order, id).send({ type: 'ship', id, needs });
+  await app.advance('1s');
+  const { cause } = (await app.failures(Order)).find(({ message }) => message.includes('street'))!;
+  const orders = app.actors(Order, { cause });
+  expect(await orders.retry({ dryRun: true })).toMatchObject({ actors: 2, messages: 0 });
+  expect(await app.actors(Order, { all: true }).retry({ dryRun: true })).toMatchObject({ actors: 3 });
+  runs.length = 0;
+  expect(await orders.retry({ rate: 1 })).toMatchObject({ phase: 'Succeeded', succeeded: 2 });
+  await app.advance('1m');
+  expect(runs).toEqual(['a', 'c']);
+  bugs.clear();
+  expect(await orders.retry()).toMatchObject({ succeeded: 2 });
+  await app.advance('1s');
+  expect(await app.failures(Order)).toMatchObject([{ actors: 1, samples: [{ id: 'b' }] }]);
+  expect(await app.actors(Order, { all: true }).cancel()).toMatchObject({ actors: 1, succeeded: 1 });
+  expect(await app.failures(Order)).toEqual([]);
+});
+
+test('retry redelivers in order to receivers that do not exist yet, and names those that fail again', async () => {
+  await using app = await shop();
+  const { bugs, Wallet, Till } = app;
+  const amounts = Array.from({ length: 150 }, (_, at) => at);
+  for (const cents of amounts) await app.actor(Till, 't').send({ type: 'pay', to: 'ann', cents });
+  await app.actor(Till, 't').send({ type: 'pay', to: 'bob', cents: 7 });
+  await app.advance('1m');
+  const [{ cause }] = (await app.failures(Wallet)) as [any];
+  const wallets = app.actors(Wallet, { cause });
+  expect(await wallets.retry({ dryRun: true })).toMatchObject({ actors: 2, messages: 151 });
+  expect(await wallets.pause({ dryRun: true })).toMatchObject({ actors: 0 });
+  expect(await wallets.retry()).toMatchObject({
+    phase: 'Failed',
+    failures: [{ name: 'ann' }, { name: 'bob' }],
+  });
+  bugs.clear();
+  expect(await wallets.retry()).toMatchObject({ phase: 'Succeeded', actors: 2, messages: 151, succeeded: 2 });
+  expect((await app.actor(Wallet, 'ann').get()).status.context.credits).toEqual(amounts);
+  expect(await app.failures()).toEqual([]);
+
+  bugs.add('wallet');
+  await app.actor(Till, 't').send({ type: 'pay', to: 'bob', cents: 8 });
+  await app.advance('1m');
+  const [{ metadata }] = (await app.resource('deadletters').list()).items as [any];
+  await app
+    .resource('deadletters')
+    .ref(metadata.name)
+    .patch({ spec: { event: '{"type":"unknown"}' } });
+  const failures = [{ name: 'bob', message: 'it did not accept 1 of its 1 dead letters, which are kept' }];
+  expect(await app.actors(Wallet, { all: true }).retry()).toMatchObject({ phase: 'Failed', failures });
+});
