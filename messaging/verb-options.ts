@@ -34,6 +34,8 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   edit: ['dryRun'],
   get: ['resourceVersion', 'asOf'],
   erase: ['dryRun'],
+  retry: ['dryRun'],
+  cancel: ['dryRun'],
   history: ['since'],
   list: [...COLLECTION, 'limit', 'continue', 'asOf'],
   watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],

@@ -97,6 +97,29 @@ test('a selector applies a command to many actors, and the exit code tells of fa
   expect(await outcome('delete doors -l wing=west --force')).toEqual([0, '2 actors: 2 force deleted\n', '']);
 });
 
+test('retry and cancel take one actor or a cause, and bulk cancels an operation', async () => {
+  await run('send door r jam');
+  await rig.client.actor(Door, 'r').until(({ status }) => 'conditions' in status);
+  const [, next] = /Next: +troupe actor (.*)/.exec((await run('failures')).out)!;
+  expect(await run(`${next} --dry-run`)).toEqual({ code: 0, out: '1 actor, 0 messages\n', err: '' });
+  expect(await run(next!)).toMatchObject({ code: 0, out: '1 actor, 0 messages: 1 retried\n' });
+  expect(await run('retry door a')).toEqual(printed('a has nothing to retry'));
+  expect(await run('retry door r --dry-run')).toEqual(printed('r retried: 1 failure, 0 messages (dry run)'));
+  expect(await run('cancel door a')).toEqual(printed('a has nothing to cancel'));
+  await run('delete door r --force');
+
+  const name = await new Promise((resolve) => {
+    const onProgress = (progress: { name: string }) => resolve(progress.name);
+    void rig.client
+      .actors(Door, { all: true })
+      .resume({ rate: 1, onProgress })
+      .catch(() => {});
+  });
+  const err = expect.stringContaining('The operation was cancelled.');
+  expect(await run(`bulk ${name} --cancel`)).toMatchObject({ code: 0, err });
+  expect(await run(`bulk ${name}`)).toMatchObject({ code: 1, err });
+});
+
 test('why and stuck report the actors of a kind that no replica serves', async () => {
   expect((await rig.run('why door/a')).out).toBe('Door default/a has no problem.\n');
   await service.stop();
