@@ -182,6 +182,7 @@ async function sendWithRetries(
   let startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
   let sent = 0;
+  let progress = 0;
   let longestMs: number = CLIENT_LIMITS.attemptMs;
   /** The last error that was not a timeout. */
   let lastError: TroupeError | undefined;
@@ -214,7 +215,8 @@ async function sendWithRetries(
       // An error with causes is a rejection, such as by a disruption budget, and not a full queue.
       if (!isTransient || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
         throw error;
-      if (hasProgressed(error, lastError)) startedAt = clock.monotonic();
+      if (progressIn(error) > progress) startedAt = clock.monotonic();
+      progress = Math.max(progress, progressIn(error));
       if (error.code !== 'TIMEOUT') lastError = error;
       // A repeated write gets its stored outcome at once, but a repeated read takes as long again.
       else if (isRead(verb)) longestMs *= 2;
@@ -232,9 +234,9 @@ async function sendWithRetries(
   }
 }
 
-/** True if the host waits for work that has advanced since the last error. The timeout then starts again. */
-export function hasProgressed({ details }: TroupeError, last: TroupeError | undefined): boolean {
-  return details.progress !== undefined && details.progress !== last?.details.progress;
+/** How far the work has come for which the host waits. A client's timeout starts again whenever that has grown. */
+export function progressIn({ details }: TroupeError): number {
+  return Number(details.progress) || 0;
 }
 
 /** An overloaded host names a pause of more than a second. It is shortened to leave time for several attempts. */

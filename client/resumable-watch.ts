@@ -7,7 +7,7 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
-import { clientBackoffMs, hasProgressed, type Requester } from './request.ts';
+import { clientBackoffMs, progressIn, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { type WatchCriteria, watchStream } from './watch-stream.ts';
 
@@ -39,13 +39,14 @@ class Watch {
     const { clock, random, signal } = this.#requester;
     let failures = 0;
     let downSinceMs: number | undefined;
-    let lastError: TroupeError | undefined;
+    let progress = 0;
     // Not retry(): it yields events, and each one resets the back-off and the time limit.
     while (!this.#stopped) {
       try {
         for await (const event of this.#open(failures)) {
           failures = 0;
           downSinceMs = undefined;
+          progress = 0;
           yield* this.#process(event);
         }
         if (this.#stopped) return;
@@ -56,8 +57,8 @@ class Watch {
           this.#relisted = new Set();
         } else if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
         else if (error.code !== 'TIMEOUT') {
-          if (downSinceMs === undefined || hasProgressed(error, lastError)) downSinceMs = clock.monotonic();
-          lastError = error;
+          if (downSinceMs === undefined || progressIn(error) > progress) downSinceMs = clock.monotonic();
+          progress = Math.max(progress, progressIn(error));
           if (clock.monotonic() - downSinceMs > this.#requester.requestTimeoutMs) throw error;
         }
       }

@@ -172,10 +172,9 @@ async function noReplicaText({ world, subjects }: VerbHost, kind: Kind): Promise
   return `${kind.kind}: no replica is running, so some actors may not be upgraded`;
 }
 
-/** A client keeps waiting for as long as `details.progress` changes. */
+/** A client keeps waiting for as long as `details.progress` grows. */
 function upgradingError(kind: Kind, progress: UpgradeProgress): TroupeError {
-  const { serial, by, checked, upgraded } = progress;
-  const details = { progress: `${serial} ${by} ${checked} ${upgraded}` };
+  const details = { progress: progress.checked + progress.upgraded };
   return new TroupeError('UNAVAILABLE', `${kind.kind} is being upgraded: ${upgradeText(progress)}`, {
     details,
   });

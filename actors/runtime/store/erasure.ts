@@ -16,7 +16,7 @@ import { entryKey } from './index-entries.ts';
 import { type IndexRules, indexedOf, isIndexed } from './index-terms.ts';
 import { inputKeysOf } from './input-pages.ts';
 import type { KeySearch } from './key-search.ts';
-import { committedLog, headId, pagesPlural, writePages } from './log-pages.ts';
+import { committedLog, currentLog, headId, pagesPlural, writePages } from './log-pages.ts';
 import { groupPlural, PAGE_GROUPS, PAGES } from './pages.ts';
 import { type ActorRecord, recordIn } from './record.ts';
 import { pageId } from './request-pages.ts';
@@ -53,9 +53,13 @@ export async function eraseEntries(erasure: Erasure, key: string, erasedAt: numb
     });
   }
   for (const head of heads) await eraseLog(erasure, head);
+  // No later actor can name them, and their former owner may still be writing them again in order to delete them.
+  await eraseKeys(
+    { ...erasure, upTo: Infinity },
+    versions.flatMap((record) => inputKeysOf(key, record)),
+  );
   await eraseKeys(erasure, [
     ...unnamed.others,
-    ...versions.flatMap((record) => inputKeysOf(key, record)),
     ...(await requestPages(bucket, id, versions)),
     ...indexEntries(erasure.rules, key, versions),
   ]);
@@ -69,7 +73,7 @@ function eraseKeys({ bucket, upTo }: Erasure, keys: Iterable<string>): Promise<v
       if (!entry) return;
       const isCurrent = entry.operation === 'put' && entry.revision <= upTo;
       const kept = isCurrent ? await bucket.delete(key, entry.revision) : entry.revision;
-      await bucket.trim(key, kept - 1, { erase: true });
+      await bucket.trim(key, Math.min(kept - 1, upTo), { erase: true });
     }),
   );
 }
@@ -129,7 +133,13 @@ async function unnamedPages({ bucket, search }: Erasure, id: ActorId) {
     ownersOf: ({ key }: Entry) => [withoutNumber(key)],
   };
   const ofRequests = await search.find(requests, withoutNumber(keyOf(pageId(id, 0))));
-  return { heads: await ofGroups('heads'), others: [...ofRequests, ...(await ofGroups('inputs'))] };
+  const heads = await ofGroups('heads');
+  const next = await currentLog(bucket, id);
+  const spared = next && keyOf(headId(next));
+  return {
+    heads: heads.filter((head) => head !== spared),
+    others: [...ofRequests, ...(await ofGroups('inputs'))],
+  };
 }
 
 function ownerOfLogKey(entry: Entry): string[] {

@@ -151,15 +151,17 @@ test.each([1, 2, 4, 7, 11])('another replica finishes after a crash at write %i'
 });
 
 test('a repeated request spares the next actor of the name, and a dry run changes nothing', async () => {
-  const { run, client, ann, keysWith } = await startPeople();
+  const { run, client, keysWith } = await startPeople();
   const id = { plural: Person.kind.plural, namespace: 'default', name: 'ann' };
   const before = await keysWith(TEXT);
   await run(client.raw.ask('erase', id, { options: { dryRun: true } }));
   expect(await keysWith(TEXT)).toEqual(before);
-  await run(ann.erase({ requestId: 'once' }));
-  await run(leaveTraces(client, 'ann', 'a-new-text'));
+  const eraseOnce = () =>
+    Promise.all(ERASURE_KINDS.map((kind) => client.actor(kind, 'ann').erase({ requestId: 'once' })));
+  await run(eraseOnce());
+  await run(leaveTraces(client, 'ann', 'a-new-text', 70));
   const next = await keysWith('a-new-text');
-  await run(ann.erase({ requestId: 'once' }));
+  await run(eraseOnce());
   expect(await keysWith('a-new-text')).toEqual(next);
 });
 

@@ -248,6 +248,27 @@ test.each([
   expect(await count('recordVersion=1')).toBe(0);
 });
 
+test.each(['list', 'watch'])('a %s outwaits its timeout while the upgrade advances', async (read) => {
+  const { clock, network, run, start, stop, world, client } = await startOrders();
+  const names = range(400).map((at) => `more${at}`);
+  await run(
+    Promise.all(
+      names.map((name) => (client.actor(release(), name) as any).send({ type: 'set', fields: {} })),
+    ),
+  );
+  await run(stop());
+  network.faults.onWrite = (_client: string, _bucket: string, key: string) =>
+    key.startsWith('orders') && key.includes('.default.') ? { delayMs: 1_500 } : 'ok';
+  await clock.until(start([release(CHANGES['a status function']!.options)]));
+  const startedAt = clock.monotonic();
+  const impatient = clientOf({ ...world('impatient'), cluster: 'dev', requestTimeoutMs: 7_000 });
+  const found = await clock.until(
+    READS[`${read} by field`]!({ orders: impatient.resource(release()) }, 'status.price=4'),
+  );
+  expect(found).toHaveLength(COUNT);
+  expect(clock.monotonic() - startedAt).toBeGreaterThan(9_000);
+});
+
 test('a list that waits does not hold up the list of stuck actors', async () => {
   const { clock, deploy, count } = await startOrders();
   const { orders } = await deploy(release({ upgrades: IN_CENTS }), 4_000);
