@@ -1,12 +1,12 @@
 // The parts of `troupe_failures` that no actor's owner can count: dead letters, and kinds without a replica. One host
 // reports each, so that the sum over all hosts is right.
 import { fromToken } from '../../messaging/identity.ts';
-import type { LabeledCounter } from '../../messaging/telemetry/metrics.ts';
+import { type Family, family, type LabeledCounter } from '../../messaging/telemetry/metrics.ts';
 import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
 import { kindOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
-import { hasHost, readEntries, succeedsWithin } from '../runtime/index.ts';
+import { hasHost, readEntries, succeedsWithin, type View } from '../runtime/index.ts';
 import type { Host } from './host.ts';
 
 /** The host with the shard of this name counts the dead letters. */
@@ -17,6 +17,18 @@ const WAIT_MS = 2_000;
 const PAUSE_FACTOR = 20;
 
 const countsByHost = new WeakMap<Host, DeadLetterCounts>();
+
+/** By kind that exceeds a limit: the time from which its oldest dead letter is deleted. One host knows them. */
+export const deadLetterExpiries = new WeakMap<View, ReadonlyMap<string, number>>();
+
+export function expiryFamily({ view }: Host): Family {
+  const samples = [...(deadLetterExpiries.get(view) ?? [])].map(([kind, atMs]) => ({
+    labels: { resource: storagePlural(kind) },
+    value: Math.floor(atMs / 1_000),
+  }));
+  const help = 'When the limits begin to delete the dead letters of a kind that exceeds them.';
+  return family('gauge', 'dead_letters_expiry_timestamp_seconds', help, samples);
+}
 
 /** `served` has the kinds that this process runs. */
 export async function addSharedFailures(

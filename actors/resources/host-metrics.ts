@@ -12,7 +12,7 @@ import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
 import { OVERDUE_MS } from '../../schemas/custom/failures.ts';
 import { type ActorCounts, succeedsWithin, type ViewEntry } from '../runtime/index.ts';
 import { ActorStates, firstDeadline, type Summary, summaryOf } from './actor-states.ts';
-import { addSharedFailures } from './failure-metrics.ts';
+import { addSharedFailures, expiryFamily } from './failure-metrics.ts';
 import type { Host } from './host.ts';
 
 /** Records decoded in one turn of the event loop. */
@@ -74,6 +74,7 @@ export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
   const audit = hosts[0]!.world.audit?.families() ?? [];
   return [
     ...hosts.flatMap(kernelFamilies),
+    expiryFamily(hosts[0]!),
     ...hosts.flatMap(upgradeFamilies),
     ...actors.flat(),
     failed,

@@ -46,6 +46,7 @@ export type {
 } from './definition/watch.ts';
 export type { InvolvedObject } from './events/event-correlator.ts';
 export { EventRecorder, type EventSink, type EventWrite } from './events/event-recorder.ts';
+export { deadLetterExpiries } from './failure-metrics.ts';
 export { FactRelay } from './history/fact-relay.ts';
 export { readStorePage } from './history/store-page.ts';
 export { Host } from './host.ts';

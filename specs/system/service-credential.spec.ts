@@ -449,9 +449,9 @@ test('a limited service keeps request IDs in pages, and each operation needs its
     { ...bindingOf('service/keeper', 'ClusterRole/pauser'), metadata: { name: 'pauser' } },
   ]);
   await till.pause();
-  await expect(till.resume()).rejects.toThrow('cannot create resource "tills/resume"');
+  for (const verb of ['resume', 'retry', 'cancel', 'forceDelete'] as const)
+    await expect(till[verb]()).rejects.toThrow(`cannot create resource "tills/${verb.toLowerCase()}"`);
   await expect(till.edit({ state: 'open' })).rejects.toThrow('cannot create resource "tills/edit"');
-  await expect(till.forceDelete()).rejects.toThrow('cannot create resource "tills/forcedelete"');
   const { changes } = await admin.history('tills', 't');
   expect(changes.at(-1)!.cause).toMatchObject({ name: 'actor.pause', user: 'service/keeper' });
   await cluster.troupe('actor', 'edit', 'till/t', '--state', 'closing', '--patch', '{"sales":7}');

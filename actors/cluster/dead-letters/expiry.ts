@@ -12,7 +12,12 @@ import {
 } from '../../../schemas/dead-letter.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { SourceHost, SourceWatch, VerbHost } from '../../resources/index.ts';
+import {
+  deadLetterExpiries,
+  type SourceHost,
+  type SourceWatch,
+  type VerbHost,
+} from '../../resources/index.ts';
 import { DELETE } from '../../runtime/index.ts';
 import { type Amount, PER_CLUSTER, PER_KIND } from './retention.ts';
 
@@ -66,6 +71,7 @@ class Expiry {
     let isOver = mayExceed;
     try {
       if (mayExceed && this.host.owns(SWEEPER)) isOver = await this.sweep();
+      else deadLetterExpiries.delete(view);
     } catch (error) {
       if (!this.isStopped)
         world.trace.log('warn', 'failed to check the dead letters', { message: String(error) });
@@ -108,7 +114,9 @@ class Expiry {
         count(letter, -1);
       }
     }
-    return over.some(([kind]) => isOver(kind));
+    const left = over.filter(([kind]) => isOver(kind));
+    deadLetterExpiries.set(this.host.view, new Map(left.map(([kind, { expiresAt }]) => [kind, expiresAt])));
+    return left.length > 0;
   }
 
   private async delete({ key, uid }: KeptLetter): Promise<void> {

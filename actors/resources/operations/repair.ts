@@ -5,12 +5,13 @@ import type { RepairResult } from '../../../messaging/actor-operations.ts';
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { isRefusal } from '../../../messaging/outcome.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { repairableWork } from '../../machines/index.ts';
-import { type ActorRecord, type ActorResponse, recordIn, throwNoLeader } from '../../runtime/index.ts';
+import { type ActorResponse, OutsideWriter, recordIn, throwNoLeader } from '../../runtime/index.ts';
 import { type ActionSubresource, subresourcesOf } from '../definition/definition.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
@@ -46,17 +47,14 @@ function rangeIn(token: unknown): LetterRange {
   throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not from a reply to retry');
 }
 
-async function recordOf(
-  { bucket }: ResourceHost,
-  { id }: OperationRequest,
-): Promise<ActorRecord | undefined> {
-  const entry = await bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
-  return entry && recordIn(entry);
+function entryOf({ bucket }: ResourceHost, { id }: OperationRequest): Promise<Entry | undefined> {
+  return bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
 }
 
 async function repairWork(host: ResourceHost, request: OperationRequest): Promise<number> {
   const { operation, kind, id, message } = request;
-  const record = await recordOf(host, request);
+  const entry = await entryOf(host, request);
+  const record = entry && recordIn(entry);
   if (!record && operation === 'cancel') throw notFound(id);
   if (record?.actor.isPaused)
     throw new TroupeError(
@@ -64,7 +62,9 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
       `${kind.kind} "${id.name}" is paused; "troupe actor resume" continues it`,
     );
   const work = record ? repairableWork(record, message.event.type) : 0;
-  if (work === 0 || isDryRun(message.options)) return work;
+  // An earlier copy of this request has ended the failure.
+  if (work === 0) return Number(new OutsideWriter(host, keyOf(id), entry, message).isDuplicate());
+  if (isDryRun(message.options)) return work;
   // COMPAT(0.5.0): its replicas would pass the event to the machine.
   host.peers.require(6, operation, id.plural);
   await host.router.ask(id, message.event, {
@@ -104,7 +104,8 @@ async function redeliver(
 async function untilSettled(host: ResourceHost, request: OperationRequest, untilMs: number): Promise<void> {
   const { clock } = host.world;
   for (let ms = SETTLE_CHECK_MS; clock.monotonic() + ms < untilMs; ms *= 2) {
-    if ((await recordOf(host, request))?.actor.settled !== false) return;
+    const entry = await entryOf(host, request);
+    if (!entry || recordIn(entry)?.actor.settled !== false) return;
     await clock.sleep(ms);
   }
 }

@@ -1,9 +1,9 @@
-// Every sort of data that users store: how to write some more of it, and how to compare it with the model.
-// A new sort of stored data gets an entry in DATA.
+// Every sort of data that users store has an entry in DATA, which writes some more and compares it with the model.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { Random } from '../../../messaging/ports.ts';
 import type { Service } from './child.ts';
+import { FAILED_WORK, type Failed } from './failed-work.ts';
 import { type Clients, eventually, STORE } from './site.ts';
 
 /** More than the 64 values that the store keeps for a key. */
@@ -22,6 +22,7 @@ export const emptyModel = () => ({
     accounts: {} as Record<string, number>,
     replies: {} as Record<string, number>,
     deadLetters: [] as number[],
+    failed: {} as Failed,
     erased: [] as string[],
     bulkOperations: [] as string[],
     outcomes: {} as Record<string, unknown>,
@@ -60,7 +61,7 @@ export interface Round extends Clients {
   readonly isIndexed: boolean;
 }
 
-interface Data {
+export interface Data {
   /** A service without a cluster cannot store it. */
   readonly needsCluster?: true;
   write(round: Round): Promise<void>;
@@ -357,22 +358,7 @@ export const DATA: Record<string, Data> = {
     },
   },
 
-  'dead letters': {
-    async write(round) {
-      const { service, model, number } = round;
-      await expect(service.call('Account', 'main', 'send', { type: 'break', number })).rejects.toThrow(
-        'broken',
-      );
-      model.records.deadLetters.push(number);
-      await eventually(() => this.compare(round));
-    },
-    async compare({ troupe, model }) {
-      const { items } = await eventually(() => troupe.list('deadletters'));
-      const numbers = items.map(({ spec }: any) => JSON.parse(spec.event).number).sort((a, b) => a - b);
-      expect(numbers).toEqual(model.records.deadLetters);
-    },
-  },
-
+  ...FAILED_WORK,
   'stored facts': {
     needsCluster: true,
     async write({ model, number }) {

@@ -5,8 +5,16 @@ import { join } from 'node:path';
 
 const [checkout, nats] = process.argv.slice(2);
 const require = createRequire(join(checkout, 'package.json'));
-const { actorOf, defineHandlers, defineKind, defineLog, deleteSelf, serve } = require('troupe/actors');
-const { assign, createMachine, fromCallback, sendTo } = require('xstate');
+const {
+  actorOf,
+  defineHandlers,
+  defineKind,
+  defineLog,
+  deleteSelf,
+  invocationOf,
+  serve,
+} = require('troupe/actors');
+const { assign, createMachine, fromCallback, fromPromise, sendTo } = require('xstate');
 
 const add = { actions: assign({ total: ({ context, event }) => context.total + event.amount }) };
 const counter = (on) => createMachine({ context: { total: 0 }, on: { add, ...on } });
@@ -110,7 +118,36 @@ const Import = defineKind({
   replies: { check: ({ context }) => context.text },
 });
 
-const kinds = { Account, Alarm, Diary, Import, Meter, Payer, Till, Vault };
+// Their work fails with its idempotency key as the message, until `fix` names the actor.
+const fixed = new Set();
+const keyIfFixed = (id, key) => (fixed.has(id) ? key : Promise.reject(new Error(key)));
+const Parcel = defineKind({
+  kind: 'Parcel',
+  machine: createMachine({
+    initial: 'packed',
+    states: {
+      packed: { on: { ship: 'shipping' } },
+      shipping: {
+        invoke: {
+          src: fromPromise(async ({ input, self }) => keyIfFixed(input, invocationOf(self).key)),
+          input: ({ self }) => self.id,
+          onDone: { target: 'shipped', actions: assign({ key: ({ event }) => event.output }) },
+        },
+      },
+      shipped: {},
+    },
+  }),
+});
+const Courier = defineHandlers({
+  kind: 'Courier',
+  state: { key: '' },
+  handlers: {
+    ship: async ({ state, id, key }) => (state.key = await keyIfFixed(id, key)),
+  },
+  queries: { fix: ({ id }) => void fixed.add(id), key: ({ state }) => state.key },
+});
+
+const kinds = { Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Till, Vault };
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),

@@ -34,7 +34,7 @@ const add = { actions: assign({ count: ({ context }: any) => context.count + 1 }
 const settle = { actions: assign({ count: ({ context }: any) => context.owner[0].length }) };
 const tell = (kind: () => any) => ({
   actions: enqueueActions(({ enqueue, event }: any) => {
-    for (const id of event.ids) enqueue.sendTo(actorOf(kind(), id), { type: 'add' });
+    for (const id of event.ids) enqueue.sendTo(actorOf(kind(), id), { type: event.as ?? 'add' });
   }),
 });
 

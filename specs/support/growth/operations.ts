@@ -193,6 +193,21 @@ export const OPERATIONS: Record<string, Operation> = {
       expect(await countOf(note('unowned'))).toBe(1);
     },
   },
+  retry: {
+    async run({ api, note, clock }) {
+      await note('failed').send(ADD);
+      await api.actor(Peer, 'broken').send({ type: 'tell', ids: ['failed'], as: 'settle' });
+      await clock.sleep(100);
+      await note('failed').send({ type: 'set', fields: { owner: 'bob' } });
+      expect(await note('failed').retry()).toMatchObject({ messages: 1 });
+    },
+  },
+  cancel: {
+    async run({ note }) {
+      expect(await note('failed').cancel()).toMatchObject({ work: 0 });
+      await note('failed').delete();
+    },
+  },
   'apply and replace': {
     async run({ notes }) {
       const { metadata, ...rest } = await notes.apply({ metadata: { name: 'unowned', labels: { c: 'd' } } });

@@ -1,0 +1,60 @@
+// The data that failed work leaves in a store.
+import type { Data } from './data.ts';
+import { eventually } from './site.ts';
+
+/** By the name of a Parcel and a Courier: whether today's release has stored their failures. */
+export type Failed = Record<string, boolean>;
+
+export const FAILED_WORK: Record<string, Data> = {
+  'dead letters': {
+    async write(round) {
+      const { service, model, number } = round;
+      await expect(service.call('Account', 'main', 'send', { type: 'break', number })).rejects.toThrow(
+        'broken',
+      );
+      model.records.deadLetters.push(number);
+      await eventually(() => this.compare(round));
+    },
+    async compare({ troupe, model }) {
+      const { items } = await eventually(() =>
+        troupe.list('deadletters', { fieldSelector: 'spec.type=break' }),
+      );
+      const numbers = items.map(({ spec }: any) => JSON.parse(spec.event).number).sort((a, b) => a - b);
+      expect(numbers).toEqual(model.records.deadLetters);
+    },
+  },
+
+  'failed work': {
+    async write(round) {
+      const { service, troupe, model, number, isIndexed } = round;
+      const { failed } = model.records;
+      const name = Object.keys(failed).find((one) => failed[one]);
+      if (name && isIndexed) {
+        const parcel = async () => ((await troupe.get('parcels.actors.troupe.dev', name)) as any).status;
+        const { items } = await troupe.list('deadletters', { fieldSelector: `spec.receiver.name=${name}` });
+        const keys = [(await parcel()).error, (items[0] as any).spec.message];
+        await service.call('Courier', name, 'fix');
+        for (const kind of ['Parcel', 'Courier']) await service.call(kind, name, 'retry');
+        await eventually(async () =>
+          expect([(await parcel()).context.key, await service.call('Courier', name, 'key')]).toEqual(keys),
+        );
+        delete failed[name];
+      }
+      await service.call('Parcel', `failed-${number}`, 'send', { type: 'ship' });
+      await service.call('Courier', `failed-${number}`, 'send', { type: 'ship' });
+      failed[`failed-${number}`] = isIndexed;
+      await eventually(() => this.compare(round));
+    },
+    async compare({ troupe, model, isIndexed }) {
+      const names = Object.keys(model.records.failed).sort();
+      await eventually(async () => {
+        const letters = await troupe.list('deadletters', { fieldSelector: 'spec.type=ship' });
+        expect(letters.items.map(({ spec }: any) => spec.receiver.name).sort()).toEqual(names);
+        const options = { fieldSelector: isIndexed ? 'stuck=true' : undefined };
+        const { items } = await troupe.list('parcels.actors.troupe.dev', options);
+        const stopped = items.filter(({ status }: any) => status.error);
+        expect(stopped.map(({ metadata }) => metadata.name).sort()).toEqual(names);
+      });
+    },
+  },
+};
