@@ -20,7 +20,7 @@ export const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index',
 const [CORE, REST] = ['./core.cjs', './bundle.cjs'];
 
 /** Dependencies that an in-memory cluster may never use. */
-const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'yaml'];
+const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'ipaddr.js', 'yaml'];
 
 /** A user's bundle in the ES module format has no `__dirname`. There, the directory of the program stands in. */
 const BANNER = `"use strict";

@@ -107,7 +107,7 @@ test("a replica uses a cluster's kinds without their schemas, and its dashboard 
     const Site = defineKind({ kind: 'Site', machine, owns: ['po'], effects: { start: (_, scope) => scope.apply(pod) } });
     const app = await serve({ nats: process.argv[2], cluster: process.argv[3], kinds: [Site] });
     await app.resource(Site).create({ metadata: { name: 'a' } });
-    await app.actor(Site, 'a').until('up');
+    await app.actor(Site, 'a').until(({ status }) => status.phase === 'up');
     assert.equal((await app.resource('Pod').ref('web').get()).metadata.ownerReferences[0].kind, 'Site');
     assert.equal(typeof app.resource('po').ref('web').logs, 'function');
     assert.equal((await app.resource('no').list()).items.length, 1);
