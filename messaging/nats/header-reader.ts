@@ -1,14 +1,16 @@
 // Reads the entries of a bucket between two revisions without their values, from one server that NATS picks.
 import type { Msg } from '@nats-io/transport-node';
-import { TroupeError } from '../../schemas/errors.ts';
-import { encode } from '../envelope.ts';
 import type { Link } from './link.ts';
+import {
+  createEphemeral,
+  HEADER_BATCH,
+  incompleteRead,
+  NANOS_PER_MS,
+  PullConsumer,
+} from './pull-consumer.ts';
 import { type ConsumerInfo, EXPECTED_HEADER, type StreamApi, type StreamConfig } from './stream-api.ts';
-import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
 import { fromWire } from './wire.ts';
 
-/** A delete marker has up to 60 KiB of headers, and a server drops a client that is 64 MiB behind. */
-const BATCH = 500;
 /** A consumer that is placed on a lost server gets no response. */
 const CREATE_MS = 2_000;
 const PULL_MS = 5_000;
@@ -65,22 +67,15 @@ export async function readHeaders(
 ): Promise<string> {
   const { link, api, stream, prefix } = source;
   const name = `troupe_${link.random.token(16)}`;
-  const maxInactiveNanos = source.config.consumer_limits?.inactive_threshold || Infinity;
-  const filter = range.isUnfiltered ? undefined : `${prefix}>`;
-  const config = {
-    name,
-    filter_subject: filter,
-    deliver_policy: 'by_start_sequence',
-    opt_start_seq: range.from,
-    ack_policy: 'none',
-    headers_only: true,
-    inactive_threshold: Math.min(INACTIVE_MS * NANOS_PER_MS, maxInactiveNanos),
-    mem_storage: true,
-    num_replicas: 1,
-  };
   try {
-    const verb = `CONSUMER.CREATE.${stream}.${name}${filter ? `.${filter}` : ''}`;
-    const consumer = (await api.call(verb, { stream_name: stream, config }, CREATE_MS)) as ConsumerInfo;
+    const consumer = await createEphemeral(api, stream, {
+      name,
+      filters: range.isUnfiltered ? [] : [`${prefix}>`],
+      config: { deliver_policy: 'by_start_sequence', opt_start_seq: range.from, headers_only: true },
+      inactiveMs: INACTIVE_MS,
+      maxInactiveNanos: source.config.consumer_limits?.inactive_threshold,
+      withinMs: CREATE_MS,
+    });
     const server = consumer.cluster?.leader ?? '';
     if (!range.notFrom?.includes(server)) await pullRange(source, consumer, range, onEntry);
     return server;
@@ -96,37 +91,20 @@ async function pullRange(
   { from, to }: HeaderRange,
   onEntry: (entry: EntryHeader) => void,
 ): Promise<void> {
-  const reply = link.newInbox();
-  const messages = link.connection.subscribe(reply);
-  const stop = () => messages.unsubscribe();
-  const stopListening = link.onStatus(stop);
-  let [requested, received] = [0, 0];
-  const pull = (next: number) => {
-    const batch = Math.min(BATCH, Number(config.max_batch) || BATCH, to - next + 1);
+  using consumer = new PullConsumer(link, { stream, consumer: name, isEphemeral: true });
+  for (let next = from; ; ) {
+    const batch = Math.min(HEADER_BATCH, Number(config.max_batch) || HEADER_BATCH, to - next + 1);
     const withinMs = PULL_MS + link.storeAllowanceMs;
-    const request = encode({ batch, expires: Math.round(withinMs) * NANOS_PER_MS });
-    link.connection.publish(link.route(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${name}`), request, { reply });
-    requested += batch;
-    return link.clock.after(withinMs, stop);
-  };
-  let timer = pull(from);
-  try {
-    for await (const message of messages) {
-      const position = positionOf(message.reply ?? '');
-      received += 1;
-      // A status has no position. A message that was lost on the way must not count as removed.
-      if (position?.delivered !== received) break;
+    const { messages, end } = await consumer.fetch(
+      { batch, expires: Math.round(withinMs) * NANOS_PER_MS },
+      { withinMs, isLast: ({ revision }) => revision >= to },
+    );
+    for (const { message, position } of messages) {
       const { revision, createdAt } = position;
       onEntry(new EntryHeader(message.subject.slice(prefix.length), revision, createdAt, message));
       if (revision >= to) return;
-      if (received < requested) continue;
-      timer.cancel();
-      timer = pull(revision + 1);
+      next = revision + 1;
     }
-  } finally {
-    timer.cancel();
-    stopListening();
-    stop();
+    if (end !== 'filled') throw incompleteRead(stream, end);
   }
-  throw new TroupeError('TIMEOUT', `NATS stopped delivering the messages of stream ${stream}`);
 }

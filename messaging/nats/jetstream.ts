@@ -33,15 +33,15 @@ import {
   limitError,
 } from './jetstream-errors.ts';
 import { type Link, offline } from './link.ts';
+import { NANOS_PER_MS, PullConsumer, type PullRequest, pullSubject } from './pull-consumer.ts';
 import { CLUSTER_REPLICAS, type StreamConfig, type StreamInfo } from './stream-api.ts';
-import { controlStatusOf, forbidden, fromWire } from './wire.ts';
+import { fromWire } from './wire.ts';
 
 const REQUEST_MS = 5_000;
 /** How long after its expiry a pull request may still be answered. */
 const PULL_MARGIN_MS = 2_000;
 const MAX_LIMITED_CONSUMERS = 1_024;
 const DEFAULT_MAX_ACK_PENDING = 1_000;
-const NANOS_PER_MS = 1_000_000;
 /** Of the errors that JetStream reports with the status 500 or above, these pass without a change of the request. */
 const TRANSIENT = /temporarily unavailable|offline|not leader|not enabled|no metadata leader|incomplete/i;
 const EMPTY = new Uint8Array(0);
@@ -181,8 +181,13 @@ export class NatsJetStream implements JetStream {
   async fetch(ref: ConsumerRef, options: FetchOptions, signal?: AbortSignal): Promise<Delivery[]> {
     const { bytes, waitMs } = options;
     const count = Math.min(options.count, this.#maxBatch.get(ref.consumer) ?? Infinity);
-    const { deliveries, isFull } = await this.#pull(ref, { batch: count, max_bytes: bytes }, waitMs, signal);
-    if (deliveries.length > 0 || !isFull) return deliveries;
+    const { deliveries, isLimited } = await this.#pull(
+      ref,
+      { batch: count, max_bytes: bytes },
+      waitMs,
+      signal,
+    );
+    if (deliveries.length > 0 || !isLimited) return deliveries;
     return (await this.#pull(ref, { batch: 1 }, waitMs, signal)).deliveries;
   }
 
@@ -227,63 +232,24 @@ export class NatsJetStream implements JetStream {
   }
 
   /** With both `no_wait` and `expires`, the server waits for one message and then ends the request. */
-  #pull(
+  async #pull(
     ref: ConsumerRef,
-    limits: { batch: number; max_bytes?: number },
+    limits: Pick<PullRequest, 'batch' | 'max_bytes'>,
     waitMs: number,
     signal?: AbortSignal,
-  ) {
-    const link = this.#link;
-    const subject = link.route(`$JS.API.CONSUMER.MSG.NEXT.${ref.stream}.${ref.consumer}`);
-    return new Promise<{ deliveries: Delivery[]; isFull: boolean }>((resolve, reject) => {
-      if (link.status !== 'connected') return reject(offline(subject));
-      const deliveries: Delivery[] = [];
-      let bytes = 0;
-      let expected = limits.batch;
-      const end = (error?: TroupeError, isFull = false) => {
-        timer.cancel();
-        for (const stop of listeners) stop();
-        signal?.removeEventListener('abort', abort);
-        inbox.unsubscribe();
-        if (error && deliveries.length === 0) reject(error);
-        else resolve({ deliveries, isFull });
-      };
-      const abort = () => end();
-      const fail = (code: 'TIMEOUT' | 'UNAVAILABLE', why: string) =>
-        end(new TroupeError(code, `consumer "${ref.consumer}" of stream "${ref.stream}": ${why}`));
-      const receive = (message: Msg) => {
-        const status = message.reply ? 0 : controlStatusOf(message);
-        const text = status === 0 ? '' : message.headers?.description || 'no responders';
-        if (status === 404 || status === 408 || /MaxBytes|Batch Completed/.test(text)) {
-          // A replicated consumer holds back its deliveries until a quorum has them, so the status can arrive first.
-          expected = limits.batch - Number(message.headers?.get('Nats-Pending-Messages') || limits.batch);
-          if (deliveries.length >= expected) end(undefined, status === 409);
-          return;
-        }
-        const maxBatch = Number(/MaxRequestBatch of (\d+)/.exec(text)?.[1]);
-        if (maxBatch < limits.batch) {
-          this.#limitBatch(ref, maxBatch);
-          return end(undefined, true);
-        }
-        if (status !== 0) return fail('UNAVAILABLE', text);
-        deliveries.push(deliveryOf(message));
-        // The server sends no status when a request has used up its bytes exactly.
-        bytes += (message as Msg & { size(): number }).size();
-        if (deliveries.length >= expected || bytes === limits.max_bytes) end();
-      };
-      const reply = link.newInbox();
-      const inbox = link.subscribe(reply, {
-        callback: (error, message) => (error ? end(forbidden('subscribe', reply)) : receive(message)),
-      });
-      const timer = link.clock.after(waitMs + PULL_MARGIN_MS, () => fail('TIMEOUT', 'no response'));
-      const listeners = [
-        link.onDenied(subject, end),
-        link.onStatus(() => fail('TIMEOUT', 'the connection was lost')),
-      ];
-      signal?.addEventListener('abort', abort);
-      const request = { ...limits, no_wait: true, expires: Math.max(1, Math.round(waitMs)) * NANOS_PER_MS };
-      link.connection.publish(subject, encode(request), { reply });
-    });
+  ): Promise<{ deliveries: Delivery[]; isLimited: boolean }> {
+    if (this.#link.status !== 'connected') throw offline(pullSubject(this.#link, ref));
+    using consumer = new PullConsumer(this.#link, ref);
+    const request = { ...limits, no_wait: true, expires: Math.max(1, Math.round(waitMs)) * NANOS_PER_MS };
+    const { messages, end } = await consumer.fetch(request, { withinMs: waitMs + PULL_MARGIN_MS, signal });
+    const { maxBatch = Infinity } = consumer;
+    const isRefused = maxBatch < limits.batch;
+    if (isRefused) this.#limitBatch(ref, maxBatch);
+    else if (end instanceof TroupeError && messages.length === 0) throw end;
+    return {
+      deliveries: messages.map(({ message }) => deliveryOf(message)),
+      isLimited: isRefused || end === 'limited',
+    };
   }
 
   /** A message that does not exist gives an empty result. */

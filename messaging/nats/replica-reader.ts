@@ -2,26 +2,27 @@
 // the server that it is placed on, which NATS picks at random. So consumers are created until each server has had one.
 //
 // The server verifies the checksum of each message, and skips a damaged one without an error. Only headers are sent.
-import type { Msg } from '@nats-io/transport-node';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { encode } from '../envelope.ts';
+import { hasCode } from '../../schemas/errors.ts';
 import { hashOf } from '../identity.ts';
 import { isNoLeaderError } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
+import {
+  createEphemeral,
+  dropEphemeral,
+  HEADER_BATCH,
+  incompleteRead,
+  PullConsumer,
+} from './pull-consumer.ts';
 import { RemovalList, RemovalRecords } from './removal-list.ts';
-import { StreamApi } from './stream-api.ts';
-import { positionOf } from './watch-cursor.ts';
-import { controlStatusOf } from './wire.ts';
+import { type ConsumerInfo, StreamApi } from './stream-api.ts';
 
-/** A delete marker has up to 60 KiB of headers, and a server drops a client that is 64 MiB behind. */
-const BATCH = 500;
 const CREATE_MS = 5_000;
 const PULL_MS = 30_000;
 /** One of three servers is missed with a probability of 1e-7. */
 const MAX_CONSUMERS = 40;
 /** A consumer that is placed on a lost server gets no response, so the next one does not wait for it. */
 const NEXT_CONSUMER_MS = 250;
-const INACTIVE_NANOS = 60_000_000_000;
+const INACTIVE_MS = 60_000;
 
 export interface Replica {
   /** Empty for a standalone server. */
@@ -34,11 +35,6 @@ export interface Replica {
   readonly newest: ReadonlyMap<string, { readonly revision: number; readonly isDeletion: boolean }>;
   /** The time of the newest readable entry, in epoch milliseconds. */
   readonly writtenAt: number | undefined;
-}
-
-interface ConsumerInfo {
-  readonly cluster?: { readonly leader?: string };
-  readonly delivered: { readonly stream_seq: number };
 }
 
 /** Omits the servers that do not respond. Without `servers`, it reads any one replica. */
@@ -59,8 +55,7 @@ export async function readReplicas(
     if (!hasCode(error, 'TIMEOUT') && !isNoLeaderError(error)) errors.push(error);
   };
   const remove = (name: string) => {
-    if (names.delete(name) && link.status === 'connected')
-      link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${name}`));
+    if (names.delete(name)) dropEphemeral(link, stream, name);
   };
   const read = async (name: string, server: string) => {
     if (isDone() || replicas.has(server) || servers?.includes(server) === false) return;
@@ -96,19 +91,14 @@ const prefixOf = (stream: string): string => `$KV.${stream.slice('KV_'.length)}.
 
 /** Resolves to the server that it was placed on. */
 async function createConsumer(link: Link, stream: string, name: string): Promise<string> {
-  const filter = `${prefixOf(stream)}>`;
-  const config = {
+  const { cluster } = await createEphemeral(new StreamApi(link, CREATE_MS), stream, {
     name,
-    filter_subject: filter,
-    ack_policy: 'none',
-    headers_only: true,
-    inactive_threshold: INACTIVE_NANOS,
-    mem_storage: true,
-    num_replicas: 1,
-  };
-  const verb = `CONSUMER.CREATE.${stream}.${name}.${filter}`;
-  const info = await new StreamApi(link, CREATE_MS).call(verb, { stream_name: stream, config });
-  return (info as ConsumerInfo).cluster?.leader ?? '';
+    filters: [`${prefixOf(stream)}>`],
+    config: { headers_only: true },
+    inactiveMs: INACTIVE_MS,
+    withinMs: CREATE_MS,
+  });
+  return cluster?.leader ?? '';
 }
 
 /**
@@ -129,45 +119,25 @@ async function readConsumer(link: Link, stream: string, name: string): Promise<O
     .catch(() => ({ list: RemovalList.EMPTY }));
   let last = 0;
   let writtenAt: number | undefined;
-  const add = ({ subject, reply, headers }: Msg): boolean => {
-    const { revision, delivered, createdAt } = positionOf(reply!)!;
-    const key = subject.slice(prefixLength);
-    last = revision;
-    writtenAt = createdAt;
-    revisions.set(last, hashOf(`${key} ${headers?.get('Nats-Msg-Size')} ${createdAt}`));
-    if (!removed.has({ revision, createdAt }))
-      newest.set(key, {
-        revision: last,
-        isDeletion: /^(DEL|PURGE)$/.test(headers?.get('KV-Operation') ?? ''),
-      });
-    return delivered === revisions.size;
-  };
-  const inbox = link.newInbox();
-  const messages = link.connection.subscribe(inbox);
-  const pull = () => {
-    const subject = link.route(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${name}`);
-    link.connection.publish(subject, encode({ batch: BATCH, no_wait: true }), { reply: inbox });
-    return link.clock.after(PULL_MS, () => messages.unsubscribe());
-  };
-  let timer = pull();
-  try {
-    for await (const message of messages) {
-      const status = controlStatusOf(message);
-      if (status === 404 || status === 408) {
-        // The consumer has moved past any trailing revisions that are removed or unreadable.
-        const info = await new StreamApi(link, PULL_MS).call(`CONSUMER.INFO.${stream}.${name}`);
-        const { stream_seq: position } = (info as ConsumerInfo).delivered;
-        return { last: Math.max(last, position), revisions, newest, writtenAt };
-      }
-      // A message that was lost on the way must not count as missing from the replica.
-      if (status !== 0 || !add(message)) break;
-      if (revisions.size % BATCH !== 0) continue;
-      timer.cancel();
-      timer = pull();
+  using consumer = new PullConsumer(link, { stream, consumer: name, isEphemeral: true });
+  for (;;) {
+    const { messages, end } = await consumer.fetch(
+      { batch: HEADER_BATCH, no_wait: true },
+      { withinMs: PULL_MS },
+    );
+    for (const { message, position } of messages) {
+      const { subject, headers } = message;
+      const key = subject.slice(prefixLength);
+      last = position.revision;
+      writtenAt = position.createdAt;
+      revisions.set(last, hashOf(`${key} ${headers?.get('Nats-Msg-Size')} ${writtenAt}`));
+      const isDeletion = /^(DEL|PURGE)$/.test(headers?.get('KV-Operation') ?? '');
+      if (!removed.has(position)) newest.set(key, { revision: last, isDeletion });
     }
-  } finally {
-    timer.cancel();
-    messages.unsubscribe();
+    if (end === 'drained') break;
+    if (end !== 'filled') throw incompleteRead(stream, end);
   }
-  throw new TroupeError('TIMEOUT', `NATS stopped delivering the messages of stream ${stream}`);
+  // The consumer has moved past any trailing revisions that are removed or unreadable.
+  const info = (await new StreamApi(link, PULL_MS).call(`CONSUMER.INFO.${stream}.${name}`)) as ConsumerInfo;
+  return { last: Math.max(last, info.delivered.stream_seq), revisions, newest, writtenAt };
 }

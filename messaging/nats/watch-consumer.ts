@@ -8,18 +8,24 @@
 // A `last_per_subject` consumer drops the entry that it has selected if the pull has ended by then, with no gap in
 // its sequences. So during a snapshot, a pull follows only a pull that was filled. Otherwise the consumer is replaced.
 
-import type { Msg, Subscription } from '@nats-io/transport-node';
+import type { Msg } from '@nats-io/transport-node';
 import { filtersOf } from '../buckets.ts';
-import { encode } from '../envelope.ts';
 import { matchesAny } from '../memory/subject-tree.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { featuresOf } from './features.ts';
 import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
+import {
+  createEphemeral,
+  dropEphemeral,
+  NANOS_PER_MS,
+  type Position,
+  PullConsumer,
+  type PullEnd,
+} from './pull-consumer.ts';
 import { RemovalList } from './removal-list.ts';
 import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
-import { NANOS_PER_MS, type Position, positionOf } from './watch-cursor.ts';
-import { controlStatusOf, fromWire } from './wire.ts';
+import { fromWire } from './wire.ts';
 
 /** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
 const FIRST_BATCH = 64;
@@ -45,25 +51,18 @@ const EMPTY = new Uint8Array(0);
 export class WatchConsumer {
   readonly #input: StreamWatchInput;
   readonly #consumer: string;
-  readonly #inbox: string;
-  readonly #pullSubject: string;
   readonly #stopSignal: AbortSignal;
   /** The subjects that the server selects. */
   readonly #subjects: readonly string[];
   readonly #buffered: (Entry | 'current')[] = [];
-  #subscription: Subscription | undefined;
-  #stopStatus: () => void = () => {};
-  #stopDenials: () => void = () => {};
+  /** Set from `open` until `close`. */
+  #puller: PullConsumer | undefined;
   #denial: Error | undefined;
   #heartbeatTimer: Timer | undefined;
   #lastMessageAt = 0;
-  /** The messages still outstanding from the current pull. */
-  #outstanding = 0;
   #batch = FIRST_BATCH;
   /** Lower if the server has a `max_request_batch`. */
   #maxBatch = MAX_BATCH;
-  /** The last consumer sequence, used to detect gaps. */
-  #delivered = 0;
   /** The size of the largest recent entry, which limits the next batch. */
   #largestBytes = BATCH_BYTES / FIRST_BATCH;
   #isEnded = false;
@@ -93,8 +92,6 @@ export class WatchConsumer {
     const canSelect = filters.length === 1 || featuresOf(input.link.serverVersion).metadata;
     this.#subjects = (canSelect ? filters : ['>']).map((filter) => input.prefix + filter);
     this.#consumer = `troupe_${input.link.random.token(16)}`;
-    this.#inbox = input.link.newInbox();
-    this.#pullSubject = input.link.route(`$JS.API.CONSUMER.MSG.NEXT.${input.stream}.${this.#consumer}`);
   }
 
   get consumer(): string {
@@ -111,35 +108,29 @@ export class WatchConsumer {
     fromRevision: number | undefined,
     initial: { lastRevision: number; isCurrent: boolean; withinMs: number; maxInactiveNanos?: number },
   ): Promise<void> {
-    const { link, api, stream, removals } = this.#input;
+    const { api, stream, removals, options } = this.#input;
     this.#isSnapshot = fromRevision === undefined;
     this.#lastRevision = initial.lastRevision;
     this.#isCurrent = initial.isCurrent;
     this.#receivedRevision = (fromRevision ?? 1) - 1;
-    const filter = this.#subjects.length === 1 ? this.#subjects[0] : undefined;
-    const request = {
-      stream_name: stream,
-      config: this.#config(fromRevision, filter, initial.maxInactiveNanos),
-    };
-    this.#subscription = link.connection.subscribe(this.#inbox, {
-      callback: (error, message) => (error ? this.#finish() : this.#receive(message)),
-    });
-    this.#stopStatus = link.onStatus(() => {
-      this.drops += 1;
-      this.#finish();
-    });
-    this.#stopDenials = link.onDenied(this.#pullSubject, (error) => {
-      this.#denial = error;
-      this.#finish();
-    });
+    const start = this.#isSnapshot
+      ? { deliver_policy: 'last_per_subject' }
+      : { deliver_policy: 'by_start_sequence', opt_start_seq: fromRevision };
+    this.#puller = this.#listen();
     this.#stopSignal.addEventListener('abort', this.#onEnd);
     let pending: number;
     try {
       if (removals) this.#removed = (await removals.read()).list;
-      const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}${filter ? `.${filter}` : ''}`;
-      const created: CreatedConsumer = await api.call(verb, request, initial.withinMs);
+      const created = await createEphemeral(api, stream, {
+        name: this.#consumer,
+        filters: this.#subjects,
+        config: { ...start, ...(options.headersOnly && { headers_only: true }) },
+        inactiveMs: INACTIVE_MS,
+        maxInactiveNanos: initial.maxInactiveNanos,
+        withinMs: initial.withinMs,
+      });
       pending = created.num_pending ?? 0;
-      this.#maxBatch = Math.min(MAX_BATCH, created.config?.max_batch || MAX_BATCH);
+      this.#maxBatch = Math.min(MAX_BATCH, Number(created.config?.max_batch) || MAX_BATCH);
       // The snapshot has only the new entry of a key that was written just before the consumer was created.
       if (this.#isSnapshot)
         this.#lastRevision = Math.max(this.#lastRevision, (await api.info(stream)).state.last_seq);
@@ -150,7 +141,7 @@ export class WatchConsumer {
         : error;
     }
     if (pending === 0) this.#onIdle();
-    this.#pull();
+    this.#refill();
     this.#monitorHeartbeats();
   }
 
@@ -161,13 +152,13 @@ export class WatchConsumer {
       const event = this.#buffered.shift();
       if (this.#stopSignal.aborted) return undefined;
       if (event !== undefined) {
-        if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
+        this.#refill();
         if (event === 'current') return { type: 'current', revision: this.#lastRevision };
         return { type: 'entry', entry: event };
       }
       if (this.#denial) throw this.#denial;
       if (this.#isEnded) return undefined;
-      if (this.#outstanding === 0) this.#pull();
+      this.#refill();
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -178,86 +169,56 @@ export class WatchConsumer {
   /** Stops receiving and deletes the consumer, without waiting for the deletion. */
   close(): void {
     this.#finish();
-    if (!this.#subscription) return;
-    this.#subscription.unsubscribe();
-    this.#subscription = undefined;
+    if (!this.#puller) return;
+    this.#puller = undefined;
     this.#stopSignal.removeEventListener('abort', this.#onEnd);
+    dropEphemeral(this.#input.link, this.#input.stream, this.#consumer);
+  }
+
+  #listen(): PullConsumer {
     const { link, stream } = this.#input;
-    if (link.status !== 'connected') return;
-    link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`), EMPTY);
+    const target = { stream, consumer: this.#consumer, isEphemeral: true };
+    return new PullConsumer(link, target, {
+      onMessage: (message, position) => this.#onEntry(message, position),
+      onHeartbeat: () => {
+        this.#lastMessageAt = link.clock.monotonic();
+        this.#onIdle();
+      },
+      onPullEnd: (end) => this.#onPullEnd(end),
+      onFailure: (error, cause) => {
+        if (cause === 'connection') this.drops += 1;
+        if (cause === 'denial') this.#denial = error;
+        this.#finish();
+      },
+    });
   }
 
-  #config(
-    fromRevision: number | undefined,
-    filter: string | undefined,
-    maxInactiveNanos: number | undefined,
-  ): object {
-    const start =
-      fromRevision === undefined
-        ? { deliver_policy: 'last_per_subject' }
-        : { deliver_policy: 'by_start_sequence', opt_start_seq: fromRevision };
-    return {
-      name: this.#consumer,
-      ...start,
-      ...(this.#input.options.headersOnly && { headers_only: true }),
-      ack_policy: 'none',
-      replay_policy: 'instant',
-      ...(filter ? { filter_subject: filter } : { filter_subjects: this.#subjects }),
-      inactive_threshold: Math.min(INACTIVE_MS * NANOS_PER_MS, maxInactiveNanos || Infinity),
-      mem_storage: true,
-      num_replicas: 1,
-    };
-  }
-
-  #pull(): void {
+  /** Pulls the next batch when the last pull is over and the reader has taken half of it. */
+  #refill(): void {
     const { link } = this.#input;
     if (this.#isEnded || link.status !== 'connected') return;
+    if (this.#puller!.outstanding > 0 || this.#buffered.length >= this.#batch / 2) return;
     // Not `max_bytes`: nats-server 2.9 loses the message that does not fit.
     const fitting = Math.floor(BATCH_BYTES / this.#largestBytes);
     const afterDrops =
       this.drops > 0 ? Math.ceil((2 * FIRST_BATCH) / 4 ** Math.min(this.drops, 4)) : MAX_BATCH;
-    this.#outstanding = Math.min(this.#maxBatch, afterDrops, Math.max(MIN_BATCH, fitting));
-    this.#batch = this.#outstanding;
-    const pull = {
-      batch: this.#outstanding,
+    this.#batch = Math.min(this.#maxBatch, afterDrops, Math.max(MIN_BATCH, fitting));
+    this.#lastMessageAt = link.clock.monotonic();
+    this.#puller!.pull({
+      batch: this.#batch,
       expires: WATCH_LIMITS.pullMs * NANOS_PER_MS,
       idle_heartbeat: WATCH_LIMITS.heartbeatMs * NANOS_PER_MS,
-    };
-    this.#lastMessageAt = link.clock.monotonic();
-    link.connection.publish(this.#pullSubject, encode(pull), { reply: this.#inbox });
+    });
   }
 
-  #receive(message: Msg): void {
-    this.#lastMessageAt = this.#input.link.clock.monotonic();
+  #onPullEnd(end: PullEnd): void {
+    if (end === 'filled' || this.#isCurrent || !this.#isSnapshot) this.#refill();
+    else this.#finish();
+  }
+
+  #onEntry(message: Msg, position: Position): void {
     const { data } = message;
-    const status = message.reply ? 0 : controlStatusOf(message);
-    if (status !== 0) this.#control(status, message);
-    else if (!this.#isEnded) this.#onEntry(message, data);
-  }
-
-  #control(status: number, message: Msg): void {
-    if (status === 100) {
-      this.#onIdle();
-      return;
-    }
-    const text = message.headers?.description ?? '';
-    const isPullOver = status === 408 || status === 404 || (status === 409 && /batch completed/i.test(text));
-    if (isPullOver && (this.#isCurrent || !this.#isSnapshot)) {
-      this.#outstanding = 0;
-      if (this.#buffered.length < this.#batch / 2) this.#pull();
-      return;
-    }
-    this.#finish();
-  }
-
-  #onEntry(message: Msg, data: Uint8Array): void {
-    const position = positionOf(message.reply ?? '');
-    if (!position || position.delivered !== this.#delivered + 1) {
-      this.#finish();
-      return;
-    }
-    this.#delivered = position.delivered;
-    this.#outstanding -= 1;
+    this.#lastMessageAt = this.#input.link.clock.monotonic();
     this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, data.length, 1);
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
@@ -267,7 +228,6 @@ export class WatchConsumer {
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
     else if (position.pending === 0) this.#onIdle();
-    if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
   }
 
   #entry(message: Msg, data: Uint8Array, { revision, createdAt, pending }: Position): Entry {
@@ -366,7 +326,7 @@ export class WatchConsumer {
       // After a stall of this process, messages may be waiting unread.
       if (now - startedAt > 2 * SILENCE_CHECK_MS) this.#lastMessageAt = now;
       const silentMs = now - this.#lastMessageAt - this.#input.link.storeAllowanceMs;
-      if (this.#outstanding > 0 && silentMs > SILENCE_MS) this.#finish();
+      if (this.#puller!.outstanding > 0 && silentMs > SILENCE_MS) this.#finish();
       else this.#monitorHeartbeats();
     });
   }
@@ -374,8 +334,7 @@ export class WatchConsumer {
   #finish(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    this.#stopStatus();
-    this.#stopDenials();
+    this.#puller?.close();
     this.#heartbeatTimer?.cancel();
     this.#wake?.();
   }
@@ -384,9 +343,4 @@ export class WatchConsumer {
     this.#finish();
     this.#wake?.();
   };
-}
-
-interface CreatedConsumer {
-  readonly num_pending?: number;
-  readonly config?: { readonly max_batch?: number };
 }

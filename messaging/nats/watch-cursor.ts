@@ -4,8 +4,6 @@ import { hashOf } from '../identity.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import type { StreamInfo } from './stream-api.ts';
 
-export const NANOS_PER_MS = 1_000_000;
-
 export interface WatchCursorInput {
   /** The name of the bucket. */
   readonly name: string;
@@ -90,24 +88,4 @@ export class WatchCursor {
       : 'was lost by the server and re-created';
     return new TroupeError('NOT_FOUND', `bucket "${name}" ${fate}`);
   }
-}
-
-export interface Position {
-  readonly revision: number;
-  readonly delivered: number;
-  readonly createdAt: number;
-  readonly pending: number;
-}
-
-/** `$JS.ACK.[<domain>.<account>.]<stream>.<consumer>.<tries>.<revision>.<delivered>.<nanos>.<pending>[.<token>]` */
-export function positionOf(reply: string): Position | undefined {
-  const tokens = reply.split('.');
-  const at = tokens.length === 9 ? 5 : 7;
-  if (tokens.length < 9 || tokens[0] !== '$JS') return undefined;
-  return {
-    revision: Number(tokens[at]),
-    delivered: Number(tokens[at + 1]),
-    createdAt: Math.floor(Number(tokens[at + 2]) / NANOS_PER_MS),
-    pending: Number(tokens[at + 3]),
-  };
 }

@@ -7,11 +7,11 @@ test.each([
   ['is current if the leader has none', undefined, 'current'],
 ])('%s', async (_name, older, expected) => {
   const ignore = () => () => {};
-  const connection = { publish: ignore, subscribe: () => ({ unsubscribe: ignore }) };
   const ports = { clock: systemClock(), random: systemRandom() };
   const link = {
     ...ports,
-    connection,
+    connection: { publish: ignore },
+    subscribe: () => ({ unsubscribe: ignore }),
     isClustered: true,
     storeAllowanceMs: 0,
     newInbox: String,

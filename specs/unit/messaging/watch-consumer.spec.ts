@@ -26,12 +26,10 @@ function setup(
     route: (subject: string) => subject,
     onDenied: () => () => {},
     onStatus: () => () => {},
-    connection: {
-      publish: () => {},
-      subscribe: (_: string, { callback }: { callback: typeof deliver }) => {
-        deliver = callback;
-        return { unsubscribe: () => {} };
-      },
+    connection: { publish: () => {} },
+    subscribe: (_: string, { callback }: { callback: typeof deliver }) => {
+      deliver = callback;
+      return { unsubscribe: () => {} };
     },
   };
   const api = {
