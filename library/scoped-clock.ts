@@ -1,5 +1,6 @@
 // A clock whose timers can all be cancelled, so that simulated containers and pulls do not keep the process alive
 // after their cluster is closed.
+import { sleepOn } from '../messaging/memory/index.ts';
 import type { Clock, Timer } from '../messaging/ports.ts';
 
 export interface ScopedClock extends Clock {
@@ -31,21 +32,5 @@ export function scopedClock(clock: Clock): ScopedClock {
       for (const timer of pending) timer.cancel();
       pending.clear();
     },
-  };
-}
-
-/** The `sleep` of a clock with these timers. */
-export function sleepOn(after: Clock['after']): Clock['sleep'] {
-  return (ms, signal) => {
-    if (signal?.aborted) return Promise.resolve();
-    return new Promise((resolve) => {
-      const done = (): void => {
-        timer.cancel();
-        signal?.removeEventListener('abort', done);
-        resolve();
-      };
-      const timer = after(ms, done);
-      signal?.addEventListener('abort', done);
-    });
   };
 }

@@ -11,27 +11,25 @@ import { parseDuration } from '../schemas/time.ts';
 /** The step in which virtual time follows real time. */
 const TICK_MS = 10;
 
-export type TimeSource = Clock & Pick<ManualClock, 'untilNextMs' | 'step'>;
-
-const drivers = new WeakMap<TimeSource, VirtualTime>();
+const drivers = new WeakMap<ManualClock, VirtualTime>();
 
 export class VirtualTime {
   /** For hosts and nodes. Its timers do not move time. */
   readonly clock: Clock;
   /** For waits. Time moves while one of its timers is pending. */
   readonly waitClock: Clock;
-  readonly #source: TimeSource;
+  readonly #source: ManualClock;
   #pendingWaits = 0;
   #isRunning = false;
   #draining: Promise<void> | undefined;
 
   /** Clusters that share a clock share its driver. */
-  static of(source: TimeSource): VirtualTime {
+  static of(source: ManualClock): VirtualTime {
     if (!drivers.has(source)) drivers.set(source, new VirtualTime(source));
     return drivers.get(source)!;
   }
 
-  private constructor(source: TimeSource) {
+  private constructor(source: ManualClock) {
     this.#source = source;
     this.clock = this.#waking(source);
     this.waitClock = {

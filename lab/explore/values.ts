@@ -1,7 +1,8 @@
 // Draws values from a JSON Schema. They are few and small, so that events refer to the same things and amounts add up.
 // The kind's own schema has the last word on each.
+
+import { START_MS } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
-import { START_MS } from '../sim/clock.ts';
 
 export interface Schema {
   readonly $ref?: string;

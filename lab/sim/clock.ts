@@ -1,10 +1,8 @@
 // The clock of one simulated process: a view of the timeline that can be skewed, paused and stopped. The timers of a
 // paused process are deferred, and run in order when it resumes. After a crash, no timer runs.
+import { START_MS, type TimerClass } from '../../messaging/memory/index.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
-import type { Timeline, TimerClass } from './timeline.ts';
-
-/** 2026-01-01T00:00:00Z. */
-export const START_MS = 1_767_225_600_000;
+import type { Timeline } from './timeline.ts';
 
 export class ProcessClock implements Clock {
   /** How far this computer's wall clock is ahead. */

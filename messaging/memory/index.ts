@@ -1,6 +1,6 @@
 // The simulated adapters of the ports: in memory, deterministic, and with fault injection.
 export * from './faults.ts';
-export { ManualClock } from './manual-clock.ts';
+export { ManualClock, TIMERS } from './manual-clock.ts';
 export {
   createMemoryBus,
   createMemoryStore,
@@ -9,3 +9,4 @@ export {
   memoryNetwork,
 } from './network.ts';
 export { seededRandom } from './seeded-random.ts';
+export { START_MS, sleepOn, type TimerClass, TimerQueue } from './timer-queue.ts';
