@@ -92,3 +92,22 @@ test('retry redelivers in order to receivers that do not exist yet, and names th
   const failures = [{ name: 'bob', message: 'it did not accept 1 of its 1 dead letters, which are kept' }];
   expect(await app.actors(Wallet, { all: true }).retry()).toMatchObject({ phase: 'Failed', failures });
 });
+
+test('retry publishes the dead letters without a receiver in their order, except forbidden ones', async () => {
+  const note: any = assign(({ context, event }: any) => ({ seen: [...context.seen, event.name] }));
+  const Reader: any = defineKind({
+    kind: 'Reader',
+    machine: createMachine({ context: { seen: [] }, on: { note: { actions: note } } }),
+    subscribes: [{ stream: 'NOTES', actor: () => 'main' }],
+  });
+  await using app = await serve({ kinds: [Reader], time: 'virtual', logger, streams: { NOTES: ['notes'] } });
+  for (const [name, code] of Object.entries({ z: 'UNAVAILABLE', y: 'FORBIDDEN', x: 'UNAVAILABLE' })) {
+    const publication = JSON.stringify({ subject: 'notes', stream: 'NOTES', data: { type: 'note', name } });
+    const spec = { kind: 'readers.actors.troupe.dev', origin: 'actor', code, publication } as const;
+    await app.resource('deadletters').create({ metadata: { name }, spec });
+  }
+  const result = await app.actors(Reader, { all: true }).retry();
+  expect(result).toMatchObject({ phase: 'Succeeded', messages: 2, succeeded: 2 });
+  await app.streams.drained();
+  expect((await app.actor(Reader, 'main').get()).status.context.seen).toEqual(['z', 'x']);
+});
