@@ -31,8 +31,9 @@ async function main(filters) {
   // It imports packages, which a fresh clone has only now.
   const { compareWithReleases, writeReport } = await import('./suite.mjs');
   if (filters[0] === '--write-report') return writeReport(root);
-  const releases = [];
-  for (const { version } of RELEASES) releases.push({ version, checkout: await builtRelease(root, version) });
+  const releases = await Promise.all(
+    RELEASES.map(async ({ version }) => ({ version, checkout: await builtRelease(root, version) })),
+  );
   if (!findNatsServer()) await ensurePackages(join(root, 'setup'));
   const work = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-released-')));
   try {

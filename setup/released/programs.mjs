@@ -4,12 +4,14 @@ import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { run } from '../run.mjs';
 import { filesUnder } from '../tree.mjs';
-import { COMMANDS, PROGRAMS } from './selection.mjs';
+import { COMMANDS, FRAGMENTS, PROGRAMS } from './selection.mjs';
 
 const HANG_MS = 180_000;
 const BLOCK = /(?:as `(\S+)`:\n\n)?^```(tsx?|js)\n(.*?)^```/gms;
 /** What differs between two runs of one build: UIDs and idempotency keys. The probes compare the form of keys. */
 const RANDOM_ID = /\b[0-9a-f]{8}[0-9a-f.-]{28,}/g;
+/** Of a log entry, the level and the message are compared. Its stack has the paths and lines of the build. */
+const LOG_ENTRY = /^\{"time":"[^"]*",("level":"\w+","message":"[^"]*").*/gm;
 
 /** The code blocks that import Troupe, as `[path, text]`. Each page is a folder, and a block with a test is a spec. */
 export function documentedPrograms(release) {
@@ -29,7 +31,8 @@ export function documentedPrograms(release) {
 }
 
 /** A block that prints nothing is a fragment or a server. Those, and what needs root or a server, are only compiled. */
-function isRunnable([, text]) {
+function isRunnable([path, text]) {
+  if (FRAGMENTS.includes(path)) return false;
   return /console\.log|stdout\.write/.test(text) && !/'containerd'|nats:\/\/\w|process\.argv/.test(text);
 }
 
@@ -48,7 +51,9 @@ export async function comparePrograms(projects, documented, isChosen, isNew) {
     const [before, now] = await Promise.all(
       projects.map((project) => node(project, [`${path}.mjs`, ...args])),
     );
-    const [expected, actual] = [before, now].map(({ output }) => output.replace(RANDOM_ID, 'ID'));
+    const [expected, actual] = [before, now].map(({ output }) =>
+      output.replace(LOG_ENTRY, '$1').replace(RANDOM_ID, 'ID'),
+    );
     const isSame = before.code === 0 && now.code === 0 && actual === expected;
     results.push({
       name,

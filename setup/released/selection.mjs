@@ -8,6 +8,10 @@ const DEFAULT_WAIT = 'probes/defaultTimes: the seconds that ask?until= waits';
  */
 export const CORRECTED = [
   {
+    name: '0.5.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
+    reason: 'It fails with the release too: the guide shows a bug that explore must find.',
+  },
+  {
     name: `0.5.0 ${DEFAULT_WAIT}`,
     difference: 'was 55, and is 59',
     reason: 'It ended waits that 0.4.0 answered.',
@@ -62,6 +66,9 @@ export const NOT_PUBLIC = [
   /: it is typed from the kind, and small$/,
   /: the documented example of startAgent /,
 ];
+
+/** Code blocks that print, but use names from elsewhere on their page. They are only compiled. */
+export const FRAGMENTS = ['docs/guides/history/2.ts'];
 
 /** Besides the documented programs without arguments. Each must print what it prints with the release. */
 export const PROGRAMS = [
