@@ -111,7 +111,7 @@ test("a replica uses a cluster's kinds without their schemas, and its dashboard 
     assert.equal((await app.resource('Pod').ref('web').get()).metadata.ownerReferences[0].kind, 'Site');
     assert.equal(typeof app.resource('po').ref('web').logs, 'function');
     assert.equal((await app.resource('no').list()).items.length, 1);
-    assert.equal((await app.resource('hpa.v1.autoscaling').list()).apiVersion, 'autoscaling/v1');
+    assert.equal((await app.resource('hpa').list()).apiVersion, 'autoscaling/v2');
     await assert.rejects(app.resource('pods').create({ metadata: { name: 'empty' }, spec: {} }), { code: 'INVALID' });
     await assert.rejects(app.resource('deploy').get('none'), { message: 'deployments.apps "none" not found' });
     assert.equal(hasSchemas(), false);
