@@ -57,7 +57,13 @@ export async function compareTypes(root, release, [former, current], files) {
 async function errorsOf(root, release, project, files) {
   if (files.length === 0) return [];
   const { compilerOptions: released } = JSON.parse(readFileSync(join(release, 'tsconfig.json'), 'utf8'));
-  const compilerOptions = { ...released, paths: {}, noUnusedLocals: false, jsxImportSource: 'react' };
+  const compilerOptions = {
+    ...released,
+    paths: {},
+    noUnusedLocals: false,
+    noUnusedParameters: false,
+    jsxImportSource: 'react',
+  };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
   const { code, output } = await run(
     process.execPath,
