@@ -203,7 +203,8 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   },
   cancel: {
-    async run({ note }) {
+    async run({ api, note }) {
+      await api.actor(Peer, 'broken').delete();
       expect(await note('failed').cancel()).toMatchObject({ work: 0 });
       await note('failed').delete();
     },
