@@ -3,7 +3,7 @@ import type { FailedWork, FailureList, ObjectName } from '../messaging/failure-l
 import { type ActorId, hashOf } from '../messaging/identity.ts';
 import type { ActorInspection } from '../messaging/inspection.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
-import { CAUSE_ID, type FailureCause, unservedFailure } from '../schemas/custom/failures.ts';
+import { CAUSE_ID, type FailureCause, isFailedWork, unservedFailure } from '../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind } from '../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
@@ -125,7 +125,7 @@ export async function firstDeadLetter(
       client,
       collectionOf(deadLetterKind, within),
       fieldSelector,
-      ({ spec }) => (spec?.receiver?.namespace ?? '') === namespace,
+      (letter) => isFailedWork(letter) && (letter.spec?.receiver?.namespace ?? '') === namespace,
     );
   return search().catch((error) => (hasCode(error, 'FORBIDDEN') ? search(namespace) : Promise.reject(error)));
 }
@@ -155,6 +155,8 @@ interface Group {
   messages: number;
   firstSeen?: string;
   readonly samples: ObjectName[];
+  /** The first one. */
+  deadLetter?: ObjectName;
   /** Up to two, which is enough to choose between `-n` and `-A`. */
   readonly namespaces: Set<string>;
 }
@@ -216,6 +218,7 @@ class Groups {
   #count(group: Group, { since, actor, deadLetter }: FailedWork): void {
     if (since && !(group.firstSeen && group.firstSeen < since)) group.firstSeen = since;
     if (group.namespaces.size < 2) group.namespaces.add((actor ?? deadLetter)!.namespace);
+    group.deadLetter ??= deadLetter;
     if (deadLetter) group.messages += 1;
     if (!actor) return;
     if (deadLetter) {
@@ -236,11 +239,20 @@ class Groups {
   }
 }
 
-function commandFor({ latest: { sort, cause }, samples: [sample], namespaces }: Group, kind: string): string {
+function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group, kind: string): string {
+  const { sort, cause, reason, needsReview } = latest;
   const scope = (namespace = '') => (['', DEFAULT_NAMESPACE].includes(namespace) ? [] : ['-n', namespace]);
   const all = namespaces.size > 1 ? ['-A'] : scope([...namespaces][0]);
   const command = (...words: string[]) => ['troupe', ...words.map(shellWord)].join(' ');
   if (sort === 'unserved' || cause === OTHER) return command('actor', 'failures', kind, ...all);
+  if (needsReview)
+    return command(
+      'actor',
+      'redeliver',
+      '--field-selector',
+      `spec.code=${reason}`,
+      ...scope(deadLetter!.namespace),
+    );
   if (sort === 'overdue') return command('why', `${kind}/${sample!.name}`, ...scope(sample!.namespace));
   return command('actor', 'retry', kind, '--cause', cause, ...all);
 }

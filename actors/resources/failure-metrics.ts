@@ -4,7 +4,7 @@ import { fromToken } from '../../messaging/identity.ts';
 import { type Family, family, type LabeledCounter } from '../../messaging/telemetry/metrics.ts';
 import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
-import { kindOfDeadLetter } from '../../schemas/custom/failures.ts';
+import { isFailedWork, kindOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
 import { hasHost, readEntries, succeedsWithin, type View } from '../runtime/index.ts';
 import type { Host } from './host.ts';
@@ -101,8 +101,9 @@ class DeadLetterCounts {
     this.hasChanged = false;
     try {
       for await (const entry of view.idle.records(COUNTER.plural)) {
-        const plural = storagePlural(String(kindOfDeadLetter(entry.record.object as DeadLetter)));
-        counts.set(plural, (counts.get(plural) ?? 0) + 1);
+        const letter = entry.record.object as DeadLetter;
+        const plural = storagePlural(String(kindOfDeadLetter(letter)));
+        if (isFailedWork(letter)) counts.set(plural, (counts.get(plural) ?? 0) + 1);
         entry.compact();
       }
     } catch (error) {

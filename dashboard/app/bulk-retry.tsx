@@ -21,7 +21,7 @@ interface RetryProps {
 
 export function RetryCause({ failure, operations, onStarted }: RetryProps): VNode {
   const { namespace } = usePage();
-  const { kind, cause, messages } = failure;
+  const { kind, cause } = failure;
   const [step, setStep] = useState<'asking' | 'starting' | Outcome>();
   const isBusy =
     step === 'starting' ||
@@ -51,9 +51,6 @@ export function RetryCause({ failure, operations, onStarted }: RetryProps): VNod
           onClose={() => setStep(undefined)}
         >
           <p>Deploy the fix first. The work continues with the same idempotency keys.</p>
-          {messages > 0 && (
-            <p>A client that got an error may have sent its event again, which is then applied twice.</p>
-          )}
         </Dialog>
       )}
     </>

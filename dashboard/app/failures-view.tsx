@@ -45,8 +45,8 @@ function Causes({ report: { failures, hidden } }: { readonly report: FailureRepo
   const [started, setStarted] = useState(0);
   const options = { pollIntervalMs: POLL_MS / 2, reloadKey: started };
   const operations = useQuery<OperationRow[]>(apiUrl('operations', { namespace }), options).data ?? [];
-  const mayRetry = ({ sort, cause }: Failure) =>
-    session.allowsSend && sort !== 'unserved' && sort !== 'overdue' && cause !== 'other';
+  const mayRetry = ({ sort, cause, needsReview }: Failure) =>
+    session.allowsSend && !needsReview && sort !== 'unserved' && sort !== 'overdue' && cause !== 'other';
   return (
     <>
       <h2>

@@ -15,7 +15,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The work of {{ $value }} actors of {{ $labels.resource }} has been failing for five minutes.
+          summary: The work of {{ $value }} actors of {{ $labels.resource }} has been failing or hanging for five minutes.
           description: *repair
       - alert: TroupeActorsStuck
         expr: sum by (resource) (troupe_failures{sort="stuck"}) > 0

@@ -3,17 +3,17 @@ import type { FailureCause } from './failures.ts';
 import { workName } from './work-names.ts';
 
 /** Such as `stopped by an error in ship`. */
-export function failureHeading({ sort, reason, name: given }: FailureCause): string {
+export function failureHeading({ sort, reason, name: given, needsReview }: FailureCause): string {
   const name = given && workName(given);
   switch (sort) {
     case 'failed':
       return `stopped by an error${name ? ` in ${name}` : ''}`;
     case 'failing':
-      return `${name ?? 'work'} keeps failing`;
+      return `${name ?? 'work'} ${reason === 'NoResult' ? 'has no result' : 'keeps failing'}`;
     case 'stuck':
       return `stuck${name ? ` at ${name}` : ''}, ${reason}`;
     case 'deadLetter':
-      return `dead letters${name ? ` of ${name}` : ''}, ${reason}`;
+      return `dead letters${name ? ` of ${name}` : ''}, ${reason}${needsReview ? ', which retry skips' : ''}`;
     case 'overdue':
       return `overdue timers${name ? `, such as ${name}` : ''}`;
     case 'unserved':

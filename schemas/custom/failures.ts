@@ -9,9 +9,9 @@ import { idOf } from './actor-name.ts';
 import { type StuckCondition, stuckConditionOf } from './stuck.ts';
 
 /**
- * `failed`: an error has stopped the machine. `failing`: its work has kept failing for five minutes. `stuck`: it cannot
- * get past a step. `deadLetter`: a message was given up on. `overdue`: a timer has not fired. `unserved`: no replica
- * runs the kind.
+ * `failed`: an error has stopped the machine. `failing`: its work has failed or hung for five minutes. `stuck`: it
+ * cannot get past a step. `deadLetter`: a message was given up on. `overdue`: a timer has not fired. `unserved`: no
+ * replica runs the kind.
  */
 export type FailureSort = 'failed' | 'failing' | 'stuck' | 'deadLetter' | 'overdue' | 'unserved';
 
@@ -28,6 +28,8 @@ export interface FailureCause {
   readonly stack?: string;
   /** The ID of the release in which it failed. */
   readonly release?: string;
+  /** `retry` skips these dead letters: their senders have handled `outbox.failed`, or lacked the permission. */
+  readonly needsReview?: true;
 }
 
 /** The failure of one actor or message. */
@@ -72,11 +74,20 @@ export function sortOfReason(reason: string): FailureSort {
   return reason === 'Failed' ? 'failed' : ['KeepsFailing', 'NoResult'].includes(reason) ? 'failing' : 'stuck';
 }
 
+/** False for a refusal, which is a decision, and for an error that a caller has got. */
+export function isFailedWork({ spec }: DeadLetter): boolean {
+  return spec?.final !== 'Answered' && spec?.final !== 'Refused';
+}
+
 export function failureOfDeadLetter({ metadata, spec }: DeadLetter): FailureDetails {
   const { code: reason = '', type: name, message = '', stack, release, receiver, event } = spec ?? {};
   const values = [...(receiver ? [idOf({ metadata: receiver })] : []), ...valuesOf(event)];
   const since = metadata.creationTimestamp ?? '';
-  return identified({ sort: 'deadLetter', reason, name, message, stack, release, since }, values);
+  const needsReview = spec?.final === 'Reported' || reason === 'FORBIDDEN' || undefined;
+  return identified(
+    { sort: 'deadLetter', reason, name, message, stack, release, since, needsReview },
+    values,
+  );
 }
 
 /** The kind that a dead letter is listed under, such as `orders.example.dev`: its receiver's, or else its sender's. */
@@ -111,6 +122,7 @@ function identified(given: Omit<FailureDetails, 'cause'>, values: readonly strin
   const stack = text(given.stack, MAX_STACK_LENGTH);
   const release = text(given.release);
   const parts = [given.sort, reason, withoutIds(name), withoutData(message, values), throwerOf(stack)];
+  if (given.needsReview) parts.push('review');
   return {
     cause: digestOf(JSON.stringify(parts)),
     sort: given.sort,
@@ -119,6 +131,7 @@ function identified(given: Omit<FailureDetails, 'cause'>, values: readonly strin
     message,
     ...(stack && { stack }),
     ...(release && { release }),
+    ...(given.needsReview && { needsReview: true }),
     since: text(given.since),
   };
 }

@@ -9,6 +9,7 @@ import {
   type FailureCause,
   failureOfActor,
   failureOfDeadLetter,
+  isFailedWork,
   kindOfDeadLetter,
   OVERDUE_MS,
   overdueFailure,
@@ -174,6 +175,7 @@ function failureIn(
   const { namespace, name } = idOfKey(key);
   if (kind.plural === deadLetterKind.plural) {
     const letter = record.object as DeadLetter;
+    if (!isFailedWork(letter)) return undefined;
     const { since, ...cause } = failureOfDeadLetter(letter);
     const receiver = letter.spec?.receiver;
     const actor = receiver && { namespace: receiver.namespace ?? '', name: receiver.name };

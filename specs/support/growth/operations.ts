@@ -181,9 +181,9 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   },
   'list failures': {
-    // Each kind is searched.
+    // Each kind is searched, and the dead letter is read. It only repeats an error that its client has got.
     grows: { kinds: READS },
-    run: async ({ api }) => expect(await api.failures()).toMatchObject([{ name: 'settle', messages: 1 }]),
+    run: async ({ api }) => expect(await api.failures()).toEqual([]),
   },
   redeliver: {
     async run({ api, note }) {

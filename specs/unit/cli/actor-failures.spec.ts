@@ -1,8 +1,8 @@
 // `troupe actor failures`, and what `troupe why` says about failed work, against a host and one replica.
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, sendTo } from 'xstate';
 import { type KindHosts, startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { actorProblems } from '../../../cli/actor/problems.ts';
-import { defineKind } from '../../../index.ts';
+import { actorOf, defineKind } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import { Rig } from './rig.ts';
@@ -11,10 +11,11 @@ const fail = (message: string) =>
   assign(function turn() {
     throw new Error(message);
   });
-const Door = defineKind({
+const Door: any = defineKind({
   kind: 'Door',
   machine: createMachine({
     initial: 'closed',
+    on: { push: { actions: sendTo(() => actorOf(Door, 'x,y'), { type: 'kick' }) } },
     states: {
       closed: { on: { jam: 'jammed', lock: 'locked', kick: { actions: fail('ouch\n\u001b[2J') } } },
       locked: { after: { 3600000: 'closed' } },
@@ -38,7 +39,7 @@ beforeAll(async () => {
   }
   await client.actor(Door, 'locked').send({ type: 'lock' });
   await client.actor(Door, 'x,y').apply({} as never);
-  await expect(client.actor(Door, 'x,y').send({ type: 'kick' })).rejects.toThrow('ouch');
+  await client.actor(Door, 'pusher').send({ type: 'push' });
   for await (const { type } of client.watch('deadletters')) if (type === 'ADDED') break;
 });
 

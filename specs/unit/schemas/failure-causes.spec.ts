@@ -70,3 +70,9 @@ test('a condition or an event that a client has written wrongly still has a caus
   expect(causeOf({ message: { a: 1 }, stack: 7, name: null, reason: undefined })).toMatch(/^[0-9a-f]{8}$/);
   expect(failureOfDeadLetter(letterOf({ event: '{', message: 'x'.repeat(1e6) })).message).toHaveLength(512);
 });
+
+test('dead letters that retry skips have a cause of their own', () => {
+  const [plain, reported] = [{}, { final: 'Reported' }].map((spec) => failureOfDeadLetter(letterOf(spec)));
+  expect([plain!.needsReview, reported!.needsReview]).toEqual([undefined, true]);
+  expect(reported!.cause).not.toBe(plain!.cause);
+});

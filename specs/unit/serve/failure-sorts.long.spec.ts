@@ -1,8 +1,8 @@
 // Overdue timers, kinds without a replica and large numbers of failures: in the list, in the metrics, and their cost.
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { FAILURE_LIMITS } from '../../../actors/resources/api/failure-pages.ts';
 import { failurePages, GROUP_LIMITS } from '../../../client/failures.ts';
-import { defineKind } from '../../../library/actors/index.ts';
+import { actorOf, defineKind, refuse, withRetry } from '../../../library/actors/index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { render } from '../../../messaging/telemetry/exposition.ts';
 import { meteredService } from '../../support/growth/service.ts';
@@ -12,21 +12,35 @@ const range = (length: number) => Array.from({ length }, (_, at) => at);
 const fail = assign(({ context, event }: any) => {
   throw new Error(event.why ?? context.why);
 });
+const broken: any = fromPromise(() => Promise.reject(new Error('down')));
 const Order: any = defineKind({
   kind: 'Order',
   machine: createMachine({
     context: { why: '' },
     initial: 'new',
-    on: { crash: { actions: fail } },
+    on: {
+      crash: { actions: fail },
+      decline: { actions: refuse('no') },
+      tell: {
+        actions: sendTo(
+          ({ event }: any) => actorOf(Order, event.to),
+          ({ event }: any) => event.event,
+        ),
+      },
+    },
     states: {
       new: {
         on: {
           touch: { actions: assign({ why: 'none' }) },
           remind: 'waiting',
+          ship: 'shipping',
+          charge: 'charging',
           jam: { target: 'jammed', actions: assign({ why: ({ event }: any) => event.why }) },
         },
       },
       waiting: { after: { 600000: 'new' } },
+      shipping: { invoke: { src: broken } },
+      charging: { invoke: { src: withRetry(broken, { attempts: 100 }), onError: 'new' } },
       jammed: { after: { 1: { actions: fail } } },
     },
   } as any),
@@ -73,14 +87,27 @@ test.each([
     await run(bucket.update(key, encode({ object, actor: { ...actor, version: 9 } }), revision));
   }
   await send(ids('jam', 3), { type: 'jam', why: 'rust' });
-  await send([...ids('fine', 30), 'fine0'], { type: 'crash', why: 'no address' });
+  await send(ids('ship', 4), { type: 'ship' });
+  await send(['charge'], { type: 'charge' });
+  for (const to of [...ids('fine', 30), 'fine0'])
+    await send(['teller'], { type: 'tell', to, event: { type: 'crash', why: 'no address' } });
+  // A refusal is a decision, and a caller has seen its error.
+  await send(['teller'], { type: 'tell', to: 'fine1', event: { type: 'decline' } });
+  await send(['fine2'], { type: 'crash', why: 'seen' });
   await clock.advance(700_000);
-  expect((await app.listed()).sort()).toEqual(['2 overdue', '3 stuck', '30 deadLetter']);
-  expect(await app.counted()).toEqual({ overdue: 2, stuck: 3, deadLetter: 31 });
+  expect((await app.listed()).sort()).toEqual([
+    '1 failing',
+    '2 overdue',
+    '3 stuck',
+    '30 deadLetter',
+    '4 failed',
+  ]);
+  expect(await app.counted()).toEqual({ overdue: 2, stuck: 3, deadLetter: 31, failed: 4, failing: 1 });
 
   const letters = (await run(client.list('deadletters'))).items;
   await run(Promise.all(letters.map(({ metadata }) => client.delete('deadletters', metadata.name))));
-  for (const id of ids('jam', 3)) await run(client.actor(Order, id).edit({ state: 'new' }));
+  for (const id of [...ids('jam', 3), ...ids('ship', 4), 'charge'])
+    await run(client.actor(Order, id).edit({ state: 'new' }));
   expect([await app.listed(), await app.counted()]).toEqual([['2 overdue'], { overdue: 2 }]);
 });
 
