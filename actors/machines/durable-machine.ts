@@ -66,6 +66,7 @@ import { framesOf } from './record/stored-stuck.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
+import { ATTEMPT } from './xstate/invoke-identity.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 
@@ -288,9 +289,12 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   /** Ends the back-off of stuck steps. Work whose result cannot be stored, or that has none, runs again. */
   private repeat({ causes, restartsEffects }: Repeat, stored: LoadedRecord): void {
+    const { actors = {} } = stored.record.actor.machine ?? {};
     for (const { source, reason } of causes) {
       const runsAgain = reason === 'NotStorable' || reason === 'TooLarge';
       if (source.type === 'invocation') this.invocations?.repeat(source.ref, runsAgain);
+      const attempt = source.type === 'attempts' ? actors[source.ref]?.children?.[ATTEMPT] : undefined;
+      if (attempt !== undefined) this.invocations?.repeat(attempt, false);
       if (source.type === 'timer')
         this.actor.deliver(hostMessage(this.host.nextId(), { type: DEADLINE, deadline: source.deadline }));
     }

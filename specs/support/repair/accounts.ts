@@ -20,7 +20,7 @@ export const PLACES = {
   guard: ['throw'],
   action: VALUES,
   status: ['throw'],
-  timer: VALUES,
+  timer: ['throw', 'unstorable'],
   invocation: ALL,
   onDone: VALUES,
   log: ['oversized'],
@@ -36,7 +36,7 @@ export const PLACES = {
 
 export type Place = keyof typeof PLACES;
 
-/** Above the size of an object. A step without a reply is limited only by that of a NATS message. */
+/** Above the size of an object, a result and a log entry. */
 const OVERSIZED = 'x'.repeat(1_100_000);
 
 export interface World {
@@ -76,11 +76,7 @@ export function kindsOf(world: World, release: number) {
 function run({ place, bug, broken }: World, here: Place, id: string): unknown {
   if (place !== here || !broken.has(id)) return null;
   if (bug === 'throw') throw new TypeError(`no tariff for "${id}"`);
-  return bug === 'hang'
-    ? new Promise(() => {})
-    : bug === 'oversized'
-      ? OVERSIZED.repeat(here === 'timer' ? 8 : 1)
-      : new WeakMap();
+  return bug === 'hang' ? new Promise(() => {}) : bug === 'oversized' ? OVERSIZED : new WeakMap();
 }
 
 function outside({ keys }: World, id: string, cents: number, key: string): void {

@@ -80,9 +80,10 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
   world.broken.clear();
   if (fix > 0) await run(start(Object.values(kindsOf(world, 2))));
   if (fix === 2) await pass(1);
-  const failed = await run(listed());
-  for (let at = 0; at < failed.length; at += 50)
-    await run(Promise.all(failed.slice(at, at + 50).map((id) => client.actor(Account, id).retry())));
+  if (accounts > 100 || random.next() < 0.5) {
+    for (const { cause } of await run(client.failures()))
+      expect(await run(client.actors(Account, { cause }).retry())).toMatchObject({ failed: 0 });
+  } else await run(Promise.all((await run(listed())).map((id) => client.actor(Account, id).retry())));
   for (const attempt of unsent) await run(attempt());
 
   const stateOf = async (kind: any, id: string) => ((await client.actor(kind, id).get()) as any).status.state;
