@@ -63,17 +63,18 @@ test.each([
   240_000,
 );
 
-test('[long] shortKeys takes effect when the last replica of the last release has left', async () => {
+test('[long] shortKeys has no effect while a replica of the last release is known to run', async () => {
   await using nats = await userNats(JETSTREAM);
   await using former = await replica(LAST, nats.url);
   await using current = await replica('.', nats.url, { shortKeys: true });
   let count = 0;
   const next = () => current.call('add', 'Plain', `a${count++}`, {});
-  const own = await until('the current replica runs a call', async () => {
-    const result = await next();
-    return result.checkout === '.' ? result : undefined;
+  // A lease does not name its release, so a new replica knows of the other only from its next heartbeat.
+  await until('the current replica gives a long key', async () => {
+    const { checkout, key } = await next();
+    return (checkout === '.' && key.length > 40) || undefined;
   });
-  expect(own.key.length).toBeGreaterThan(40);
+  for (let call = 0; call < 20; call++) expect((await next()).key.length).toBeGreaterThan(40);
   await former.close();
   await until('a key is short', async () => (await next()).key?.length <= 40 || undefined, 60_000);
 }, 240_000);
