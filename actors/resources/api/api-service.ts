@@ -242,12 +242,9 @@ export class ApiService {
         return kind.isSelectableByState && !isPast
           ? this.pageRoutes.serve(request, () => this.list(request, gated, read))
           : this.list(request, gated);
-      case 'watch': {
-        const criteria = parseListCriteria(kind, address.namespace, options, address.name);
-        const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), read };
-        await this.reads.watch(kind, { ...criteria, show: read?.show }, options, origin);
+      case 'watch':
+        await this.watch(request, gated, read);
         return undefined;
-      }
       case 'logs':
       case 'exec':
       case 'attach':
@@ -284,6 +281,16 @@ export class ApiService {
     checkKindSize(eventKind, address, message.data.length);
     const [first] = await Promise.all(requests.map((one) => handleNodeEvent(this.options.events, node, one)));
     return { value: batch ? { written: batch.length } : first };
+  }
+
+  private watch(
+    { kind, address, message, options }: AddressedRequest,
+    gated: GatedRequest,
+    read?: CurrentRead,
+  ): Promise<void> {
+    const criteria = parseListCriteria(kind, address.namespace, options, address.name);
+    const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), read };
+    return this.reads.watch(kind, { ...criteria, show: read?.show }, options, origin);
   }
 
   private async list(
