@@ -1,6 +1,11 @@
 // `app.failures`: failed work is listed and counted by kind and cause.
+import { startCluster } from 'troupe';
 import { defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
+import { authorizedRequest } from '../../../actors/access/user-requests.ts';
+import { clientOf } from '../../../client/index.ts';
+import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { grantOf, rule } from '../../support/rbac.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const range = (length: number) => Array.from({ length }, (_, at) => at);
@@ -77,4 +82,49 @@ test('an invalid kind or option is refused', async () => {
   await expect(app.failures(Order, { limit: 1 } as never)).rejects.toThrow('limit');
   await expect(app.failures('deadletters' as never)).rejects.toThrow('not a kind from defineKind');
   expect(await app.failures()).toEqual([]);
+});
+
+test("[long] a cluster's user gets the failures that its roles allow, and a warning for the others", async () => {
+  await using cluster = await startCluster({
+    definitions: [Order, Wallet],
+    nodes: 0,
+    time: 'virtual',
+    logger,
+  });
+  await cluster.actor(Order, 'a').send({ type: 'pay', cents: -1 });
+  await cluster.actor(Wallet, 'w').send({ type: 'credit', input: { cents: 1 } } as never);
+  await cluster.apply(grantOf('ann', [rule('list', 'orders', 'actors.troupe.dev')], 'default'));
+  await cluster.advance('5s');
+  const onWarning = jest.fn();
+  const { kernel } = cluster.hosts[0]!;
+  const credentials = new UserCredentials({ world: kernel.world, context: { cluster: 'dev', server: '' } });
+  const issued = credentials.issue({ username: 'ann', groups: [], ttlMs: 3_600_000 });
+  const [{ credential }] = await Promise.all([issued, cluster.advance('2s')]);
+  const { requester } = cluster.raw;
+  // Does what a host does with a request on a user's subject.
+  const request = async (subject: string, data: Uint8Array, { headers, ...options }: any) => {
+    const own = subject.replace('.api.', `.user.${credential.id}.api.`);
+    const checked = authorizedRequest(kernel, {
+      subject: own,
+      data,
+      headers,
+      reply: undefined,
+      respond() {},
+    });
+    await Promise.allSettled([checked, cluster.advance(10)]);
+    const allowed = await checked;
+    return requester.bus.request(allowed.subject, allowed.data, { ...options, headers: allowed.headers });
+  };
+  const bus: any = { request, subscribe() {} };
+  const ann = clientOf({ ...requester, bus, cluster: 'dev', onWarning });
+  expect((await cluster.failures()).map(({ sort }) => sort).sort()).toEqual(['deadLetter', 'stuck']);
+  expect(await ann.failures(undefined, { namespace: 'default' })).toMatchObject([
+    { sort: 'stuck', actors: 1 },
+  ]);
+  expect(onWarning.mock.calls.flat()).toEqual([
+    expect.stringContaining('wallets'),
+    expect.stringContaining('deadletters'),
+  ]);
+  await expect(ann.failures(Order)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  await expect(ann.failures(Wallet, { namespace: 'default' })).rejects.toMatchObject({ code: 'FORBIDDEN' });
 });
