@@ -15,6 +15,8 @@ const COUNTER = { plural: deadLetterKind.plural, namespace: '', name: 'count' };
 const WAIT_MS = 2_000;
 /** After a count, the next one waits this many times as long as it took. */
 const PAUSE_FACTOR = 20;
+/** A view that reloads misses the deletions of what it had omitted, so a count is not kept for longer than this. */
+const MAX_AGE_MS = 600_000;
 
 const countsByHost = new WeakMap<Host, DeadLetterCounts>();
 
@@ -85,7 +87,8 @@ class DeadLetterCounts {
 
   /** Errors: those of the store. */
   async update(): Promise<void> {
-    if (this.hasChanged && this.host.world.clock.monotonic() >= this.nextAtMs) {
+    const waitedMs = this.host.world.clock.monotonic() - this.nextAtMs;
+    if (waitedMs >= (this.hasChanged ? 0 : MAX_AGE_MS)) {
       this.counting ??= this.count().finally(() => {
         this.counting = undefined;
       });
@@ -112,6 +115,6 @@ class DeadLetterCounts {
     }
     this.counts = counts;
     const endMs = world.clock.monotonic();
-    this.nextAtMs = isInMemory ? 0 : endMs + PAUSE_FACTOR * (endMs - startMs);
+    this.nextAtMs = endMs + (isInMemory ? 0 : PAUSE_FACTOR * (endMs - startMs));
   }
 }

@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: '{{ $value }} messages of {{ $labels.resource }} were not applied.'
           description: *repair
+      - alert: TroupeDeadLettersExpiring
+        expr: min by (resource) (troupe_dead_letters_expiry_timestamp_seconds) < time() + 14 * 86400
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Dead letters of {{ $labels.resource }} exceed their limit, and old ones are deleted within 14 days.
+          description: *repair
       - alert: TroupeTimersOverdue
         expr: sum by (resource) (troupe_failures{sort="overdue"}) > 0
         for: 5m

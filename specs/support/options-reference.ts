@@ -14,6 +14,7 @@ import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-sta
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS, REMOTE_LOG_OPTIONS } from '../../browser/options.ts';
 import { ACTOR_SELECTOR, BULK_OPTIONS } from '../../client/actor-set.ts';
+import { FAILURES_OPTIONS } from '../../client/failures.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
@@ -139,6 +140,7 @@ const SECTIONS: readonly Section[] = [
     table: PROJECTION_OPTIONS,
     types: ['library/projection/types.ts ProjectionOptions'],
   },
+  { title: 'failures', table: FAILURES_OPTIONS, types: ['client/failures.ts FailuresOptions'] },
   {
     title: 'dashboard',
     table: DASHBOARD_OPTIONS,

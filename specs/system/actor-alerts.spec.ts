@@ -45,8 +45,12 @@ test('each alert fires for its sort of failure, and none for a healthy app', asy
   const healthy = [...lines].map(([, series, value]) => [series!, value!] as const);
   const changed = (pattern: RegExp, to: string) =>
     healthy.map(([series, value]) => [series, pattern.test(series) ? to : value] as const);
+  // promtool's clock starts at 0.
+  const expiryIn = (days: number) =>
+    ['troupe_dead_letters_expiry_timestamp_seconds{resource="orders"}', String(days * 86_400)] as const;
   const tests = [
-    scenario(healthy),
+    scenario([...healthy, expiryIn(15)]),
+    scenario([...healthy, expiryIn(13)], 'TroupeDeadLettersExpiring'),
     scenario([], 'TroupeNoReplicas'),
     scenario(changed(/troupe_ready/, '0'), 'TroupeReplicaNotReady'),
     ...Object.entries(ALERTS).map(([alert, pattern]) => scenario(changed(pattern, '3'), alert)),

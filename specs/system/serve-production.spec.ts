@@ -163,7 +163,8 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
   const holds = (text: string) => until(text, () => query(text), 40_000);
   const pid = Number(readFileSync(join(server.directory, 'pid'), 'utf8'));
   try {
-    for (const name of rules.match(/troupe_\w+/g)!) await holds(name);
+    // The gauges of an upgrade and of expiry exist only while there is one.
+    for (const name of new Set(rules.match(/troupe_(?!upgrade|dead_letters_expiry)\w+/g))) await holds(name);
     await holds('absent(ALERTS)');
     process.kill(pid, 'SIGSTOP');
     for (const one of [app, web]) expect(await one.health()).toMatchObject({ live: true, ready: false });
