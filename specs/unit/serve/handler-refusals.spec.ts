@@ -80,7 +80,8 @@ describe.each([undefined, { attempts: 3 }])('with retry %j', (retry) => {
     const letters = (await app.resource('deadletters').list()).items.map(({ spec }: any) => spec);
     expect(letters.map(({ origin }: any) => origin).sort()).toEqual(['actor', 'client']);
     for (const letter of letters)
-      expect(letter).toMatchObject({ code: 'CONFLICT', message: 'no funds', type: 'pay' });
+      expect(letter).toMatchObject({ code: 'CONFLICT', message: 'no funds', type: 'pay', final: 'Refused' });
+    expect(JSON.stringify(await app.failures())).not.toContain('no funds');
     expect(reports).toEqual([]);
   });
 });
