@@ -130,9 +130,10 @@ export class HostMembership {
 
   /** False while one of these holders of leases may be running, and has not sent a heartbeat yet. */
   hasHeard(holders: Iterable<{ readonly host: string }>): boolean {
-    const isKnown = ({ host }: { readonly host: string }) =>
-      host === '' || host === this.options.host || this.peers.has(host);
-    return this.hasHeardAll || [...holders].every(isKnown);
+    if (this.hasHeardAll) return true;
+    for (const { host } of holders)
+      if (host !== '' && host !== this.options.host && !this.peers.has(host)) return false;
+    return true;
   }
 
   /** The sorted names of the hosts that acquire shards, including this one unless it is leaving. */

@@ -51,11 +51,13 @@ export class PeerReleases {
   private readonly options: PeerReleasesOptions;
   /** By plural and name, the replicas of an earlier release that {@link followReplicas} has heard. */
   private readonly replicas = new Map<string, Map<string, { release: number; heardAt: number }>>();
+  private readonly own: OldestRelease;
   private hasStarted = false;
   private logged = { process: '', at: 0 };
 
   constructor(options: PeerReleasesOptions) {
     this.options = options;
+    this.own = { release: RELEASE, process: processName(options.host, options.shardGroup) };
   }
 
   /**
@@ -63,16 +65,18 @@ export class PeerReleases {
    * just after a start, until every holder of a lease has been heard.
    */
   oldest(plural?: string): OldestRelease | undefined {
-    const { hosts, leases, host, shardGroup, world, limits } = this.options;
-    const found = hosts.runningPeers().map((beat) => named(releaseOf(beat), beat.host, shardGroup));
+    const { hosts, leases, shardGroup, world, limits } = this.options;
+    let oldest = this.own;
+    const consider = (release: number, name: string, group: string | undefined) => {
+      if (release < oldest.release) oldest = { release, process: processName(name, group) };
+    };
+    for (const beat of hosts.runningPeers()) consider(releaseOf(beat), beat.host, shardGroup);
     for (const [kind, replicas] of this.replicas)
       for (const [name, { release, heardAt }] of replicas)
         if (world.clock.monotonic() - heardAt >= limits.leaseMs) replicas.delete(name);
-        else if (kind === (plural ?? kind)) found.push(named(release, name, kind));
+        else if (kind === (plural ?? kind)) consider(release, name, kind);
     const ofCluster = this.ofCluster?.();
-    if (ofCluster) found.push(ofCluster);
-    const own = named(RELEASE, host, shardGroup);
-    const oldest = found.reduce((least, one) => (one.release < least.release ? one : least), own);
+    if (ofCluster && ofCluster.release < oldest.release) oldest = ofCluster;
     if (oldest.release <= OLDEST_PEER) return oldest;
     return hosts.hasHeard(leases.byShard.values()) && (ofCluster || !this.ofCluster) ? oldest : undefined;
   }
@@ -164,10 +168,6 @@ export class PeerReleases {
     });
     until.addEventListener('abort', () => listener.unsubscribe());
   }
-}
-
-function named(release: number, host: string, shardGroup: string | undefined): OldestRelease {
-  return { release, process: processName(host, shardGroup) };
 }
 
 function processName(host: string, shardGroup: string | undefined): string {
