@@ -1,5 +1,6 @@
 // A replica of the release whose `troupe/actors` is at the given path. It prints the keys of one actor's invocations,
 // which never end, once each `askActor` has its reply. With `start`, it creates the actor and leaves the asks unanswered.
+// With `register`, it only registers the kinds.
 import { assign, createMachine, fromPromise } from 'xstate';
 
 const [library, nats, mode] = process.argv.slice(2);
@@ -44,6 +45,10 @@ const Payer = defineKind({
 });
 
 const app = await serve({ nats, kinds: [Payer, Gate] });
+if (mode === 'register') {
+  await app.close();
+  await new Promise(() => process.stdout.write('{}', () => process.exit(0)));
+}
 const payer = app.actor(Payer, 'a');
 await (mode === 'start' ? payer.send({ type: 'poke' }) : app.actor(Gate, 'a').send({ type: 'open' }));
 const replies = mode === 'start' ? 0 : 2;

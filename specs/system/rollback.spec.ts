@@ -44,6 +44,8 @@ async function compactInNewEpoch(servers: string) {
 
 test('[long] invocations keep their keys in a rollback and after it, in a store that went back and was compacted', async () => {
   await using nats = await userNats(JETSTREAM);
+  // Only a kind that the last release has run keeps that release's form of keys.
+  await keysIn(lastRelease, nats.url, 'register');
   const keys = await keysIn('.', nats.url, 'start');
   expect(new Set(Object.values(keys)).size).toBe(3);
   await compactInNewEpoch(nats.url);
