@@ -116,21 +116,17 @@ function kernelFamilies({ catalog, api, hostedKind, shardCount, shardEvents, lim
 /** Each replica of a kind reports the same values, so aggregate them with `max`. */
 function upgradeFamilies({ upgrade, hostedKind }: Host): Family[] {
   const progress = upgrade?.progress;
-  if (!progress) return [];
-  const gauge = (name: string, help: string, value: number) =>
-    family('gauge', name, help, [{ labels: { resource: hostedKind! }, value }]);
+  const gauge = (name: string, help: string, value: number | undefined) =>
+    family('gauge', name, help, value === undefined ? [] : [{ labels: { resource: hostedKind! }, value }]);
+  const isRunning = progress && Number(progress.phase !== 'Complete');
   return [
-    gauge(
-      'upgrade_in_progress',
-      "Whether a kind's actors are being upgraded.",
-      Number(progress.phase !== 'Complete'),
-    ),
+    gauge('upgrade_in_progress', "Whether a kind's actors are being upgraded.", isRunning),
     gauge(
       'upgrade_checked_actors',
       'Actors that the current pass of the upgrade has read.',
-      progress.checked,
+      progress?.checked,
     ),
-    gauge('upgrade_skipped_actors', 'Paused or failing actors that are not upgraded.', progress.skipped),
+    gauge('upgrade_skipped_actors', 'Paused or failing actors that are not upgraded.', progress?.skipped),
   ];
 }
 

@@ -56,7 +56,7 @@ test('it shows kinds and states, and sends events', async () => {
     await page.getByRole('button', { name: 'Send', exact: true }).click();
     await page.locator('.send .notice', { hasText: outcome }).waitFor();
   };
-  await page.getByRole('button', { name: 'cancel' }).click();
+  await page.getByRole('button', { name: 'cancel', exact: true }).click();
   expect(await page.locator('.send button').allTextContents()).toEqual(['pay', 'cancel', 'Send']);
   await send('Applied');
   await page.locator('.state.current', { hasText: 'cancelled' }).waitFor();
