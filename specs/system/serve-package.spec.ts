@@ -133,7 +133,8 @@ test('a replica without a cluster checks the CEL rules and the names of a defini
     const spec = { type: 'object', properties: { size: { type: 'integer' } }, 'x-kubernetes-validations': [{ rule: 'self.size < 10' }] };
     const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties: { spec } } } }];
     const define = (group, plural, kind) =>
-      app.resource('crd').create({ metadata: { name: plural + '.' + group }, spec: { group, scope: 'Namespaced', names: { plural, kind }, versions } });
+      app.resource('crd').create({ metadata: { name: plural + '.' + group },
+        spec: { group, scope: 'Namespaced', names: { plural, kind }, versions } });
     await assert.rejects(define('jetstream.troupe.dev', 'natsstreams', 'Other'), /is already in use/);
     await define('example.dev', 'widgets', 'Widget');
     await assert.rejects(app.resource('widgets').create({ metadata: { name: 'a' }, spec: { size: 10 } }), /failed rule/);
