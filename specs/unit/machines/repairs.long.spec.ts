@@ -3,7 +3,7 @@
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
 import { QUEUE_LIMITS } from '../../../actors/resources/operations/letter-queue.ts';
-import { actorOf, defineKind, invocationOf, refuse, withRetry } from '../../../index.ts';
+import { actorOf, askActor, defineKind, invocationOf, refuse, withRetry } from '../../../index.ts';
 import { defineHandlers, defineLog, serve } from '../../../library/actors/index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { range } from '../../support/growth/application.ts';
@@ -263,6 +263,53 @@ test('retry skips what a sender has learned of and what was refused, and stops a
   world.bad = () => false;
   expect(await host.run(inbox.retry())).toMatchObject({ messages: 2, skipped: 4 });
   expect((await host.run<any>(inbox.get())).status.context.items).toEqual([1, 2, 3]);
+});
+
+test('a failed askActor is asked again, and the effect beside it repeats none of its messages', async () => {
+  const { world, Inbox } = mail();
+  world.bad = (item) => item === 2;
+  const asking = {
+    entry: 'notify',
+    invoke: { src: askActor(Inbox), input: { id: 'main', event: { type: 'add', item: 2 } }, onDone: 'done' },
+  };
+  const notify = jest.fn(
+    async (_: unknown, scope: any) => void (await scope.send(Inbox, 'main', { type: 'add', item: 1 })),
+  );
+  const states = { idle: { on: { go: 'asking' } }, asking, done: {} };
+  const Asker: any = defineKind({
+    kind: 'Asker',
+    machine: createMachine({ initial: 'idle', states } as any),
+    effects: { notify },
+  } as any);
+  const host = await MachineHost.start(Inbox, Asker);
+  const asker: any = host.api.actor(Asker, 'a');
+  await host.run(asker.send({ type: 'go' }));
+  expect((await host.run<any>(asker.get())).status.conditions).toMatchObject([{ reason: 'Failed' }]);
+  world.bad = () => false;
+  for (const actor of [asker, host.api.actor(Inbox, 'main')]) await host.run(actor.retry());
+  const [{ status }, inbox] = await host.run<any>(
+    Promise.all([asker.get(), host.api.actor(Inbox, 'main').get()]),
+  );
+  expect([status.phase, inbox.status.context.items, notify.mock.calls.length]).toEqual(['done', [1, 2], 2]);
+});
+
+test('a machine whose child has failed to start continues in the state that it had entered', async () => {
+  let isBroken = true;
+  const child = createMachine({
+    context: () => (isBroken ? JSON.parse('') : {}),
+    initial: 'working',
+    states: { working: { after: { 10: 'done' } }, done: { type: 'final' } },
+  });
+  const states = {
+    waiting: { after: { 10: 'running' } },
+    running: { invoke: { src: child, onDone: 'done' } },
+    done: {},
+  };
+  const { host, actor, status } = await MachineHost.of(createMachine({ initial: 'waiting', states }));
+  expect(await status()).toMatchObject({ phase: 'running', conditions: [{ reason: 'Failed' }] });
+  isBroken = false;
+  await host.run(actor.retry());
+  expect(await status()).toEqual({ phase: 'done', context: {} });
 });
 
 test('dead letters leave the memory, and are found by receiver and in order, also after a refusal', async () => {
