@@ -107,5 +107,5 @@ export function isCustomPlural(plural: string): boolean {
 
 /** True for a kind that can have more objects than a process holds: a custom kind, or the dead letters. */
 export function isUnboundedPlural(plural: string): boolean {
-  return plural === 'deadletters' || isCustomPlural(plural);
+  return plural === 'deadletters' || plural.includes('_');
 }

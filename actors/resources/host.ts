@@ -16,7 +16,6 @@ import { indexRules } from './index-rules.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { forgetErasedActors } from './operations/erased-actors.ts';
-import { isIdleLetter } from './operations/letter-queue.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
 import { KindUpgrade } from './upgrades/kind-upgrade.ts';
@@ -57,7 +56,7 @@ export class Host extends Runtime implements MachineHost {
       ...buckets,
       shardGroup: options.hostedKind,
       secretPlural: SECRET_PLURAL,
-      digestIfIdle: (record) => (isIdleLetter(record) ? '' : digestIfIdle(record)),
+      digestIfIdle,
       indexRules,
     });
     const { name, limits, view, bucket } = this;

@@ -1,4 +1,4 @@
-// The stages that keep what an operator needs of failed work: the cause of a machine's failure with the state to
+// The stage that keeps what an operator needs of failed work: the cause of a machine's failure with the state to
 // continue from, and the time since which the attempts of a retry policy have failed. Pure.
 
 import { workName } from '../../../schemas/custom/work-names.ts';
@@ -23,9 +23,16 @@ import type { Effect } from '../xstate/step.ts';
 import { timedOutAttempt } from './decide-work.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
-export function withFailedMachine(decision: Commit, turn: DurableTurn): Commit {
+export function withFailedWork(decision: Commit, turn: DurableTurn): Commit {
+  const { machine } = decision.record.actor;
+  if (machine?.status === 'error') return withFailedMachine(decision, turn);
+  return machine?.actors && turn.before?.actor.machine?.actors
+    ? withFailingAttempts(decision, turn)
+    : decision;
+}
+
+function withFailedMachine(decision: Commit, turn: DurableTurn): Commit {
   const { record } = decision;
-  if (record.actor.machine?.status !== 'error') return decision;
   const failedMachine = turn.before?.actor.failedMachine;
   const isKnown = failedMachine && turn.before!.actor.machine?.status === 'error';
   return {
@@ -68,7 +75,7 @@ export function beforeFailure(before: ActorRecord, failed: ActorRecord, nowMs: n
   };
 }
 
-export function withFailingAttempts(decision: Commit, turn: DurableTurn): Commit {
+function withFailingAttempts(decision: Commit, turn: DurableTurn): Commit {
   const { before, definition, memory, nowMs } = turn;
   const actors = decision.record.actor.machine?.actors;
   if (!actors || !before?.actor.machine?.actors) return decision;

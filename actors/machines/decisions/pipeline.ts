@@ -56,7 +56,7 @@ import {
   firstOfSameTime,
   isUserEvent,
 } from './decide-durable.ts';
-import { withFailedMachine, withFailingAttempts } from './decide-failures.ts';
+import { withFailedWork } from './decide-failures.ts';
 import { checkLogChanges, withLog } from './decide-log.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
 import { CANCEL, decideCancel, decideRetry, RETRY } from './decide-repair.ts';
@@ -69,8 +69,7 @@ export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
   withTimers,
   withRecall,
   withFailure,
-  withFailedMachine,
-  withFailingAttempts,
+  withFailedWork,
   withTraces,
   withHistory,
   checkLogChanges,

@@ -62,7 +62,7 @@ export const EDITED = 'troupe.edited';
 /** True if the record must be upgraded before its machine runs. */
 export function isOutdated(record: ActorRecord, { release }: DurableDefinition): boolean {
   const { actor } = record;
-  if (isUnlistedFailure(record)) return true;
+  if (actor.machine?.status && isUnlistedFailure(record)) return true;
   if (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;

@@ -1,6 +1,7 @@
 // The record of an actor that runs a machine. Beyond its state value and context, a user's machine can have child
 // actors, history and timer payloads. They are in the field `machine`, which is absent while it has used none of them.
 
+import { type DeadLetter, deadLetterKind, isCopy } from '../../../schemas/dead-letter.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorRecord,
@@ -120,15 +121,14 @@ export function isUnlistedFailure(record: ActorRecord): boolean {
 
 /** True if a user's actor must be in memory. */
 export function needsActivation(record: ActorRecord | undefined): boolean {
-  if (!record) return false;
-  return (
-    wantedInvocations(record).length > 0 || record.actor.stuck !== undefined || isUnlistedFailure(record)
-  );
+  if (record?.actor.machine?.status && isUnlistedFailure(record)) return true;
+  return wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined;
 }
 
 /**
  * The digest of the release that stored a user's actor, if that has nothing to do until its next message or deadline.
  * No host then has to read it, not even to collect garbage. A malformed record is not idle, so it stays in the view.
+ * A dead letter has no release, so its digest is empty.
  */
 export function digestIfIdle(record: ActorRecord): string | undefined {
   const {
@@ -137,12 +137,13 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
   } = record;
   const digest = actor.release?.digest;
   try {
+    if (record.object.kind === deadLetterKind.kind && isIdleLetter(record.object)) return '';
     const isIdle =
       typeof digest === 'string' &&
       actor.settled &&
       !actor.quarantine &&
       !actor.stuck &&
-      !hasFailed(record) &&
+      !(actor.machine?.status && hasFailed(record)) &&
       // Its owner must notice the resume.
       !actor.isPaused &&
       (!actor.outgoing || !isPending(actor.outgoing)) &&
@@ -153,4 +154,12 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The limits bound the number of those that only repeat a client's error, and need them in the view. */
+function isIdleLetter(object: KubeObject): boolean {
+  const { deletionTimestamp, ownerReferences } = object.metadata;
+  if (object.apiVersion !== deadLetterKind.apiVersion || deletionTimestamp || ownerReferences?.length)
+    return false;
+  return !isCopy(object as DeadLetter);
 }

@@ -10,7 +10,6 @@ import {
   type DeadLetter,
   type DeadLetterSpec,
   deadLetterKind,
-  isCopy,
   orderOf,
 } from '../../../schemas/dead-letter.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -34,13 +33,6 @@ export interface QueuedLetter extends Pick<DeadLetterSpec, 'code' | 'final'> {
 export interface LetterRange {
   readonly after: number;
   readonly upTo: number;
-}
-
-/** True for a dead letter that a view may omit. The limits bound the others. */
-export function isIdleLetter({ object }: ActorRecord): boolean {
-  const { kind, apiVersion, metadata } = object;
-  if (kind !== deadLetterKind.kind || apiVersion !== deadLetterKind.apiVersion) return false;
-  return !isCopy(object as DeadLetter) && !metadata.deletionTimestamp && !metadata.ownerReferences?.length;
 }
 
 export function letterTerms({ spec }: DeadLetter): Record<string, number> {
