@@ -41,7 +41,7 @@ export class HeldMessages<Message extends ActorMessage = ActorMessage, Note = vo
   /** Check {@link hasRoomFor} first. Without `forMs`, the message stays until it is taken. */
   hold(message: Message, note: Note, forMs?: number): void {
     const { clock, onTimeout } = this.options;
-    this.take(message);
+    if (this.held.has(message)) this.take(message);
     const timer =
       forMs === undefined
         ? undefined
@@ -69,8 +69,9 @@ export class HeldMessages<Message extends ActorMessage = ActorMessage, Note = vo
     for (const [message, { note }] of this.held) visitor(message, note);
   }
 
-  get oldest(): Message | undefined {
-    return this.held.keys().next().value;
+  /** Like {@link visit}, without the notes. */
+  messages(): Iterable<Message> {
+    return this.held.keys();
   }
 
   /** Answers every message with this error. */

@@ -21,8 +21,10 @@ export class JoinedRequests {
   /** Beyond the limits, the oldest copy is told to retry. Its sender has usually replaced it already. */
   add(message: ActorMessage, id: string): void {
     const { held } = this;
-    while (held.oldest && !held.hasRoomFor(message))
-      held.answer(held.oldest, retryReply('too many copies of it wait'));
+    for (const oldest of held.messages()) {
+      if (held.hasRoomFor(message)) break;
+      held.answer(oldest, retryReply('too many copies of it wait'));
+    }
     held.hold(message, id);
   }
 

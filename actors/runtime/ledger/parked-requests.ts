@@ -40,11 +40,11 @@ export class ParkedRequests {
     if (!this.parked.size || table?.sessions === this.checked) return [];
     this.checked = table?.sessions;
     const ready: ActorMessage[] = [];
-    this.parked.visit((message) => {
-      if (awaitsPredecessor(table, message.origin.identity)) return;
+    for (const message of this.parked.messages()) {
+      if (awaitsPredecessor(table, message.origin.identity)) continue;
       this.parked.take(message);
       ready.push(message);
-    });
+    }
     return ready;
   }
 }
