@@ -60,7 +60,9 @@ function FailedWork({ actor }: { readonly actor: Actor }): VNode | null {
       {letter && (
         <p>
           <strong class="status">It has dead letters,</strong> such as <code>{letter.name}</code>:{' '}
-          {readableError(letter.message)} <a href={href({ view: 'failures' })}>Cause {letter.cause}</a>
+          {readableError(letter.message)}
+          <br />
+          <a href={href({ view: 'failures' })}>Cause {letter.cause}</a>
         </p>
       )}
     </section>

@@ -38,8 +38,12 @@ const DONE: Partial<Record<Repair, string>> = {
   erase: 'Erased',
 };
 
-function outcomeOf(verb: Repair, { work, messages }: RepairResult): Outcome {
+function outcomeOf(verb: Repair, { work, messages, skipped }: RepairResult): Outcome {
   if (DONE[verb]) return { tone: 'good', title: DONE[verb] };
+  if (skipped) {
+    const message = `Redelivered ${counted(messages, 'message')}. "troupe actor redeliver" lists the others.`;
+    return { tone: 'warn', title: `Skipped ${counted(skipped, 'dead letter')}`, message };
+  }
   if (work + messages === 0) return { tone: 'warn', title: `Nothing to ${verb}` };
   const message = messages > 0 ? `Redelivered ${counted(messages, 'message')}.` : undefined;
   return { tone: 'good', title: verb === 'retry' ? 'Retried' : 'Cancelled', message };

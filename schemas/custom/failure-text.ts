@@ -11,7 +11,7 @@ export function failureHeading({ sort, reason, name: given, needsReview }: Failu
     case 'failing':
       return `${name ?? 'work'} ${reason === 'NoResult' ? 'has no result' : 'keeps failing'}`;
     case 'stuck':
-      return `stuck${name ? ` at ${name}` : ''}, ${reason}`;
+      return `stuck${name ? ` at "${name}"` : ''}, ${reason}`;
     case 'deadLetter':
       return `dead letters${name ? ` of ${name}` : ''}, ${reason}${needsReview ? ', which retry skips' : ''}`;
     case 'overdue':
