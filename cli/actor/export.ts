@@ -9,8 +9,10 @@ import { toToken } from '../../messaging/identity.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
 import { storagePlural } from '../../schemas/custom/custom-kind.ts';
+import { definitionKind } from '../../schemas/custom/definition.ts';
+import { upgradeProgressOf, upgradeText } from '../../schemas/custom/upgrade.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import type { Kind } from '../../schemas/kind.ts';
+import { type Kind, resourceOf } from '../../schemas/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { resolveKindName } from '../resources.ts';
@@ -20,6 +22,8 @@ interface ExportFlags {
   readonly allNamespaces?: boolean;
   readonly log?: boolean;
 }
+
+const UPGRADE_MS = 600_000;
 
 export const exportActors: CommandDefinition<ExportFlags> = {
   declare: (command) =>
@@ -39,6 +43,7 @@ export const exportActors: CommandDefinition<ExportFlags> = {
       throw new UsageError(`${kind.singular} is not a kind from defineKind`, 'actor export');
     const namespace = allNamespaces || !kind.namespaced ? '*' : toToken(session.namespace);
     const bucket = await openStore(session);
+    await untilUpgraded(session, client, kind);
     const filter = `${storagePlural(definitionName(kind))}.${namespace}.*`;
     for await (const actor of storedActors(bucket, filter, signal)) {
       for await (const line of log ? logLines(client, kind, actor) : [lineOf(actor)]) {
@@ -64,6 +69,19 @@ async function openStore(session: Session) {
     const text = "an export reads the store, so it needs the administrator's credential";
     throw new TroupeError('FORBIDDEN', text, { cause: error });
   }
+}
+
+/** The command has no code with which it could upgrade a record. */
+async function untilUpgraded(session: Session, client: Client, kind: Kind): Promise<void> {
+  const readProgress = async () =>
+    upgradeProgressOf(await client.get(definitionKind.plural, definitionName(kind)));
+  let progress = await readProgress();
+  if (progress && progress.phase !== 'Complete') {
+    session.warn(`Waiting for the upgrade of ${resourceOf(kind)}: ${upgradeText(progress)}`);
+    await client.resource(kind.plural).untilUpgraded({ withinMs: UPGRADE_MS, signal: session.io.signal });
+    progress = await readProgress();
+  }
+  if (progress?.skipped) session.warn(`Warning: ${upgradeText(progress)}`);
 }
 
 function lineOf(stored: StoredActor): object {

@@ -1,6 +1,6 @@
 // Reads the current state of a changed actor. Only current values are delivered, so a repeated delivery is never older.
 import { asDurable, isOutdated, upgradeStep } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorDefinition, withStoredParts } from '../../actors/resources/index.ts';
 import {
   type ActorRecord,
   lacksInputs,
@@ -55,7 +55,10 @@ function upgradedState(given: ActorDefinition, key: string, stored: ActorRecord,
     if (isOutdated(record, definition)) {
       state = upgradeStep(record, definition, nowMs);
       const status = definition.status!({ ...state, object: record.object });
-      object = { ...record.object, status: { ...record.object.status, ...(plainJson(status) as object) } };
+      object = {
+        ...record.object,
+        status: withStoredParts(plainJson(status ?? {}) as Record<string, unknown>, stored),
+      };
     } else {
       state = layout.stateOf(record);
       object = record.object;

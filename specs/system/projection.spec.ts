@@ -140,3 +140,26 @@ test('an export has what the status hides, large values, and logs', async () => 
     stderr: expect.stringContaining('not a kind from defineKind'),
   });
 });
+
+test('an export right after a deploy has the upgraded state', async () => {
+  await using nats = await userNats(JETSTREAM);
+  const priceOf = (options = {}) =>
+    defineKind({
+      kind: 'Price',
+      machine: createMachine({ context: { amount: 2 }, on: { touch: {} } }),
+      status: () => ({ phase: 'hidden' }),
+      ...options,
+    });
+  const scaled = (factor: number) => (record: any) => ({
+    ...record,
+    actor: { ...record.actor, context: { amount: record.actor.context.amount * factor } },
+  });
+  const Before = priceOf();
+  const first = await serve({ nats: nats.url, kinds: [Before], logger });
+  await Promise.all(range(200).map((at) => first.actor(Before, `p${at}`).send({ type: 'touch' })));
+  await first.close();
+  const InCents = priceOf({ upgrades: [{ up: scaled(100), down: scaled(0.01) }] });
+  await using _app = await serve({ nats: nats.url, kinds: [InCents], logger });
+  const { stdout } = await troupe(['actor', 'export', 'prices'], undefined, { TROUPE_SERVER: nats.url });
+  expect(stdout.match(/"version":2,"state":\{\},"context":\{"amount":200\}/g)).toHaveLength(200);
+});

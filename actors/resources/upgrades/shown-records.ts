@@ -58,7 +58,7 @@ export function showing(
 }
 
 /** Adds what the kind does not compute: the fields of clients, and the conditions of the kernel. */
-function withStoredParts(status: Record<string, unknown>, { object, actor }: ActorRecord) {
+export function withStoredParts(status: Record<string, unknown>, { object, actor }: ActorRecord) {
   const listed = (conditions: unknown) => (Array.isArray(conditions) ? conditions : []);
   const kept = [
     ...listed(actor.clientStatus?.conditions),
