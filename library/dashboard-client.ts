@@ -15,6 +15,7 @@ export const DASHBOARD_OPTIONS = fields<DashboardOptions>({
   ),
   namespace: text,
   allowSend: ofType('boolean'),
+  allowRepair: ofType('boolean'),
 });
 
 export class DashboardClient extends Client {

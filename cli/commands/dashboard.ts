@@ -10,6 +10,7 @@ import { integerFlag } from '../sim/flags.ts';
 interface DashboardFlags {
   readonly port?: string;
   readonly allowSend?: boolean;
+  readonly allowRepair?: boolean;
   readonly replay?: string;
   readonly module?: string[];
 }
@@ -25,11 +26,14 @@ export const command: CommandDefinition<DashboardFlags> = {
   declare(command) {
     command
       .option('--port <number>', 'port on 127.0.0.1 (default: a free one)')
+      .option('--allow-send', 'let the page send events to actors (default: only without a cluster)')
+      .option('--no-allow-send', 'do not let the page send events')
       .option(
-        '--allow-send',
-        'let the page send events to actors and repair them (default: only without a cluster)',
+        '--allow-repair',
+        'let the page retry, edit, pause, delete and erase actors ' +
+          '(default: only without a cluster, and without --allow-send or --no-allow-send)',
       )
-      .option('--no-allow-send', 'keep the page read-only')
+      .option('--no-allow-repair', 'do not let the page repair actors')
       .option('--replay <file>', 'show a run of "troupe sim" instead of a cluster')
       .option(
         '--module <file>',
@@ -51,11 +55,16 @@ export const command: CommandDefinition<DashboardFlags> = {
 async function open(session: Session, flags: DashboardFlags): Promise<Dashboard> {
   const port = integerFlag('port', flags.port, 0, 65_535);
   const { namespace } = session.globals;
+  const { allowSend, allowRepair } = flags;
   if (flags.replay === undefined) {
     if (flags.module) throw new UsageError('--module requires --replay', 'dashboard');
-    return openDashboard(await session.client(), { port, namespace, allowSend: flags.allowSend });
+    return openDashboard(await session.client(), { port, namespace, allowSend, allowRepair });
   }
-  if (flags.allowSend) throw new UsageError('--allow-send cannot be used with --replay', 'dashboard');
+  if (allowSend || allowRepair)
+    throw new UsageError(
+      `--allow-${allowSend ? 'send' : 'repair'} cannot be used with --replay`,
+      'dashboard',
+    );
   const [{ RecordedSource }, { repeatRun }, { moduleLoader }] = await Promise.all([
     import('../../lab/dashboard/recorded-source.ts'),
     import('../sim/replay.ts'),

@@ -12,7 +12,7 @@ import { ActorChart, ActorTitle, NoSelection, Stack } from './actor-parts.tsx';
 import { ActorTabs } from './actor-tabs.tsx';
 import { apiUrl } from './api.ts';
 import { ProblemNotice } from './notices.tsx';
-import { canSendTo, isUsersActor, partyIn, usePage } from './page.ts';
+import { canRepair, isUsersActor, partyIn, usePage } from './page.ts';
 import { useQuery } from './query.ts';
 import { RepairBar } from './repairs.tsx';
 
@@ -31,7 +31,7 @@ function SelectedActor({ object }: { readonly object: string }): VNode {
     <div class="actor">
       <ActorTitle actor={actor}>
         <References actor={actor} />
-        {canSendTo(page, object) && <RepairBar actor={actor} />}
+        {canRepair(page, object) && <RepairBar actor={actor} />}
       </ActorTitle>
       <section class="card chart" aria-label="Statechart">
         <ActorChart actor={actor} />

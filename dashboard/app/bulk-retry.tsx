@@ -72,7 +72,7 @@ export function OperationProgress({ operation }: { readonly operation: Operation
         <span class="pill">{phase}</span>
         <progress max={actors || 1} value={done} />
         <span>{failed > 0 ? `${counts}, ${failed.toLocaleString('en')} failed` : counts}</span>
-        {session.allowsSend && isRunning(operation) && (
+        {session.allowsRepair && isRunning(operation) && (
           <button type="button" onClick={() => void stop()}>
             Stop
           </button>

@@ -46,7 +46,7 @@ function Causes({ report: { failures, hidden } }: { readonly report: FailureRepo
   const options = { pollIntervalMs: POLL_MS / 2, reloadKey: started };
   const operations = useQuery<OperationRow[]>(apiUrl('operations', { namespace }), options).data ?? [];
   const mayRetry = ({ sort, cause, needsReview }: Failure) =>
-    session.allowsSend && !needsReview && sort !== 'unserved' && sort !== 'overdue' && cause !== 'other';
+    session.allowsRepair && !needsReview && sort !== 'unserved' && sort !== 'overdue' && cause !== 'other';
   return (
     <>
       <h2>

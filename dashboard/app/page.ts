@@ -80,9 +80,12 @@ export function shownName(page: Page, key: string, name: string): string {
   return isUsersActor(page, key) ? idOf({ metadata: { name } }) : name;
 }
 
-/** True if the page may send events to this actor, and repair it. */
 export function canSendTo(page: Page, key: string): boolean {
   return page.session.allowsSend === true && page.route.at === undefined && isUsersActor(page, key);
+}
+
+export function canRepair(page: Page, key: string): boolean {
+  return page.session.allowsRepair === true && page.route.at === undefined && isUsersActor(page, key);
 }
 
 export function partyIn({ items, live }: Page, key: string): Party {

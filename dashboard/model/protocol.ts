@@ -45,8 +45,10 @@ export interface SessionInfo {
   readonly namespace: string;
   /** The store has actors of users' kinds, and no cluster. */
   readonly isApplication?: boolean;
-  /** The page may send events, and repair actors. */
+  /** The page may send events. */
   readonly allowsSend?: boolean;
+  /** The page may repair actors, and start and stop the retry of a cause. */
+  readonly allowsRepair?: boolean;
   /** Present for a replay. */
   readonly run?: {
     readonly groups: readonly LaneGroup[];

@@ -44,8 +44,13 @@ export interface DashboardOptions {
   readonly port?: number;
   /** The namespace to show first. Default: all, or `default` if the user may not list pods in all. */
   readonly namespace?: string;
-  /** Lets the page send events to actors and repair them. Default: true without a cluster, else false. */
+  /** Lets the page send events to actors. Default: true for the actors of `serve` without a cluster, else false. */
   readonly allowSend?: boolean;
+  /**
+   * Lets the page retry, cancel, pause, resume, edit, delete and erase actors. Default: true without a cluster if
+   * `allowSend` is not set, else false.
+   */
+  readonly allowRepair?: boolean;
 }
 
 const MAX_EVENTS = 100;
@@ -57,7 +62,7 @@ const MAX_SINGLE_READS = 200;
 /** Errors: those of the cluster, such as `UNAVAILABLE`; `SETUP` if the port cannot be used. */
 export async function openDashboard(
   client: Client,
-  { port, namespace, allowSend }: DashboardOptions,
+  { port, namespace, allowSend, allowRepair }: DashboardOptions,
 ): Promise<Dashboard> {
   await client.kinds.refresh();
   // Only a cluster has the kind Pod.
@@ -71,6 +76,8 @@ export async function openDashboard(
     namespace: namespace ?? (refusal === 'FORBIDDEN' ? DEFAULT_NAMESPACE : ''),
     isApplication,
     allowsSend: allowSend ?? isApplication,
+    // A caller that sets `allowSend` has stated all that the page may change.
+    allowsRepair: allowRepair ?? (isApplication && allowSend === undefined),
   });
   const closed = new AbortController();
   await source.keepRecording(closed.signal);
@@ -82,7 +89,7 @@ export async function openDashboard(
 }
 
 class ClusterSource implements Source {
-  readonly writes: Source['writes'];
+  readonly writes = new Map<string, Write>();
   readonly #failures: FailureSearches;
   readonly #client: Client;
   readonly #session: SessionInfo;
@@ -95,13 +102,12 @@ class ClusterSource implements Source {
     this.#session = session;
     this.#lastNamespace = session.namespace;
     this.#failures = new FailureSearches(client);
-    const writes = new Map<string, Write>([
-      ['send', (params, body) => this.#send(keyIn(params), body)],
-      ['repair', (params, body) => this.#repair(keyIn(params), body)],
-      ['retry', (params, body) => retryCause(client, namespaceIn(params), body)],
-      ['stop', (params, body) => stopOperation(client, namespaceIn(params), body)],
-    ]);
-    this.writes = session.allowsSend ? writes : undefined;
+    if (session.allowsSend) this.writes.set('send', (params, body) => this.#send(keyIn(params), body));
+    if (session.allowsRepair) {
+      this.writes.set('repair', (params, body) => this.#repair(keyIn(params), body));
+      this.writes.set('retry', (params, body) => retryCause(client, namespaceIn(params), body));
+      this.writes.set('stop', (params, body) => stopOperation(client, namespaceIn(params), body));
+    }
   }
 
   async #send(key: string, body: unknown): Promise<{ handled: boolean }> {

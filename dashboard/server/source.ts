@@ -47,7 +47,7 @@ export interface Source {
   deadLetter?(key: string): Promise<{ readonly cause?: FailureCause }>;
   /** The newest entries of the log of a user's actor, or those before a position. */
   log?(key: string, before: number | undefined): Promise<LogRange>;
-  /** By name, the requests that change something. Absent if the dashboard is read-only. */
+  /** By name, the allowed requests that change something. */
   readonly writes?: ReadonlyMap<string, Write>;
 }
 

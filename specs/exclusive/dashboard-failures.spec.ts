@@ -183,13 +183,14 @@ test('a kind that is too large to watch is counted, and the page holds only a fe
   expect(faults()).toEqual([]);
 });
 
-test('a read-only dashboard has no buttons that repair', async () => {
-  const { page } = await openPage(browser, (await app.dashboard({ allowSend: false })).url);
+test.each([false, true])('a dashboard with allowSend: %s has no buttons that repair', async (allowSend) => {
+  const { page } = await openPage(browser, (await app.dashboard({ allowSend })).url);
   await page.locator('.cause').first().waitFor();
   expect(await page.locator('.cause button').count()).toBe(0);
   await page.locator('.cause nav a').first().click();
   await page.locator('.vitals').waitFor();
   expect(await page.locator('.repairs').count()).toBe(0);
+  expect(await page.getByRole('link', { name: 'Send', exact: true }).count()).toBe(Number(allowSend));
 });
 
 test('after the fix, the buttons retry one actor and cancel the work of another', async () => {

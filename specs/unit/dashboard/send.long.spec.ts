@@ -45,6 +45,31 @@ test("a cluster's dashboard is read-only without allowSend", async () => {
   }
 });
 
+test.each([
+  ['an application', {}, ['send', 'repair', 'retry', 'stop']],
+  ['an application', { allowSend: true }, ['send']],
+  ['an application', { allowSend: false }, []],
+  ['an application', { allowRepair: false }, ['send']],
+  ['an application', { allowSend: false, allowRepair: true }, ['repair', 'retry', 'stop']],
+  ['a cluster', {}, []],
+  ['a cluster', { allowSend: true }, ['send']],
+  ['a cluster', { allowRepair: true }, ['repair', 'retry', 'stop']],
+])('the dashboard of %s with the options %j accepts the writes %j', async (source, options, expected) => {
+  await using client = await (source === 'a cluster'
+    ? startCluster({ definitions: [Cart], nodes: 0, time: 'virtual' })
+    : serve({ kinds: [Cart], time: 'virtual' }));
+  const { url } = await client.dashboard(options);
+  const request = {
+    method: 'POST',
+    body: '{}',
+    headers: { authorization: `Bearer ${url.split('token=')[1]}` },
+  };
+  const accepted: string[] = [];
+  for (const write of ['send', 'repair', 'retry', 'stop'])
+    if ((await fetch(new URL(`/api/${write}`, url), request)).status !== 405) accepted.push(write);
+  expect(accepted).toEqual(expected);
+});
+
 test("a repair has the same guards, and applies only to the actors of users' kinds", async () => {
   const repair = async (
     { url }: Dashboard,
@@ -58,7 +83,7 @@ test("a repair has the same guards, and applies only to the actors of users' kin
   await using cluster = await startCluster({ definitions: [Cart], nodes: 0, time: 'virtual' });
   await cluster.actor(Cart, 'a').send({ type: 'add', cents: 1 });
   await cluster.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'kept' } });
-  const dashboard = await cluster.dashboard({ allowSend: true });
+  const dashboard = await cluster.dashboard({ allowRepair: true });
   expect(dashboard.url).toContain('#/map');
   expect([
     await repair(await cluster.dashboard()),
