@@ -14,6 +14,8 @@ const UNUSED_MS = 60_000;
 const PAGE_TIMEOUT_MS = 30_000;
 
 interface Selection {
+  /** The cursor after which the window begins. */
+  readonly after: string;
   readonly window: Promise<Window>;
   readonly aborter: AbortController;
   timer: Timer;
@@ -31,8 +33,20 @@ class Selections {
     for (const uid of this.byUid.keys()) this.drop(uid);
   }
 
-  /** Starts to select the window after `cursor`, unless the operation has one. Errors: `TOO_MANY_REQUESTS`. */
-  windowOf(plan: Plan, cursor: string): Promise<Window> {
+  /**
+   * Resolves to a window that covers the positions directly after `cursor`. A kept one may not, if another host has
+   * moved the cursor, or the store has gone back. Errors: `TOO_MANY_REQUESTS`, and those of the selection.
+   */
+  async windowOf(plan: Plan, cursor: string): Promise<Window> {
+    const { after, window } = this.selectionOf(plan, cursor);
+    const { end } = await window;
+    if (after <= cursor && (end === undefined || cursor < end)) return window;
+    this.drop(plan.object.metadata.uid!);
+    return this.selectionOf(plan, cursor).window;
+  }
+
+  /** Starts to select the window after `cursor`, unless the operation has one. */
+  private selectionOf(plan: Plan, cursor: string): Selection {
     const uid = plan.object.metadata.uid!;
     const { world, bucket } = this.host;
     const expire = () => world.clock.after(UNUSED_MS, () => this.drop(uid));
@@ -40,7 +54,7 @@ class Selections {
     if (held) {
       held.timer.cancel();
       held.timer = expire();
-      return held.window;
+      return held;
     }
     if (this.byUid.size >= SELECTION_LIMITS.windows)
       throw new TroupeError(
@@ -49,10 +63,9 @@ class Selections {
       );
     const aborter = new AbortController();
     const window = selectWindow({ bucket, requester: this.requester(aborter.signal) }, plan, cursor);
-    // The step that awaits it next gets the error.
-    window.catch(() => {});
-    this.byUid.set(uid, { window, aborter, timer: expire() });
-    return window;
+    const selection = { after: cursor, window, aborter, timer: expire() };
+    this.byUid.set(uid, selection);
+    return selection;
   }
 
   drop(uid: string): void {

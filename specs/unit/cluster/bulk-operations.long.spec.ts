@@ -1,6 +1,7 @@
 // A BulkOperation in a cluster: crashes, outages, permissions and mixed releases.
 import { assign, createMachine } from 'xstate';
 import { credentialGroup, credentialRecord } from '../../../actors/access/credentials.ts';
+import { WINDOW_LIMITS } from '../../../actors/cluster/bulk/select.ts';
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { encodeRecord } from '../../../actors/runtime/index.ts';
 import { clientOf } from '../../../client/index.ts';
@@ -9,6 +10,7 @@ import { encode } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
 
 const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));
@@ -119,6 +121,33 @@ test.each([
     expect(await counts()).toEqual([1, commits === 1 ? 1 : 0]);
   },
 );
+
+test('a host that gets an operation back does not return to the window that it has kept', async () => {
+  injectLimits(WINDOW_LIMITS, { bytes: 1_000 });
+  const { world, clock, run, api, host, counts } = await start(30);
+  const other = await world.host('h2');
+  await clock.advance(10_000);
+  const idOf = (name: string) => ({ plural: 'bulkoperations', namespace: 'default', name });
+  const name = [...'abcdefghijkl'].find((one) => other.kernel.owns(idOf(one)))!;
+  await run(other.kernel.stop());
+  await clock.advance(10_000);
+  const spec = {
+    kind: 'tickets.actors.troupe.dev',
+    verb: 'send',
+    body: '{"type":"count"}',
+    all: true,
+    rate: 1,
+  };
+  await run(api.resource('bulkoperations').create({ metadata: { name }, spec } as any));
+  const again = await world.host('h2');
+  await clock.advance(20_000);
+  expect(host.kernel.owns(idOf(name))).toBe(false);
+  await run(again.kernel.stop());
+  await clock.advance(90_000);
+  const { status } = await run(api.get('bulkoperations', name));
+  expect(status).toMatchObject({ phase: 'Succeeded', actors: 30, succeeded: 30 });
+  expect(await counts()).toEqual(Array(30).fill(1));
+});
 
 test('without a replica it waits and says so, and it gives up on an actor that never answers', async () => {
   const { world, clock, run, service, serve, intercept, create, status, counts } = await start(3);
