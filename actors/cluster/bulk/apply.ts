@@ -52,7 +52,9 @@ export async function applyTo(
 ): Promise<Outcome> {
   try {
     const entry = await host.bucket.get(target.key);
-    const obstacle = isLetter(target) ? undefined : obstacleOf(plan, target, entry, selectedAt);
+    const obstacle = isLetter(target)
+      ? undefined
+      : await obstacleOf(host.bucket, plan, target, entry, selectedAt);
     const outcome = obstacle ?? (await request(host, plan, target));
     // An earlier copy of the request may be the reason that the actor no longer matches, or has nothing to do.
     const mayBeApplied = entry !== undefined && entry.revision > target.since;
@@ -65,19 +67,26 @@ export async function applyTo(
 }
 
 /** Undefined if the request can be sent. */
-function obstacleOf(
+async function obstacleOf(
+  bucket: Bucket,
   plan: Plan,
   target: Target,
   entry: Entry | undefined,
   selectedAt: number,
-): Outcome | undefined {
+): Promise<Outcome | undefined> {
   const { verb } = plan.spec;
   const record = entry && recordIn(entry);
   if (!record) return verb === 'erase' || target.messages > 0 ? undefined : { type: 'skipped' };
   // A `retry` that has begun goes on, since the actor's remaining dead letters were selected with it.
   const hasBegun = verb === 'retry' && (target.part !== undefined || entry.revision > target.since);
-  if (entry.revision > selectedAt && !(hasBegun && target.messages > 0)) {
-    const isSelected = target.hasLetter || (hasCause(plan, record.object) && !isNewer(plan, record.object));
+  // A `retry` of dead letters that are gone does nothing, and it can create their receiver.
+  const isRetryOfLetter = verb === 'retry' && target.letter !== undefined;
+  const letter = isRetryOfLetter ? undefined : target.letter;
+  const hasLetter = letter !== undefined && (await bucket.get(letter))?.operation === 'put';
+  const hasChanged = entry.revision > selectedAt || (letter !== undefined && !hasLetter);
+  if (hasChanged && !(hasBegun && target.messages > 0)) {
+    const isSelected =
+      isRetryOfLetter || ((hasLetter || hasCause(plan, record.object)) && !isNewer(plan, record.object));
     if (!isSelected || !matchesCriteria(record, plan.criteria)) return { type: 'skipped' };
   }
   if (!record.actor.isPaused || !REFUSED_WHILE_PAUSED.has(verb)) return undefined;

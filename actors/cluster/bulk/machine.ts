@@ -12,8 +12,8 @@ export interface Selected {
   readonly key: string;
   /** The number of its dead letters. */
   readonly messages: number;
-  /** One of its dead letters has the operation's cause, so it need not have failed itself. */
-  readonly hasLetter?: boolean;
+  /** The key of one of its dead letters that has the operation's cause. With one, it need not have failed itself. */
+  readonly letter?: string;
 }
 
 /** A target whose request may have been sent. */

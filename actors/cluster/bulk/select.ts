@@ -17,9 +17,11 @@ import { type ScanSource, scan } from './scan.ts';
 
 /** A window holds about 120,000 short names. */
 export const WINDOW_LIMITS = { bytes: 24 * 2 ** 20 };
-/** The memory of a candidate besides its key. */
+/** The memory of a candidate besides its keys. */
 const CANDIDATE_BYTES = 150;
 const PARALLEL_READS = 16;
+/** A first selection that begins this soon after the operation was created counts as its start. */
+const START_MS = 5_000;
 /** Sorts after every key. */
 const LETTER_POSITION = '~';
 
@@ -34,7 +36,7 @@ export interface Window {
 
 interface Candidate extends Selected {
   messages: number;
-  hasLetter: boolean;
+  letter: string | undefined;
   hasFailed: boolean;
   isMatch: boolean;
 }
@@ -50,25 +52,30 @@ class Candidates {
   }
 
   /** Adds the candidate if it is new. Undefined if it is outside of the window. */
-  at(key: string, position = key): Candidate | undefined {
+  at(key: string, position = key, letter?: string): Candidate | undefined {
     if (position <= this.cursor || position > (this.end ?? position)) return undefined;
-    if (!this.byPosition.has(position)) {
-      const candidate = { position, key, messages: 0, hasLetter: false, hasFailed: false, isMatch: false };
-      this.byPosition.set(position, candidate);
-      this.bytes += position.length + CANDIDATE_BYTES;
-      if (this.bytes > WINDOW_LIMITS.bytes) this.shrink();
-    }
+    const known = this.byPosition.get(position);
+    const candidate = known ?? { position, key, messages: 0, letter, hasFailed: false, isMatch: false };
+    if (known) this.bytes -= bytesOf(known);
+    candidate.letter ??= letter;
+    this.byPosition.set(position, candidate);
+    this.bytes += bytesOf(candidate);
+    if (this.bytes > WINDOW_LIMITS.bytes) this.shrink();
     return this.byPosition.get(position);
   }
 
   private shrink(): void {
     const positions = [...this.byPosition.keys()].sort();
     for (const position of positions.splice(Math.ceil(positions.length * 0.75))) {
+      this.bytes -= bytesOf(this.byPosition.get(position)!);
       this.byPosition.delete(position);
-      this.bytes -= position.length + CANDIDATE_BYTES;
     }
     this.end = positions.at(-1);
   }
+}
+
+function bytesOf({ position, letter = '' }: Candidate): number {
+  return position.length + letter.length + CANDIDATE_BYTES;
 }
 
 /** True if the actor has failed with the operation's cause, or the operation has none. */
@@ -85,6 +92,10 @@ export function isNewer({ object: operation }: Plan, { metadata }: KubeObject): 
 export async function selectWindow(source: ScanSource, plan: Plan, cursor: string): Promise<Window> {
   const { kind, namespace, spec } = plan;
   const { labelSelector, fieldSelector, verb, cause } = spec;
+  const ageMs = source.requester.clock.now() - Date.parse(plan.object.metadata.creationTimestamp!);
+  // At the start, the operation need not rely on the clocks of two hosts to tell which actors existed before it.
+  const isStart = cursor === '' && ageMs < START_MS;
+  const existed = (object: KubeObject) => isStart || !isNewer(plan, object);
   const revision = await source.bucket.lastRevision();
   const candidates = new Candidates(cursor);
   const { byPosition } = candidates;
@@ -94,14 +105,16 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
   if (isOfFailures) await addFailedActors(source, plan, candidates);
   if (isOfFailures && labelSelector === undefined && fieldSelector === undefined) {
     await inParallel([...byPosition.values()], PARALLEL_READS, async (one) => {
-      // Only `retry` and `erase` apply to a receiver that does not exist.
-      const needsNoRead = one.hasFailed || verb === 'retry' || verb === 'erase';
-      one.isMatch = needsNoRead || (await source.bucket.get(one.key))?.operation === 'put';
+      one.isMatch = (one.hasFailed && isStart) || (verb === 'retry' && one.letter !== undefined);
+      if (one.isMatch) return;
+      const entry = await source.bucket.get(one.key);
+      const record = entry && recordIn(entry);
+      // Besides `retry`, only `erase` applies to a receiver that does not exist.
+      one.isMatch = record ? existed(record.object) : verb === 'erase';
     });
   } else if (!isOfFailures || byPosition.size > 0) {
     await scan(source, { kind, namespace, labelSelector, fieldSelector }, (object) => {
-      // The first window is the start of the operation, so it need not rely on the clocks of two hosts.
-      if (cursor !== '' && isNewer(plan, object)) return;
+      if (!existed(object)) return;
       const key = keyOf({
         plural: kind.plural,
         namespace: object.metadata.namespace ?? '',
@@ -112,7 +125,9 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
     });
   }
   const targets = [...byPosition.values()]
-    .filter(({ isMatch, hasFailed, hasLetter }) => isMatch && (hasFailed || hasLetter || !isOfFailures))
+    .filter(
+      ({ isMatch, hasFailed, letter }) => isMatch && (hasFailed || letter !== undefined || !isOfFailures),
+    )
     .sort((left, right) => (left.position < right.position ? -1 : 1));
   return { targets, end: candidates.end, revision };
 }
@@ -162,10 +177,8 @@ async function addLetters(
       if (!actor)
         position = LETTER_POSITION + String(letter.spec!.order ?? entry!.revision).padStart(16, '0');
     }
-    const candidate = candidates.at(key, position);
-    if (!candidate) return;
-    if (isRetry) candidate.messages += 1;
-    candidate.hasLetter ||= spec.cause === undefined || cause === spec.cause;
+    const candidate = candidates.at(key, position, cause === (spec.cause ?? cause) ? own : undefined);
+    if (candidate && isRetry) candidate.messages += 1;
   };
   for await (const items of failedWork(
     source,

@@ -148,8 +148,8 @@ async function withNextBatch(held: Selections, plan: Plan, progress: Progress): 
   };
 }
 
-function targetOf({ position, key, messages, hasLetter }: Selected, since: number): Target {
-  return { position, key, messages, since, ...(hasLetter && { hasLetter }) };
+function targetOf({ position, key, messages, letter }: Selected, since: number): Target {
+  return { position, key, messages, since, ...(letter && { letter }) };
 }
 
 function messagesOf(targets: readonly Selected[]): number {

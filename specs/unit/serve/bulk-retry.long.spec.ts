@@ -93,6 +93,25 @@ test('retry redelivers in order to receivers that do not exist yet, and names th
   expect(await app.actors(Wallet, { all: true }).retry()).toMatchObject({ phase: 'Failed', failures });
 });
 
+test('an operation on a cause skips a receiver whose dead letter is redelivered before its turn', async () => {
+  await using app = await shop();
+  const { bugs, Wallet, Till } = app;
+  const ids = ['a', 'b', 'c', 'd', 'e'];
+  for (const to of ids) await app.resource(Wallet).create({ metadata: { name: to } });
+  for (const to of ids) await app.actor(Till, 't').send({ type: 'pay', to, cents: 1 });
+  await app.advance('1m');
+  const [{ cause }] = (await app.failures(Wallet)) as [any];
+  bugs.clear();
+  let repaired: Promise<unknown> | undefined;
+  const onProgress = ({ succeeded }: any) => {
+    if (succeeded > 0) repaired ??= app.actor(Wallet, 'e').retry();
+  };
+  const result = await app.actors(Wallet, { cause }).erase({ rate: 1, onProgress });
+  expect(await repaired).toMatchObject({ messages: 1 });
+  expect(result).toMatchObject({ actors: 5, succeeded: 4, skipped: 1 });
+  expect((await app.actor(Wallet, 'e').get()).status.context.credits).toEqual([1]);
+});
+
 test('retry publishes the dead letters without a receiver in their order, except forbidden ones', async () => {
   const note: any = assign(({ context, event }: any) => ({ seen: [...context.seen, event.name] }));
   const Reader: any = defineKind({

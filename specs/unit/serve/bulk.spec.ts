@@ -2,6 +2,7 @@
 import { defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 import { WINDOW_LIMITS } from '../../../actors/cluster/bulk/select.ts';
+import { SELECTION_LIMITS } from '../../../actors/cluster/bulk/selections.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));
@@ -98,6 +99,18 @@ test('a selection that exceeds its memory is read in windows', async () => {
   expect(await all.pause({ dryRun: true })).toMatchObject({ actors: 20 });
   expect(await all.send({ type: 'count' })).toMatchObject({ actors: 20, succeeded: 20 });
   expect(new Set(await app.counts())).toEqual(new Set([1]));
+});
+
+test('an actor that is created while the operation waits for its first selection is spared', async () => {
+  injectLimits(SELECTION_LIMITS, { windows: 0 });
+  await using app = await appWith(1);
+  const spec = { kind: 'tickets.actors.troupe.dev', verb: 'forcedelete', all: true } as const;
+  await app.resource('bulkoperations').create({ metadata: { name: 'op' }, spec });
+  await app.advance('1m');
+  await app.actor(Ticket, 'new').send({ type: 'count' });
+  injectLimits(SELECTION_LIMITS, { windows: 1 });
+  await app.advance('1m');
+  expect(await app.counts()).toEqual([1]);
 });
 
 test('a call with the name of an operation follows it, until that is removed a day after its end', async () => {
