@@ -9,6 +9,7 @@ import type { ActorId } from '../../messaging/identity.ts';
 import { type BulkOperation, bulkOperationKind, doneCount } from '../../schemas/bulk-operation.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
+import { exactPlural } from '../../schemas/kind-table.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { checkArgument, fields, mandatory, text } from '../../schemas/options.ts';
 import type { FailureReport, OperationRow, Repair } from '../model/protocol.ts';
@@ -71,7 +72,7 @@ export async function stopOperation(client: Client, namespace: string, body: unk
 
 /** The newest first, without dry runs. Errors: those of a list. */
 export async function recentOperations(client: Client, namespace: string): Promise<OperationRow[]> {
-  const { items } = await client.list(bulkOperationKind.plural, { namespace });
+  const { items } = await client.list(exactPlural(bulkOperationKind), { namespace });
   const sinceMs = client.clock.now() - SHOWN_MS;
   const startOf = ({ metadata }: BulkOperation) => Date.parse(metadata.creationTimestamp ?? '');
   return (items as BulkOperation[])

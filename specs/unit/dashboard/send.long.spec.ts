@@ -1,6 +1,7 @@
 // Which dashboards can send an event or repair an actor, and the guards of those requests.
 import { type Dashboard, startCluster } from 'troupe';
-import { serve } from 'troupe/actors';
+import { defineKind, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
 import { Cart } from '../http/cart.ts';
 
 const ADD = '{"type":"add","cents":1}';
@@ -97,4 +98,15 @@ test("a repair has the same guards, and applies only to the actors of users' kin
   await Promise.all([cluster.get('configmaps', 'kept'), cluster.actor(Cart, 'a').get()]);
   expect(await repair(dashboard, { body: '{"verb":"forcedelete"}' })).toBe(200);
   await expect(cluster.get('carts', 'a')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});
+
+test("the page lists Troupe's bulk operations beside a user's kind of that name", async () => {
+  const Own = defineKind({ kind: 'BulkOperation', machine: createMachine({ on: { touch: {} } }) });
+  await using app = await serve({ kinds: [Own], time: 'virtual' });
+  await app.actor(Own, 'own').send({ type: 'touch' });
+  await app.actors(Own, { all: true }).pause({ name: 'op' });
+  const { url } = await app.dashboard();
+  const headers = { authorization: `Bearer ${url.split('token=')[1]}` };
+  const response = await fetch(new URL('/api/operations', url), { headers });
+  expect(await response.json()).toMatchObject([{ name: 'op', verb: 'pause', done: 1 }]);
 });
