@@ -2,12 +2,12 @@
 import { callApi, type Requester } from '../../../client/request.ts';
 import { toToken } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
-import type { Bucket } from '../../../messaging/ports.ts';
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { matchesCriteria, parseListCriteria } from '../../resources/index.ts';
-import { headersAfter, recordIn } from '../../runtime/index.ts';
+import { headersAfter, recordIn, untilCurrent } from '../../runtime/index.ts';
 
 const PAGE = 500;
 const PARALLEL_READS = 16;
@@ -54,26 +54,34 @@ async function scanList({ requester }: ScanSource, what: Scan, visit: Visit): Pr
   } while (token);
 }
 
-/** A key that is written during the scan moves to the end of the log, so the scan ends only when it is current. */
-async function scanStore({ bucket, requester }: ScanSource, what: Scan, visit: Visit): Promise<void> {
-  const { kind, namespace } = what;
-  const criteria = parseListCriteria(kind, namespace, { ...what });
-  const filter = `${kind.plural}.${namespace ? toToken(namespace) : '*'}.*`;
+async function scanStore(source: ScanSource, what: Scan, visit: Visit): Promise<void> {
+  const criteria = parseListCriteria(what.kind, what.namespace, { ...what });
   const examined = new Set<string>();
   const keys: string[] = [];
   const read = () =>
     inParallel(keys.splice(0), PARALLEL_READS, async (key) => {
-      const entry = await bucket.get(key);
+      const entry = await source.bucket.get(key);
       const record = entry && recordIn(entry);
       if (record && matchesCriteria(record, criteria)) visit(record.object);
     });
-  for await (const event of headersAfter(bucket, 0, { filter, signal: requester.signal })) {
-    if (event.type === 'current' || event.entry.operation !== 'put' || examined.has(event.entry.key))
-      continue;
+  await scanHeaders(source, what, ({ key, operation }) => {
+    if (operation !== 'put' || examined.has(key)) return;
     if (examined.size >= MAX_EXAMINED) examined.clear();
-    examined.add(event.entry.key);
-    if (keys.push(event.entry.key) >= PAGE) await read();
-  }
-  requester.signal.throwIfAborted();
+    examined.add(key);
+    return keys.push(key) >= PAGE && read();
+  });
   await read();
+}
+
+/**
+ * Visits the retained writes of a kind in their order, without their values. A key that is written meanwhile moves to
+ * the end of the log, so the scan ends only when it is current.
+ */
+export async function scanHeaders(
+  { bucket, requester: { signal } }: ScanSource,
+  { kind, namespace }: Pick<Scan, 'kind' | 'namespace'>,
+  visit: (entry: Entry) => unknown,
+): Promise<void> {
+  const filter = `${kind.plural}.${namespace ? toToken(namespace) : '*'}.*`;
+  await untilCurrent(headersAfter(bucket, 0, { filter, signal }), visit);
 }

@@ -13,7 +13,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { recordIn } from '../../runtime/index.ts';
 import type { Selected } from './machine.ts';
 import type { Plan } from './plan.ts';
-import { type ScanSource, scan } from './scan.ts';
+import { type ScanSource, scan, scanHeaders } from './scan.ts';
 
 /** A window holds about 120,000 short names. */
 export const WINDOW_LIMITS = { bytes: 24 * 2 ** 20 };
@@ -111,6 +111,12 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
       const record = entry && recordIn(entry);
       // Besides `retry`, only `erase` applies to a receiver that does not exist.
       one.isMatch = record ? existed(record.object) : verb === 'erase';
+    });
+  } else if (!isOfFailures && spec.all && isStart) {
+    // Every actor matches, so no record needs to be read.
+    await scanHeaders(source, plan, ({ key, operation }) => {
+      const candidate = operation === 'put' ? candidates.at(key) : byPosition.get(key);
+      if (candidate) candidate.isMatch = operation === 'put';
     });
   } else if (!isOfFailures || byPosition.size > 0) {
     await scan(source, { kind, namespace, labelSelector, fieldSelector }, (object) => {

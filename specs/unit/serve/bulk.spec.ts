@@ -60,7 +60,7 @@ test('pause, edit, resume, delete and erase apply to the actors with a label', a
   expect(await app.counts()).toEqual([7, 0, 7]);
   expect(await gold.delete()).toMatchObject({ succeeded: 2 });
   expect(await app.counts()).toEqual([0]);
-  expect(await app.actors(Ticket, { all: true }).erase()).toMatchObject({ succeeded: 1 });
+  expect(await app.actors(Ticket, { all: true }).erase()).toMatchObject({ actors: 1, succeeded: 1 });
   expect(await app.counts()).toEqual([]);
 });
 
