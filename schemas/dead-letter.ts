@@ -57,9 +57,9 @@ export type DeadLetter = KubeObject<DeadLetterSpec>;
 /** The annotation on a kind's definition with the milliseconds for which the limits spare its dead letters. */
 export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
 
-/** True if it only repeats an error that a client has got. Any other can be the only copy of accepted work. */
+/** True if it only repeats an error that a caller has got. Any other can be the only copy of accepted work. */
 export function isCopy({ spec }: DeadLetter): boolean {
-  return spec?.origin === 'client' && spec.final === 'Answered';
+  return spec?.final === 'Answered';
 }
 
 /** The order of redelivery: that in which they were stored. */

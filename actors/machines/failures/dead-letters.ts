@@ -18,13 +18,15 @@ import { framesOf } from '../record/stored-stuck.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 
-/** For the content of a dead letter that only repeats a client's error. */
+/** For the content of a dead letter that only repeats a caller's error. */
 const MAX_COPY_BYTES = 256 * 1024;
 const MAX_EVENT_BYTES = 16 * 2 ** 20;
 const MAX_TEXT_LENGTH = 512;
 /** The copies that one host stores at once. Further ones are only logged. */
 const MAX_UNAWAITED = 256;
 const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS'];
+/** The answers of admission, which the same dead letter would get again. */
+const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'BAD_REQUEST', 'CONFLICT', 'NOT_FOUND'];
 const RETRY_DELAY = exponential(250, 10_000);
 
 export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
@@ -48,7 +50,10 @@ type Content = Pick<DeadLetterSpec, 'event' | 'packedEvent' | 'publication' | 's
 
 const unawaited = new WeakMap<DeadLetterHost, number>();
 
-/** Rejects unless it is stored, or its caller has got the error. The caller keeps the message, and tries again. */
+/**
+ * Rejects while the cluster cannot store it. The caller then keeps the message, and tries again. One that admission
+ * refuses is only logged, since its sender or its stream would wait without end.
+ */
 export async function storeDeadLetter(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
   let error: TroupeError | undefined;
   for (const content of contentsOf(failed)) {
@@ -57,7 +62,7 @@ export async function storeDeadLetter(host: DeadLetterHost, failed: FailedMessag
   }
   if (!error || error.code === 'ALREADY_EXISTS' || wasApplied(error)) return;
   if (TRANSIENT.includes(error.code)) throw error;
-  if (failed.final === 'Answered') return logUnstored(host, failed, error);
+  if (failed.final === 'Answered' || REFUSALS.includes(error.code)) return logUnstored(host, failed, error);
   throw new TroupeError('UNAVAILABLE', `its dead letter cannot be stored: ${error.message}`, {
     cause: error,
   });
@@ -116,27 +121,31 @@ async function storeCopy(host: DeadLetterHost, failed: FailedMessage): Promise<v
     .finally(() => count(-1));
 }
 
-/** The forms to try, the most complete first. A message in a record is not truncated, since it can stay there. */
+/** The forms to try, the most complete first. A message in a record can stay there, unless it was refused. */
 function* contentsOf(failed: FailedMessage): Generator<Content> {
-  const { origin, final, streamMessage } = failed;
+  const { origin, final, streamMessage, error } = failed;
   const [event, publication] = [failed.event, failed.publication].map(textIfJson);
-  const isCopy = origin === 'client' && final === 'Answered';
+  const isCopy = final === 'Answered';
   const position = streamMessage && { ...streamMessage, data: undefined };
   if (!isCopy || Buffer.byteLength(event ?? '') <= MAX_COPY_BYTES)
     yield { event, publication, streamMessage, truncated: failed.event && !event ? true : undefined };
   if (event && !isCopy)
     yield { packedEvent: deflateRawSync(event).toString('base64'), streamMessage: position };
-  if (isCopy || origin === 'stream' || origin === 'invocation')
+  if (isCopy || error.details.refused || origin === 'stream' || origin === 'invocation')
     yield { streamMessage: position, truncated: true };
 }
 
-function create({ router }: DeadLetterHost, failed: FailedMessage, content: Content): Promise<unknown> {
-  const { apiVersion, kind, plural } = deadLetterKind;
-  const { owner, id } = failed;
+/** The address of the dead letter of a message. */
+export function deadLetterIdOf({ owner, id }: Pick<FailedMessage, 'owner' | 'id'>): ActorId {
   const name = `${owner.plural.split('_')[0]}-${sha256(id).slice(0, 16)}`;
-  const namespace = owner.namespace || 'default';
+  return { plural: deadLetterKind.plural, namespace: owner.namespace || 'default', name };
+}
+
+function create({ router }: DeadLetterHost, failed: FailedMessage, content: Content): Promise<unknown> {
+  const { apiVersion, kind } = deadLetterKind;
+  const { plural, namespace, name } = deadLetterIdOf(failed);
   const body = { apiVersion, kind, metadata: { name, namespace }, spec: { ...specOf(failed), ...content } };
-  return router.ask({ plural, namespace, name }, { type: CREATE, body }, { from: keyOf(owner) });
+  return router.ask({ plural, namespace, name }, { type: CREATE, body }, { from: keyOf(failed.owner) });
 }
 
 function specOf(failed: FailedMessage): DeadLetterSpec {

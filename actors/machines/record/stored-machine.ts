@@ -156,7 +156,7 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
   }
 }
 
-/** The limits bound the number of those that only repeat a client's error, and need them in the view. */
+/** The limits bound the number of those that only repeat a caller's error, and need them in the view. */
 function isIdleLetter(object: KubeObject): boolean {
   const { deletionTimestamp, ownerReferences } = object.metadata;
   if (object.apiVersion !== deadLetterKind.apiVersion || deletionTimestamp || ownerReferences?.length)

@@ -150,6 +150,18 @@ test('an invocation that keeps crashing its process is listed, and retry ends it
   ]);
 });
 
+test('an attempt that has crashed its process still times out', async () => {
+  const policy = { attempts: 1, timeoutMs: 10 * MINUTE_MS };
+  const kinds = orders({ onError: 'returned' }, (logic) => withRetry(logic, policy));
+  const { host, status, pass, reason } = await paid(kinds, never);
+  for (let crashes = 0; crashes < 8 && (await reason()) === undefined; crashes += 1) {
+    await host.crash();
+    await host.clock.advance(2_000);
+  }
+  await pass(15);
+  expect(await status()).toEqual({ phase: 'returned', context: { notes: [] } });
+});
+
 test('a machine that 0.5.0 has stopped is listed, and continues from its history', async () => {
   const { world, kindOf } = orders();
   const { client, clock, run, start, stop, world: worldOf } = meteredService(1);
@@ -263,6 +275,24 @@ test('retry skips what a sender has learned of and what was refused, and stops a
   world.bad = () => false;
   expect(await host.run(inbox.retry())).toMatchObject({ messages: 2, skipped: 4 });
   expect((await host.run<any>(inbox.get())).status.context.items).toEqual([1, 2, 3]);
+});
+
+test('the limits apply at once to the errors that askActor has got', async () => {
+  injectLimits(PER_KIND, { count: 2 });
+  const { Inbox } = mail();
+  const input = { id: 'main', event: { type: 'add', item: 1 } };
+  const states = {
+    idle: { on: { ask: 'asking' } },
+    asking: { invoke: { src: askActor(Inbox), input, onError: 'idle' } },
+  };
+  const Asker: any = defineKind({
+    kind: 'Asker',
+    machine: createMachine({ initial: 'idle', states } as any),
+  });
+  await using app = await serve({ kinds: [Inbox, Asker], time: 'virtual', logger });
+  for (const id of range(5)) await app.actor(Asker, `a${id}`).send({ type: 'ask' });
+  await app.advance('5s');
+  expect((await app.resource('deadletters').list()).items).toHaveLength(2);
 });
 
 test('a failed askActor is asked again, and the effect beside it repeats none of its messages', async () => {
