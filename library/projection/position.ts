@@ -23,6 +23,8 @@ export interface Position {
   /** The store's epoch and the kind's record version with which the actors were delivered. */
   readonly epoch: number;
   readonly version: number;
+  /** The last releases, by digest, of which an actor was delivered with the state or status of another one. */
+  readonly converted?: readonly string[] | undefined;
   readonly rebuild?: Rebuild | undefined;
   /** Why another rebuild must follow. */
   readonly staleBecause?: string | undefined;

@@ -1,5 +1,6 @@
 // What `app.project` returns. Each replica has one, and they take turns through the stored position: a replica takes it
 // with a compare-and-set when it is free, or when its holder has stopped answering.
+import { asDurable } from '../../actors/machines/index.ts';
 import { newestVersion, objectBucket, readMark } from '../../actors/runtime/index.ts';
 import { backgroundOf } from '../../messaging/background-clock.ts';
 import type { World } from '../../messaging/ports.ts';
@@ -18,8 +19,12 @@ const RETRY_DELAY = exponential(250, 10_000);
 const POLL_DELAY = exponential(5, 250);
 /** How long `close` waits for the user's function. */
 const CLOSE_MS = 5_000;
-/** More sequence numbers than a holder can use between two writes of its position. */
-const SEQUENCE_GAP = 10_000_000;
+const SEQUENCES_PER_MS = 1_000;
+/**
+ * More sequence numbers than a holder can use between two writes of its position. It is skipped only after a silence,
+ * so the numbers do not run ahead of the time.
+ */
+const SEQUENCE_GAP = SILENCE_MS * SEQUENCES_PER_MS;
 /** The versions that the store keeps of one key. */
 const KEPT_VERSIONS = 64;
 const MAX_ROUNDS = 4;
@@ -173,12 +178,14 @@ export class Projection implements AsyncDisposable {
   async #startingPosition(bucket: Objects, stored: Position | undefined): Promise<Position> {
     const nowMs = this.#parts.world.clock.now();
     const { tombstoneRevision } = await readMark(bucket);
+    const gap = stored?.holder && stored.holder !== this.#holder ? SEQUENCE_GAP : 0;
+    const unused = Math.max(this.#run?.sequence ?? 0, (stored?.sequence ?? 0) + gap);
     // With the time, the numbers also rise after the store has gone back or was replaced.
-    const sequence = Math.max(nowMs * 1_000, (stored?.sequence ?? 0) + SEQUENCE_GAP);
+    const sequence = Math.max(nowMs * SEQUENCES_PER_MS, unused);
     const epoch = bucket.epoch.revision;
     const version = newestVersion(this.#parts.definition);
     const own = { holder: this.#holder, sequence, epoch, version };
-    if (stored?.epoch === epoch && stored.version === version) {
+    if (stored?.epoch === epoch && stored.version === version && !this.#wasConverted(stored)) {
       const isComplete = !stored.staleBecause && tombstoneRevision <= stored.revision;
       if (stored.rebuild || isComplete) return { ...stored, ...own };
     }
@@ -186,11 +193,17 @@ export class Projection implements AsyncDisposable {
     return { ...own, revision: 0, rebuild };
   }
 
+  /** As in a rolling update, if the former release has delivered what this one had stored. */
+  #wasConverted({ converted = [] }: Position): boolean {
+    return converted.includes(asDurable(this.#parts.definition).release());
+  }
+
   #logRebuild(stored: StoredPosition | undefined, { epoch, version }: Position): void {
     const { world, prune } = this.#parts;
     if (!stored) return;
     const { position } = stored;
     let reason = position.staleBecause ?? 'the store has removed deletions that were not delivered';
+    if (this.#wasConverted(position)) reason = 'another release has delivered actors with its own status';
     if (position.version !== version) reason = 'the kind has another version';
     if (position.epoch !== epoch) reason = 'the store has gone back';
     if (prune) world.trace.log('info', 'a projection delivers every actor again', { reason });

@@ -14,8 +14,15 @@ import type { Bucket } from '../../messaging/ports.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
 import { plainJson } from '../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { ChangedActor } from './changed-actors.ts';
 import type { ActorChange } from './types.ts';
+
+export interface ReadChange {
+  readonly change: ActorChange;
+  /** The digest of the release that has stored the actor, if this one shows another state value or status. */
+  readonly converted?: string | undefined;
+}
 
 /** Errors: `UNAVAILABLE` if the store lags, or a newer release has stored the actor. */
 export async function readChange(
@@ -24,22 +31,22 @@ export async function readChange(
   { key, last }: ChangedActor,
   sequence: number,
   nowMs: number,
-): Promise<ActorChange> {
-  const entry = await bucket.get(key);
+): Promise<ReadChange> {
+  // A missing key has no revision by which to tell that a former leader has answered.
+  const entry = (await bucket.get(key)) ?? (await bucket.get(key, { confirmed: true }));
   const revision = entry?.revision ?? last;
   if (revision < last) throw new TroupeError('UNAVAILABLE', `the store lacks revision ${last} of "${key}"`);
   const { namespace, name } = idOfKey(key);
   const change = { id: idOf({ metadata: { name } }), namespace, revision, sequence };
   const stored = entry && recordIn(entry);
-  if (!stored) return { ...change, deleted: true };
+  if (!stored) return { change: { ...change, deleted: true } };
   const whole = lacksInputs(stored, definition) ? await withInputs(bucket, key, stored) : stored;
-  const { object, ...state } = upgradedState(definition, key, whole, nowMs);
+  const { object, isSame, ...state } = upgradedState(definition, key, whole, nowMs);
   const resourceVersion = String(objectRevisionOf({ record: stored, revision }));
+  const metadata = { ...object.metadata, resourceVersion };
   return {
-    ...change,
-    deleted: false,
-    ...state,
-    object: { ...object, metadata: { ...object.metadata, resourceVersion } },
+    change: { ...change, deleted: false, ...state, object: { ...object, metadata } },
+    converted: isSame ? undefined : stored.actor.release?.digest,
   };
 }
 
@@ -66,6 +73,9 @@ function upgradedState(given: ActorDefinition, key: string, stored: ActorRecord,
   } catch (error) {
     if (record === stored && error instanceof TroupeError && error.code === 'UNAVAILABLE') throw error;
   }
-  if (handlers) return { object, state: object.status?.state };
-  return { object, state: state.value, context: plainJson(layout.readContext(state.context)) };
+  const isSame =
+    stored.actor.release?.digest === definition.release() ||
+    (sameJson(state.value, stored.actor.value) && sameJson(object.status ?? {}, stored.object.status ?? {}));
+  if (handlers) return { object, isSame, state: object.status?.state };
+  return { object, isSame, state: state.value, context: plainJson(layout.readContext(state.context)) };
 }

@@ -24,6 +24,7 @@ const IDLE_SAVE_MS = 30_000;
 /** A write of the position causes a few others, which must not keep an idle store busy. */
 const IDLE_REVISIONS = 8;
 const SLOW_BATCH_MS = 60_000;
+const MAX_CONVERTED = 16;
 
 export interface RunOptions extends ProjectionOptions {
   readonly world: Pick<World, 'bus' | 'clock' | 'trace'>;
@@ -51,6 +52,7 @@ export class Run {
   readonly #ending = sharedAbortController();
   #position: Position;
   #sequence: number;
+  readonly #converted: Set<string>;
   /** No tombstone up to this revision was missed. */
   #checked: number;
   /** The rebuild ends when this revision is delivered. */
@@ -67,9 +69,15 @@ export class Run {
     this.#bucket = bucket;
     this.#position = position;
     this.#sequence = position.sequence;
+    this.#converted = new Set(position.converted);
     this.#checked = position.revision;
     this.#savedAt = options.world.clock.now();
     this.#changed = new ChangedActors(bucket, options.definition.kind.plural, position.revision);
+  }
+
+  /** The first number that it has not used. */
+  get sequence(): number {
+    return this.#sequence;
   }
 
   /** Ends when `stop` is aborted or a rebuild must start, and never before the user's function has ended. */
@@ -124,11 +132,13 @@ export class Run {
         continue;
       }
       await this.#readOwnPosition();
-      const changes = await Promise.all(
+      const read = await Promise.all(
         actors.map((actor) =>
           readChange(this.#bucket, definition, actor, this.#sequence++, world.clock.now()),
         ),
       );
+      const changes = read.map(({ change }) => change);
+      for (const { converted } of read) if (converted) this.#converted.add(converted);
       const revisions = changes.map(({ revision }) => revision);
       await this.#call(() => apply(changes, { signal }));
       this.#changed.finish(revisions);
@@ -198,6 +208,7 @@ export class Run {
       ...stored,
       revision: Math.min(this.#changed.delivered, checked),
       sequence: this.#sequence,
+      converted: this.#converted.size > 0 ? [...this.#converted].slice(-MAX_CONVERTED) : undefined,
       rebuild: this.#isPruned ? undefined : stored.rebuild,
     };
   }

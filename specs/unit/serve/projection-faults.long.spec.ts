@@ -6,6 +6,7 @@ import { defineKind } from '../../../library/actors/index.ts';
 import { Replica } from '../../../library/actors/replica.ts';
 import { CHANGED_LIMITS } from '../../../library/projection/changed-actors.ts';
 import { Projections } from '../../../library/projection/projections.ts';
+import { readChange } from '../../../library/projection/read-change.ts';
 import { EXPORT_LIMITS, storedActors } from '../../../library/projection/stored-actors.ts';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import { meteredNetwork } from '../../support/growth/meter.ts';
@@ -37,7 +38,7 @@ async function fixture(maxAgeMs = 30_000) {
   };
   const replica = await startReplica();
   const bucket = await clock.until(objectBucket({ world: world('reader'), cluster: 'dev' }));
-  const table = new Map<string, { count: number; sequence: number; revision: number }>();
+  const table = new Map<string, { count: number; sequence: number; revision: number; status: object }>();
   const database = {
     isDown: false,
     delayMs: 0,
@@ -69,13 +70,13 @@ async function fixture(maxAgeMs = 30_000) {
     const projection = await projections.start(kind, settings, async (changes: any[]) => {
       await connect();
       if (new Set(changes.map(({ id }) => id)).size < changes.length) database.faults.push('an actor twice');
-      for (const { id, deleted, context, sequence, revision } of changes) {
+      for (const { id, deleted, context, object, sequence, revision } of changes) {
         if (sequence <= database.sequence) database.faults.push(`${id} has a lower sequence`);
         if (revision < (table.get(id)?.revision ?? 0)) database.faults.push(`${id} has an older state`);
         database.sequence = sequence;
         database.delivered += 1;
         if (deleted) table.delete(id);
-        else table.set(id, { count: context.count, sequence, revision });
+        else table.set(id, { count: context.count, sequence, revision, status: object.status });
       }
     });
     const crash = () => {
@@ -99,7 +100,7 @@ async function fixture(maxAgeMs = 30_000) {
     expect(database.faults).toEqual([]);
   }
   const helpers = { startReplica, startProjector, actor, send, counts, expectEqual };
-  return { clock, network, bucket, replica, database, ...helpers };
+  return { clock, network, bucket, replica, database, table, ...helpers };
 }
 
 const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : range(6).map((at) => at + 1);
@@ -204,6 +205,63 @@ test('a projection starts again when the store goes back', async () => {
   await clock.advance(10_000);
   await expectEqual(projector);
   expect(counts()).toEqual({ a: 1, b: 1 });
+});
+
+test('sequence numbers rise after the store has gone back over many failed turns', async () => {
+  const { clock, network, database, startProjector, send, expectEqual } = await fixture(3_600_000);
+  const projectors = [await startProjector(), await startProjector()];
+  await send('a');
+  await expectEqual(projectors[0]);
+  const goBack = network.buckets.get('troupe_dev')!.mark();
+  database.isDown = true;
+  await send('a');
+  await clock.advance(60_000);
+  database.isDown = false;
+  await expectEqual(projectors[0]);
+  goBack();
+  network.restart();
+  await clock.advance(10_000);
+  await expectEqual(projectors[0]);
+});
+
+test('a new release delivers the actors again that the former one has shown with its own status', async () => {
+  const { clock, replica, database, table, startReplica, startProjector, send } = await fixture();
+  const Next = counterOf({ status: ({ context }: any) => ({ cents: context.count * 100 }) });
+  const former = await startProjector();
+  await send('a');
+  await clock.until(replica.stop());
+  await startReplica(Next);
+  await send('a', 'b');
+  await clock.until(former.projection.caughtUp());
+  await startProjector(Next);
+  await clock.until(former.projection.close());
+  await clock.advance(5_000);
+  expect([...table.values()].map(({ status }) => status)).toEqual([{ cents: 200 }, { cents: 100 }]);
+  expect(database.rebuilds).toBe(2);
+});
+
+test('a release that keeps the status needs no rebuild', async () => {
+  const { clock, replica, database, startReplica, startProjector, send, expectEqual } = await fixture();
+  const machine = createMachine({ context: { count: 0 }, on: { add, addAgain: add } } as any);
+  const Next = counterOf({ machine });
+  const former = await startProjector();
+  await clock.until(replica.stop());
+  await startReplica(Next);
+  await send('a');
+  await expectEqual(former);
+  await clock.until(former.projection.close());
+  await expectEqual(await startProjector(Next));
+  expect(database.rebuilds).toBe(1);
+});
+
+test('a server that lacks an actor for a moment does not cause its deletion', async () => {
+  const { clock, bucket, send } = await fixture();
+  await send('a');
+  const key = `${Counter.kind.plural}.default.a`;
+  const lagging: any = { get: (one: string, options: any) => options && bucket.get(one, options) };
+  const changed = { key, first: 1, last: 1, sizeBytes: 0 };
+  const { change } = await clock.until(readChange(lagging, Counter, changed, 1, clock.now()));
+  expect(change).toMatchObject({ id: 'a', deleted: false });
 });
 
 test('a release with an upgrade delivers every actor in its new form', async () => {
