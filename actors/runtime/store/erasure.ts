@@ -18,7 +18,7 @@ import { inputKeysOf } from './input-pages.ts';
 import type { KeySearch } from './key-search.ts';
 import { committedLog, currentLog, headId, pagesPlural, writePages } from './log-pages.ts';
 import { groupPlural, PAGE_GROUPS, PAGES } from './pages.ts';
-import { type ActorRecord, recordIn } from './record.ts';
+import { type ActorRecord, decodeTombstone, isErasure, recordIn, type Tombstone } from './record.ts';
 import { pageId } from './request-pages.ts';
 import { pluralOf } from './view-entry.ts';
 
@@ -38,9 +38,12 @@ export async function eraseEntries(erasure: Erasure, key: string, erasedAt: numb
   const { bucket } = erasure;
   const id = idOfKey(key);
   const history = await bucket.history(key);
-  const versions = history.flatMap((entry) => (entry.revision < erasedAt && recordIn(entry)) || []);
+  const earlier = history.filter(({ revision }) => revision < erasedAt);
+  const versions = earlier.flatMap((entry) => recordIn(entry) ?? []);
   // The store has dropped the oldest versions, but may still have the pages that they named.
-  const unnamed = history.length >= MAX_HISTORY ? await unnamedPages(erasure, id) : { heads: [], others: [] };
+  const isCut =
+    history.length >= MAX_HISTORY || (earlier[0]?.operation === 'delete' && !isErasure(earlier[0]));
+  const unnamed = isCut ? await unnamedPages(erasure, id) : { heads: [], others: [] };
   const logs = new Map(versions.map((record) => [record.object.metadata.uid, committedLog(id, record)]));
   const heads = new Set(unnamed.heads);
   for (const of of logs.values()) {
@@ -58,9 +61,12 @@ export async function eraseEntries(erasure: Erasure, key: string, erasedAt: numb
     { ...erasure, upTo: Infinity },
     versions.flatMap((record) => inputKeysOf(key, record)),
   );
+  const tombstones = earlier
+    .filter((one) => one.operation === 'delete')
+    .map((one) => decodeTombstone(one.value));
   await eraseKeys(erasure, [
     ...unnamed.others,
-    ...(await requestPages(bucket, id, versions)),
+    ...(await requestPages(bucket, id, [...versions.map(({ actor }) => actor), ...tombstones])),
     ...indexEntries(erasure.rules, key, versions),
   ]);
   await bucket.trim(key, erasedAt - 1, { erase: true });
@@ -90,18 +96,14 @@ async function eraseLog(erasure: Erasure, head: string): Promise<void> {
 }
 
 /** Pages are numbered in the order in which they expire, and the numbers start again when all have. */
-async function requestPages(
-  bucket: Bucket,
-  id: ActorId,
-  versions: readonly ActorRecord[],
-): Promise<string[]> {
+async function requestPages(bucket: Bucket, id: ActorId, holders: readonly Tombstone[]): Promise<string[]> {
   const keyAt = (page: number) => keyOf(pageId(id, page));
   const found = new Set<number>();
   const extend = async (from: number, step: number) => {
     for (let page = from; page >= 0 && !found.has(page) && (await bucket.get(keyAt(page))); page += step)
       found.add(page);
   };
-  const ranges = versions.flatMap(({ actor }) => actor.outcomes?.receipts?.pages ?? []);
+  const ranges = holders.flatMap(({ outcomes }) => outcomes?.receipts?.pages ?? []);
   for (const { first, last } of ranges) for (let page = first; page <= last; page += 1) found.add(page);
   for (const first of new Set(ranges.map((range) => range.first))) await extend(first - 1, -1);
   for (const last of new Set([-1, ...ranges.map((range) => range.last)])) await extend(last + 1, 1);

@@ -1,4 +1,5 @@
 // `erase` leaves no copy of an actor's data in the store or in a reply, and disturbs no other actor.
+import { objectBucket } from '../../../actors/runtime/index.ts';
 import { clientOf } from '../../../client/index.ts';
 import { Chat, ERASURE_KINDS, eraseBoth, leaveTraces, Person, sortsOf } from '../../support/erasure.ts';
 import { meteredService } from '../../support/growth/service.ts';
@@ -135,6 +136,20 @@ test('the index keeps only tombstones of it, and compaction removes those', asyn
   for (let minute = 0; minute < 75; minute += 1) await clock.advance(60_000);
   expect([...(await entries()), ...(await keysWith('.default.ann '))]).toEqual([]);
   expect((await run<any>(people.list({ fieldSelector: `status.text=${KEPT}` }))).items).toHaveLength(1);
+});
+
+test('it finds the stored replies of a deleted actor whose versions were compacted', async () => {
+  const { clock, world, run, client, ann, keysWith } = await startPeople({ commits: 200 });
+  await run(client.actor(Chat, 'ann').erase());
+  await run(ann.delete());
+  const bucket = await clock.until(objectBucket({ world: world('reader'), cluster: 'dev' }));
+  const pages = [...new Set(await keysWith(TEXT))].filter((key) => key.startsWith('requestids.')).sort();
+  expect(pages.length).toBeGreaterThan(1);
+  // The first page of a busy actor expires before the others.
+  await clock.until(bucket.get(pages[0]!).then((page) => bucket.delete(page!.key, page!.revision)));
+  for (let minute = 0; minute < 75; minute += 1) await clock.advance(60_000);
+  await run(ann.erase());
+  expect(await keysWith(TEXT)).toEqual([]);
 });
 
 test.each([1, 2, 4, 7, 11])('another replica finishes after a crash at write %i', async (write) => {
