@@ -36,9 +36,12 @@ export function canAllWait(
 ): boolean {
   if (shape.release === definition.release()) return true;
   const { digest, releases: alike = [] } = releases.checked?.derived ?? {};
+  // A release derives the status from its own record version, also when it stores an earlier one.
+  const hasOwnVersion = (one: string) =>
+    releases.started.every(({ digest, version }) => digest !== one || version === newestVersion(definition));
   const derivesAlike =
     digest === definition.dataUse.derivedDigest() &&
-    alike.some((one) => one === shape.release || one === checkedBy);
+    alike.some((one) => (one === shape.release || one === checkedBy) && hasOwnVersion(one));
   if (!derivesAlike || shape.hasDeferred || !isComplete(shape, definition)) return false;
   const machineOnly = { ...definition, status: () => undefined, lifecycle: undefined };
   return holdsForAnyData(() => !needsUpgradeNow(recordOf(shape), machineOnly, 0, releases));

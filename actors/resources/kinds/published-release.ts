@@ -65,7 +65,7 @@ export function publishedRelease(
   const [latest] = latestFirst({ started: former });
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
-  const derived = derivedAlike(definition, last);
+  const derived = derivedAlike(definition, last?.version === version ? last : undefined);
   const shortKeys = hasLongKeys({ checked: last, started }, charts.rules) ? undefined : true;
   if (latest?.id === id)
     return {
