@@ -10,7 +10,7 @@ import {
   type State,
   upgradeStep,
 } from '../../actors/machines/index.ts';
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorDefinition, withStoredParts } from '../../actors/resources/index.ts';
 import { type ActorRecord, inNewestVersion } from '../../actors/runtime/index.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
@@ -67,8 +67,8 @@ function storedState(definition: DurableDefinition, id: ActorId, stored: ActorRe
   try {
     if (isOutdated(record, definition)) {
       const state = upgradeStep(record, definition, nowMs);
-      const status = orElse(undefined, () => definition.status?.({ ...state, object }));
-      return { state, object: { ...object, status: { ...object.status, ...status } } };
+      const upgraded = () => withStoredParts(definition.status?.({ ...state, object }) ?? {}, stored);
+      return { state, object: { ...object, status: orElse(object.status, upgraded) } };
     }
   } catch {
     // During a rolling update, a newer release can store a state that this one lacks.
