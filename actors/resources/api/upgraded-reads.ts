@@ -30,6 +30,8 @@ import type { AddressedRequest } from './requests.ts';
 const HOLD_MS = 2_000;
 const POLL_MS = 25;
 const REPLICA_MS = 1_000;
+/** A replica that does not answer still counts as working for this long after its start or its last report. */
+const SILENCE_MS = 15_000;
 
 function progressOf({ view }: VerbHost, { plural, isSelectableByState }: Kind) {
   return isSelectableByState ? upgradeProgressOf(storedDefinition(view, plural)) : undefined;
@@ -106,6 +108,7 @@ async function beforeListing(
   };
   let progress = readable() ?? (await progressOfReplica(host, kind));
   if (!progress) return noReplicaText(host, kind);
+  if (progress === 'silent') return `${kind.kind}: no replica answers, so some actors may not be upgraded`;
   if (progress.phase === 'MixedReleases')
     return `${kind.kind}: ${upgradeText(progress)}, so some actors may not be upgraded`;
   if (!isReadable(progress)) {
@@ -146,21 +149,27 @@ async function upgradeOrWhyNot(host: VerbHost, kind: Kind, id: ActorId): Promise
     if (hasCode(error, 'NOT_FOUND')) return undefined;
     if (hasCode(error, 'NO_HOST')) return 'no replica is running';
     const progress = hasCode(error, 'UNAVAILABLE', 'TIMEOUT') && (await progressOfReplica(host, kind));
+    if (progress === 'silent') return 'no replica answers';
     if (progress && (progress.phase === 'Pending' || progress.phase === 'Upgrading'))
       throw upgradingError(kind, progress);
     return `its upgrade has failed with ${asTroupeError(error).code}`;
   }
 }
 
-/** Undefined if no replica works on the upgrade. */
-async function progressOfReplica(host: VerbHost, kind: Kind): Promise<UpgradeProgress | undefined> {
-  const { world, subjects } = host;
+/** Undefined if no replica works on the upgrade. Any subscriber to a wildcard makes that a timeout instead. */
+async function progressOfReplica(
+  host: VerbHost,
+  kind: Kind,
+): Promise<UpgradeProgress | 'silent' | undefined> {
+  const { world, subjects, view } = host;
   try {
     const subject = subjects.upgradeProgress(kind.plural);
     const { data } = await world.bus.request(subject, new Uint8Array(), { timeoutMs: REPLICA_MS });
     return parseUpgradeProgress(Buffer.from(data).toString());
   } catch (error) {
-    if (hasCode(error, 'TIMEOUT')) return progressOf(host, kind);
+    const reportedAt = view.get(keyOf(definitionId(kind.plural)))?.createdAt ?? 0;
+    if (hasCode(error, 'TIMEOUT'))
+      return world.clock.now() - reportedAt < SILENCE_MS ? progressOf(host, kind) : 'silent';
     if (hasCode(error, 'UNAVAILABLE') && world.bus.status === 'connected') return undefined;
     throw error;
   }

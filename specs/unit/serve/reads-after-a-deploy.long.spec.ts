@@ -1,5 +1,6 @@
 // Each way to read, as the first request after each sort of deploy. It gets the upgraded state.
 import { assign, createMachine } from 'xstate';
+import { requestRollback } from '../../../client/actor-rollback.ts';
 import { clientOf } from '../../../client/index.ts';
 import { defineKind, renameStates } from '../../../library/actors/index.ts';
 import { createHandler } from '../../../library/http/handler.ts';
@@ -248,6 +249,33 @@ test.each([
   expect(await count('recordVersion=1')).toBe(0);
 });
 
+test.each([1e6, 4_000])('a rollback undoes the rewrite, with %i bytes of idle records', async (bytes) => {
+  const { clock, run, client, order, orders, deploy, count, warnings } = await startOrders(bytes);
+  const next = release({ upgrades: IN_CENTS });
+  await deploy(next, 0);
+  await clock.until(orders.untilUpgraded());
+  await run(order('o1').pause());
+  await run(requestRollback(client, await clock.until(client.kinds.named('orders')), {}));
+  expect(await count('recordVersion=1')).toBe(COUNT);
+  await deploy(release(), 0);
+  await clock.until(orders.untilUpgraded());
+  await run(order('o1').resume());
+  expect(await count('status.price=3')).toBe(COUNT);
+  expect(warnings).toEqual([]);
+});
+
+test('neither the rewrite nor a read postpones the expiry of an idle actor', async () => {
+  const { clock, orders, deploy, count } = await startOrders();
+  await deploy(release({ expireAfter: { idle: '2m' } }), 0);
+  await clock.advance(60_000);
+  await deploy(release({ expireAfter: { idle: '2m' }, upgrades: IN_CENTS }), 0);
+  await clock.until(orders.get('o1'));
+  await clock.until(orders.untilUpgraded());
+  expect(await count('recordVersion=2')).toBe(COUNT);
+  await clock.advance(70_000);
+  expect(await count('recordVersion=2')).toBe(0);
+});
+
 test.each(['list', 'watch'])('a %s outwaits its timeout while the upgrade advances', async (read) => {
   const { clock, network, run, start, stop, world, client } = await startOrders();
   const names = range(400).map((at) => `more${at}`);
@@ -318,6 +346,37 @@ test("a cluster's host names a paused actor in a warning, and warns while releas
   expect(warnings).toEqual(['several releases', 'default/o1', 'it is paused'].map(expect.stringContaining));
 });
 
+test.each([false, true])('reads answer without a replica (another subscriber: %s)', async (isObserved) => {
+  const host = await MachineHost.start(release());
+  const { clock, world } = host;
+  const warnings: string[] = [];
+  const onWarning = (one: string) => warnings.push(one);
+  const client = clientOf({ ...world.of('reader'), cluster: world.cluster, onWarning });
+  const orders: any = client.resource(release(), { namespace: 'default' });
+  await host.run(fill(client, release()));
+  await host.run(host.service.stop());
+  delayWrites(world.network, clock, 60_000);
+  await host.serve([release({ upgrades: IN_CENTS })]);
+  await clock.until(host.service.stop());
+  // As with `nats sub '>'`, no request then fails for lack of responders.
+  if (isObserved) world.of('observer').bus.subscribe('troupe.>', () => {});
+  await clock.advance(20_000);
+  expect((await clock.until<any>(orders.list())).items).toHaveLength(COUNT);
+  expect((await clock.until<any>(orders.get('o1'))).status.price).toBe(3);
+  expect(warnings).toEqual([
+    expect.stringContaining('no replica'),
+    expect.stringContaining('another release'),
+  ]);
+});
+
+test('a snapshot lacks the status fields that a deploy has removed', async () => {
+  const { clock, run, order, deploy } = await startOrders();
+  await run(order('o1').pause());
+  const { http } = await deploy(release({ status: ({ value }: any) => ({ phase: value }) }));
+  const { context } = await clock.until<any>(http('o1').then((response) => response.json()));
+  expect(context).toEqual({ phase: 'open', conditions: [expect.objectContaining({ type: 'Paused' })] });
+});
+
 test('an actor that cannot be upgraded is skipped, and listed as stuck', async () => {
   const { clock, run, order, deploy, count, warnings, condition } = await startOrders();
   await run(order('o1').send({ type: 'set', fields: { owner: null } }));
@@ -344,15 +403,20 @@ test('the upgrade follows the last replica of the former release', async () => {
   expect(warnings).toEqual([]);
 });
 
-test('after a withdrawn release, the remaining one restores its status', async () => {
-  const { clock, run, start, replicas, orders, count, warnings } = await startOrders();
-  await run(start([release(CHANGES['a status function']!.options)]));
-  await run(replicas.pop()!.replica.stop());
-  await clock.until(orders.untilUpgraded());
-  warnings.length = 0;
-  expect(await count('status.price=3')).toBe(COUNT);
-  expect(warnings).toEqual([]);
-});
+test.each(Object.keys(CHANGES))(
+  'after a withdrawn release with %s, the former status returns',
+  async (change) => {
+    const { clock, run, start, replicas, orders, count, warnings } = await startOrders();
+    await run(start([release(CHANGES[change]!.options)]));
+    await run(replicas.pop()!.replica.stop());
+    await clock.until(orders.untilUpgraded());
+    warnings.length = 0;
+    const { items } = await clock.until<any>(orders.list());
+    expect(statuses(items)).toEqual(range(COUNT).map(() => ({ phase: 'open', price: 3 })));
+    expect(await count('state=open')).toBe(COUNT);
+    expect(warnings).toEqual([]);
+  },
+);
 
 test('another replica continues the upgrade of one that has crashed', async () => {
   const { clock, start, kill, deploy, count } = await startOrders();
