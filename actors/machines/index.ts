@@ -11,7 +11,7 @@ export {
   withoutDeadline,
 } from './decisions/decide.ts';
 export { isUserEvent } from './decisions/decide-durable.ts';
-export { CANCEL, RETRY, repairableWork } from './decisions/decide-repair.ts';
+export { RETRY, repairableWork } from './decisions/decide-repair.ts';
 export { isQuery, replyToWait } from './decisions/replies.ts';
 export {
   type MachineDecider,
@@ -102,7 +102,7 @@ export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscrip
 export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';
 export { renameInvokes, renameTimers } from './upgrades/rename-invokes.ts';
-export { renameStates } from './upgrades/rename-states.ts';
+export { formerStates, renameStates } from './upgrades/rename-states.ts';
 export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { uidFrom } from './xstate/causes.ts';

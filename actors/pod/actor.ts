@@ -7,6 +7,7 @@ import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts
 import { admitPriority } from '../admission/priority/admission.ts';
 import type { MachineRecord } from '../machines/index.ts';
 import { type AdmissionHost, type AdmissionRequest, defineKind } from '../resources/index.ts';
+import { upOnly } from '../runtime/index.ts';
 import type { PodContext } from './context.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
@@ -30,8 +31,8 @@ export const Pod = defineKind({
   needsReconcile,
   observe: observePod,
   effects: podEffects,
-  // COMPAT(0.2.0): version 2 differs only in its packing, which older hosts cannot read.
-  upgrades: [{ up: (record) => record, down: (record) => record }, podFields],
+  // COMPAT(0.2.0): version 2 differs only in its packing.
+  upgrades: [upOnly((record) => record), podFields],
   packing: podPacking,
   status: podStatus,
   statusOwnership: { clientFields: ['message', 'reason'], ownConditions: NODE_CONDITIONS },

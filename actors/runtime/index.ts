@@ -176,6 +176,7 @@ export {
   type RecordPacking,
   type RecordUpgrade,
   upgradeRecord,
+  upOnly,
   versionOf,
 } from './store/versions.ts';
 export { View } from './store/view.ts';

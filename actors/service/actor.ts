@@ -6,7 +6,7 @@ import { Findings } from '../../schemas/findings.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
-import { renameStates } from '../machines/index.ts';
+import { formerStates } from '../machines/index.ts';
 import { type ActorDefinition, defineKind } from '../resources/index.ts';
 import { serviceAllocator } from './allocator.ts';
 import type { ServiceRanges } from './cluster-ranges.ts';
@@ -28,10 +28,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
     observe: observeService(ranges.network),
     // COMPAT(0.1.0): converts the state names of stored records.
     upgrades: [
-      renameStates<ServiceContext>({
-        up: { present: (context) => (isPending(context) ? 'pending' : 'active') },
-        down: { active: 'present', pending: 'present' },
-      }),
+      formerStates<ServiceContext>({ present: (context) => (isPending(context) ? 'pending' : 'active') }),
     ],
     effects: serviceEffects,
     status: ({ context }) => serviceStatus(context.object, context.balanced),

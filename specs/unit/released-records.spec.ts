@@ -1,23 +1,16 @@
-// Records that earlier releases stored under former field names: they open whole, their pending work resumes, and a
-// host stores the former names again while a host that reads only those is running. Each release wrote its own records in
-// the fixture, and those of 0.3.0 have every renamed field.
+// Records that earlier releases stored under former field names: they open whole, and their pending work resumes. Each
+// release wrote its own records in the fixture, and those of 0.3.0 have every renamed field.
 import { readFileSync } from 'node:fs';
 import { DEFINITIONS } from '../../actors/host.ts';
 import { stateOf } from '../../actors/machines/index.ts';
 import { decodeRecord } from '../../actors/runtime/store/record.ts';
-import {
-  downgradeRecord,
-  newestVersion,
-  upgradeRecord,
-  versionOf,
-} from '../../actors/runtime/store/versions.ts';
+import { downgradeRecord, newestVersion, upgradeRecord } from '../../actors/runtime/store/versions.ts';
 import { REPEAT_MS } from '../../actors/workload/batches.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
-import { subjectsOf } from '../../messaging/subjects.ts';
 import { HeartbeatWorld } from '../support/heartbeat-world.ts';
 import { podNamed } from '../support/kernel-world.ts';
 import { ALL_KINDS } from '../support/kind-sets.ts';
-import { activePodsOf, deployment, template } from '../support/workloads.ts';
+import { deployment } from '../support/workloads.ts';
 
 const RELEASED = readFileSync(`${import.meta.dirname}/../support/released-records.jsonl`, 'utf8')
   .trim()
@@ -28,13 +21,6 @@ const RELEASED = readFileSync(`${import.meta.dirname}/../support/released-record
     const definition = DEFINITIONS.find(({ kind }) => kind.plural === plural)!;
     return { release, key, plural, definition, record, state: record.actor.value as string };
   });
-
-/** The versions that a host of 0.3.0 advertises. */
-const READS = Object.fromEntries(
-  'pods services endpoints deployments replicasets daemonsets statefulsets jobs cronjobs'
-    .split(' ')
-    .map((plural) => [plural, 2]),
-);
 
 /** Every former name, also of nested fields. */
 const FORMER_NAMES = {
@@ -81,17 +67,10 @@ describe.each(RELEASED)('$key, stored as $state by $release', (one) => {
   const stored = read(one);
   const record = upgradeRecord(stored, definition, key);
 
-  test('converts to the newest version and back without loss', () => {
-    const unpacked = definition.packing?.unpack(stored) ?? stored;
-    expect(asStored(downgradeRecord(record, definition, versionOf(stored)))).toEqual(asStored(unpacked));
-    for (const version of [newestVersion(definition) - 1, newestVersion(definition)]) {
-      const { actor } = upgradeRecord(
-        asStored(downgradeRecord(record, definition, version)),
-        definition,
-        key,
-      );
-      expect({ ...actor, version: 0 }).toEqual({ ...record.actor, version: 0 });
-    }
+  test('is stored in the newest version without loss', () => {
+    const newest = asStored(downgradeRecord(record, definition, newestVersion(definition)));
+    const { actor } = upgradeRecord(newest, definition, key);
+    expect({ ...actor, version: 0 }).toEqual({ ...record.actor, version: 0 });
   });
 
   test('has the status that the release computed', () => {
@@ -158,77 +137,61 @@ test('a pod whose record has an outline is served whole, and its next write drop
   expect(await world.pod(name)).toMatchObject({ spec: { nodeName: 'n1' }, status: { phase: 'Running' } });
 });
 
-describe('beside a host that reads only former record versions', () => {
-  /** The old host holds no shards, so that the new one runs every actor and reads the former names from its view. */
+test('a host that has just started stores the newest version, which the previous release reads', async () => {
+  const world = new HeartbeatWorld().withKinds(ALL_KINDS);
+  await world.host('h1');
+  await world.clock.until(world.api.create(deployment(0)));
+  const bucket = await world.network.store('reader').bucket('troupe_spec');
+  const entry = await world.clock.until(bucket.get('deployments.default.web'));
+  expect(decode(entry!.value)).toMatchObject({ actor: { version: 3, context: { scaleRequests: {} } } });
+});
+
+describe('a record with former names that its actor has not stored again', () => {
   async function start() {
     const world = await HeartbeatWorld.start(2);
-    const bucket = await world.network.store('reader').bucket('troupe_spec');
-    const bus = world.network.bus('old');
-    let number = 0;
-    const beat = (state: string) => {
-      const body = { host: 'old', incarnation: 'a', number: ++number, state, reads: READS, troupe: 5 };
-      bus.publish(subjectsOf(world.cluster).hostBeat('old'), encode(body));
-    };
-    const advance = async (seconds: number) => {
-      for (let passed = 0; passed < seconds; passed += 1) {
-        beat('leaving');
-        await world.advanceSeconds(1);
-      }
-    };
+    const bucket = await world.network.store('release').bucket('troupe_spec');
     const until = (work: Promise<unknown>): Promise<any> => world.clock.until(work);
-    const actorOf = async (key: string) => (decode((await until(bucket.get(key))).value) as any).actor;
-    await advance(10);
-    return { world, api: world.api, beat, advance, until, actorOf };
+    /** Stores the record as version 1 had it, and returns that context. */
+    const age = async (key: string, formerNames: Record<string, string>) => {
+      await world.advanceSeconds(3);
+      const { value, revision } = await until(bucket.get(key));
+      const former = JSON.stringify(decode(value)).replace(/"(\w+)":/g, (text, name) =>
+        Object.hasOwn(formerNames, name) ? `"${formerNames[name]}":` : text,
+      );
+      const { object, actor } = JSON.parse(former);
+      await until(bucket.update(key, encode({ object, actor: { ...actor, version: undefined } }), revision));
+      await world.advanceSeconds(1);
+      return (decode((await until(bucket.get(key))).value) as any).actor.context;
+    };
+    return { world, api: world.api, until, age };
   }
 
-  test('a rollout is stored with the former names, and with the new ones once that host has gone', async () => {
-    const { world, api, beat, advance, until, actorOf } = await start();
-    const images = async () => (await activePodsOf(world)).map(({ spec }) => spec.containers[0].image);
-    await until(api.create(deployment(2)));
-    await advance(3);
-    await until(api.patch('deployments', 'web', { spec: { template: template('nginx:2') } }));
-    await advance(8);
-    expect(await images()).toEqual(['nginx:2', 'nginx:2']);
-    expect(await actorOf('deployments.default.web')).toMatchObject({
-      version: 2,
-      value: 'available',
-      context: { orders: {}, sums: { updated: 2, wanted: 2 } },
-    });
-
-    beat('gone');
-    await until(api.patch('deployments', 'web', { spec: { template: template('nginx:3') } }));
-    await world.advanceSeconds(8);
-    expect(await images()).toEqual(['nginx:3', 'nginx:3']);
-    expect(await actorOf('deployments.default.web')).toMatchObject({
-      version: 3,
-      value: 'available',
-      context: { scaleRequests: {}, totals: { updated: 2, specReplicas: 2 } },
-    });
-  });
-
   test('a dry run of an eviction reads the count of the budget', async () => {
-    const { api, advance, until, actorOf } = await start();
+    const { api, until, age } = await start();
     const spec = { minAvailable: 0, selector: {} };
     await until(
       api.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata: { name: 'all' }, spec }),
     );
     await until(api.create(podNamed('web')));
-    await advance(3);
-    expect((await actorOf('poddisruptionbudgets.default.all')).context.counted.healthy).toEqual(['web']);
+    const { counted } = await age('poddisruptionbudgets.default.all', {
+      podCount: 'counted',
+      activePods: 'present',
+    });
+    expect(counted.healthy).toEqual(['web']);
     await expect(until(api.evict('web', { dryRun: true }).then(() => 'granted'))).resolves.toBe('granted');
   });
 
   test('`why` reads the failure of an unschedulable pod, and the pod is scheduled when a node matches', async () => {
-    const { world, api, advance, until, actorOf } = await start();
+    const { world, api, until, age } = await start();
     await until(api.create(podNamed('web', { nodeSelector: { disk: 'ssd' } })));
-    await advance(3);
-    const { unplaced, helpedBy } = (await actorOf('pods.default.web')).context;
+    const names = { schedulingFailure: 'unplaced', queueingHints: 'helpedBy' };
+    const { unplaced, helpedBy } = await age('pods.default.web', names);
     expect(helpedBy).toEqual(['node']);
     // Only the stored message has the result of preemption.
     expect(unplaced).toMatch(/^0\/2 nodes are available.* preemption: /);
     expect(await until(api.why('web'))).toMatchObject({ message: unplaced });
     await until(api.patch('nodes', 'n2', { metadata: { labels: { disk: 'ssd' } } }));
-    await advance(3);
+    await world.advanceSeconds(3);
     expect((await world.pod('web')).spec.nodeName).toBe('n2');
   });
 });

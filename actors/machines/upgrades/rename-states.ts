@@ -9,12 +9,13 @@ import {
   text,
   tolerated,
 } from '../../../schemas/options.ts';
-import type {
-  ActorRecord,
-  RecordUpgrade,
-  StoredChild,
-  StoredSnapshot,
-  StoredTimer,
+import {
+  type ActorRecord,
+  type RecordUpgrade,
+  type StoredChild,
+  type StoredSnapshot,
+  type StoredTimer,
+  upOnly,
 } from '../../runtime/index.ts';
 import { stateOf } from '../record/stored-machine.ts';
 import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
@@ -64,6 +65,11 @@ export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade
       return { object, actor: { ...actor, context: Object.fromEntries(known) } };
     },
   };
+}
+
+/** Like {@link renameStates}, for names that are only read. */
+export function formerStates<Context>(up: StateMap<Context>): RecordUpgrade {
+  return upOnly((record) => renamed(record, up, undefined));
 }
 
 /** Renames within one machine: the root or a child. */

@@ -1,7 +1,6 @@
 // The record upgrade for a built-in kind whose context fields were renamed.
 
-import type { ActorRecord } from './record.ts';
-import type { RecordUpgrade } from './versions.ts';
+import { type RecordUpgrade, upOnly } from './versions.ts';
 
 /**
  * New name by former name. `fields` renames within the value, and `each` within every value of a map. No new name may
@@ -24,17 +23,14 @@ export interface FieldRenaming<Context> extends RecordUpgrade {
 }
 
 export function renameFields<Context>(names: FieldNames<keyof Context & string>): FieldRenaming<Context> {
-  const inverse = inverted(names);
   return {
-    up: (record) => withNames(record, names),
-    down: (record) => withNames(record, inverse),
+    ...upOnly(({ object, actor }) => ({
+      object,
+      actor: { ...actor, context: renamed(actor.context, names) },
+    })),
     current: (context) => renamed(context, names) as Omit<Context, 'object'>,
     reading: (read) => (context) => read(renamed(context, names) as Context),
   };
-}
-
-function withNames({ object, actor }: ActorRecord, names: FieldNames): ActorRecord {
-  return { object, actor: Object.assign({}, actor, { context: renamed(actor.context, names) }) };
 }
 
 function renamed(value: object, names: FieldNames): Record<string, unknown> {
@@ -46,15 +42,6 @@ function renamed(value: object, names: FieldNames): Record<string, unknown> {
     if (!inner || !each) return [to, inner];
     const items = Object.entries<object>(inner).map(([key, item]) => [key, renamed(item, each)]);
     return [to, Object.fromEntries(items)];
-  });
-  return Object.fromEntries(entries);
-}
-
-function inverted(names: FieldNames): FieldNames {
-  const entries = Object.entries(names).map(([former, rule]) => {
-    if (typeof rule === 'string') return [rule, former];
-    const { to, fields, each } = rule;
-    return [to, { to: former, fields: fields && inverted(fields), each: each && inverted(each) }];
   });
   return Object.fromEntries(entries);
 }

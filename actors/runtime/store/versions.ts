@@ -46,8 +46,12 @@ export function newestVersion({ upgrades = [] }: RecordCodec): number {
   return 1 + upgrades.length;
 }
 
-// COMPAT(0.4.0): a kind can have an upgrade without `down`.
-/** The oldest record version that the kind's code can write. */
+/** An upgrade of a built-in kind to a version that every release reads which may run beside this one. */
+export function upOnly(up: RecordUpgrade['up']): RecordUpgrade {
+  return { up } as RecordUpgrade;
+}
+
+/** The oldest record version that the kind's code can write. Users' upgrades of 0.4.0 can lack `down` too. */
 export function oldestVersion({ upgrades = [] }: RecordCodec): number {
   return 2 + upgrades.findLastIndex(({ down }) => typeof down !== 'function');
 }

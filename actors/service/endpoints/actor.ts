@@ -1,7 +1,7 @@
 // The Endpoints kind, whose actor manages the EndpointSlices of its Service, and the EndpointSlice kind.
 import { endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
-import { renameStates } from '../../machines/index.ts';
+import { formerStates } from '../../machines/index.ts';
 import { defineKind, passiveActor } from '../../resources/index.ts';
 import { endpointsMachine, stateFor } from './machine.ts';
 import { observeBackends, WATCHES } from './observe.ts';
@@ -12,12 +12,7 @@ export const Endpoints = defineKind({
   watches: WATCHES,
   observe: observeBackends,
   // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [
-    renameStates({
-      up: { present: stateFor },
-      down: { unbound: 'present', ready: 'present', unavailable: 'present' },
-    }),
-  ],
+  upgrades: [formerStates({ present: stateFor })],
 });
 
 export const EndpointSlice = passiveActor(endpointSliceKind);

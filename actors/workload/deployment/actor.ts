@@ -2,7 +2,7 @@
 
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { renameStates } from '../../machines/index.ts';
+import { formerStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { deploymentFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
@@ -21,17 +21,7 @@ export const Deployment = defineKind({
   observe: observeSets,
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
-    renameStates({
-      up: { working: 'scaling', resting: deploymentFields.reading(stateFor) },
-      down: {
-        scaling: 'working',
-        progressing: 'resting',
-        available: 'resting',
-        paused: 'resting',
-        stalled: 'resting',
-      },
-      added: ['completedGeneration'],
-    }),
+    formerStates({ working: 'scaling', resting: deploymentFields.reading(stateFor) }),
     deploymentFields,
   ],
   effects: deploymentEffects,

@@ -2,7 +2,7 @@
 
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
-import { renameStates } from '../../machines/index.ts';
+import { formerStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { jobFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
@@ -20,19 +20,7 @@ export const Job = defineKind({
   watches: [adoption.orphans],
   observe: observePods,
   // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [
-    renameStates({
-      up: { working: 'scaling', resting: jobFields.reading(stateFor) },
-      down: {
-        scaling: 'working',
-        running: 'resting',
-        suspended: 'resting',
-        complete: 'resting',
-        failed: 'resting',
-      },
-    }),
-    jobFields,
-  ],
+  upgrades: [formerStates({ working: 'scaling', resting: jobFields.reading(stateFor) }), jobFields],
   effects: jobEffects,
   status: jobStatus,
   statusOwnership: {

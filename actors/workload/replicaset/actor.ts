@@ -4,7 +4,7 @@
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
-import { renameStates } from '../../machines/index.ts';
+import { formerStates } from '../../machines/index.ts';
 import { defineKind, type KindOptions } from '../../resources/index.ts';
 import { replicaSetFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
@@ -53,10 +53,7 @@ export const ReplicaSet = defineKind({
   admission: limitReplicas(),
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
-    renameStates({
-      up: { working: 'scaling', resting: replicaSetFields.reading(stateFor) },
-      down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
-    }),
+    formerStates({ working: 'scaling', resting: replicaSetFields.reading(stateFor) }),
     replicaSetFields,
   ],
 });

@@ -2,7 +2,7 @@
 // specifies.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
-import { effect, renameStates } from '../../machines/index.ts';
+import { effect, formerStates } from '../../machines/index.ts';
 import { derivedStates, kernelEffects, machineTypes, type WithContext } from '../../resources/index.ts';
 import type { RecordUpgrade } from '../../runtime/index.ts';
 import { recordRefusal } from '../back-off.ts';
@@ -39,10 +39,9 @@ function statesOf(strategy: ControllerStrategy) {
 
 export function controllerUpgrades(strategy: ControllerStrategy): RecordUpgrade[] {
   // COMPAT(0.1.0): converts the state names of stored records.
-  const states = renameStates({
-    up: { working: 'scaling', resting: controllerFields.reading(statesOf(strategy).stateFor) },
-    down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
-    added: ['completedGeneration'],
+  const states = formerStates({
+    working: 'scaling',
+    resting: controllerFields.reading(statesOf(strategy).stateFor),
   });
   return [states, controllerFields];
 }

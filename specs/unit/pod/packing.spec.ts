@@ -20,9 +20,8 @@ test('stores a report that the status repeats as a reference to it', () => {
   });
 });
 
-test('stores the whole report while a host can only read version 1, and reads such a record', () => {
+test('reads a record of version 1, which has the whole report', () => {
   const record = recordOf({ phase: 'Running' }, { phase: 'Running' });
-  expect(downgradeRecord(record, Pod, 1)).toEqual(record);
   expect(upgradeRecord(record, Pod, 'pods.default.web')).toEqual(record);
 });
 

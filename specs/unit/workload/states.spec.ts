@@ -1,7 +1,6 @@
 // The states, facts and messages of workloads and Services, as a NATS subscriber sees them.
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { upgradeRecord } from '../../../actors/runtime/index.ts';
-import { downgradeRecord } from '../../../actors/runtime/store/versions.ts';
 import { startCluster } from '../../../index.ts';
 import { daemonSet, deployment, job, statefulSet, template } from '../../support/workloads.ts';
 
@@ -79,7 +78,7 @@ test('Deployment, ReplicaSet, Pod and Endpoints actors communicate on mailbox su
 });
 
 test.each(['deployment', 'replicaset', 'daemonset', 'statefulset', 'job', 'cronjob'])(
-  'upgrades a %s stored as `working` by 0.1.0 with its retry timer, and downgrades it again',
+  'upgrades a %s stored as `working` by 0.1.0 with its retry timer',
   (name) => {
     const definition = DEFINITIONS.find(({ kind }) => kind.singular === name)!;
     const deadlines = { [`xstate.after.20000.${name}.working`]: 5 };
@@ -89,6 +88,5 @@ test.each(['deployment', 'replicaset', 'daemonset', 'statefulset', 'job', 'cronj
       ({ eventType }) => eventType,
     );
     expect(Object.keys(record.actor.deadlines)).toEqual(timers);
-    expect(downgradeRecord(record, definition, 1)).toEqual(stored);
   },
 );
