@@ -255,8 +255,3 @@ async function durabilityOf(
     await nats.close();
   }
 }
-
-/** Loads the context file that later commands use. */
-export async function savedContext(paths: StateDirectory): Promise<Context> {
-  return (await loadContext(paths.context))!;
-}

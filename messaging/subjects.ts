@@ -304,11 +304,6 @@ export function parseErased(subject: string): string {
   return `${plural}.${namespace}.${name}`;
 }
 
-/** Reads `…beat.<node>`. */
-export function parseBeat(subject: string): string {
-  return fromToken(subject.slice(subject.lastIndexOf('.') + 1));
-}
-
 /** Reads `…hosting.<credential>.<operation>`. The credential is undefined for an administrator. */
 export function parseHosting(subject: string): { credential: string | undefined; operation: string } {
   const [, , , credential, operation = ''] = subject.split('.');

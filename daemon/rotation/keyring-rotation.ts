@@ -15,7 +15,6 @@ import {
   type KeysConnection,
   objectsBucket,
   persist,
-  pingSigningHosts,
   request,
   waitForReplicas,
 } from './requests.ts';
@@ -25,7 +24,7 @@ export function keyringRotator(connection: KeysConnection, key: KeyringKey): Rot
   const stage = async () => stageOf(newest(await allHolders(connection)), key);
   return {
     async obstacle() {
-      const holders = await allHolders(connection, await pingSigningHosts(connection));
+      const holders = await allHolders(connection);
       if (holders.length === 0) return 'no host holds keys for this cluster';
       if (key !== 'nats-ca') return undefined;
       if (!holders.some(({ ownsServer }) => ownsServer))
@@ -65,8 +64,8 @@ export function keyringRotator(connection: KeysConnection, key: KeyringKey): Rot
 }
 
 /** A holder that missed a step would sign with keys that the others do not trust, so all of them must take part. */
-async function allHolders(connection: KeysConnection, expected?: string[]): Promise<HolderStatus[]> {
-  const { holders, absent } = await findHolders(connection, ABSENT_AFTER_MS, expected);
+async function allHolders(connection: KeysConnection): Promise<HolderStatus[]> {
+  const { holders, absent } = await findHolders(connection);
   const member = holders
     .flatMap(({ members }) => members)
     .find((name) => !holders.some(({ host }) => host === `${name}-host`));

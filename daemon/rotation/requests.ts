@@ -7,7 +7,7 @@ import { existingObjects } from '../../actors/cluster/same-store.ts';
 import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { decode, decodeReply, encode } from '../../messaging/envelope.ts';
 import { keepsUp } from '../../messaging/nats/followers.ts';
-import type { Bucket, Message, World } from '../../messaging/ports.ts';
+import type { Bucket, World } from '../../messaging/ports.ts';
 import { onCodes, retry } from '../../messaging/retry.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -15,7 +15,6 @@ import type { HolderRequests, HolderStatus } from './key-holder.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_DELAY_MS = 200;
-const PING_MS = 250;
 /** The time that a follower gets to copy the few entries that it lacked. */
 const CATCH_UP_MS = 3_000;
 /** How long a computer may take to respond before it counts as absent. */
@@ -78,35 +77,18 @@ export async function joinedComputers(connection: KeysConnection): Promise<Membe
 export async function findHolders(
   connection: KeysConnection,
   withinMs = ABSENT_AFTER_MS,
-  expected: readonly string[] = [],
 ): Promise<{ holders: HolderStatus[]; absent: string[] }> {
   const registered = await persist(connection, STEP_MS, async () =>
     listKeyHolders(await objectsBucket(connection)),
   );
-  // A signing host that has not registered runs an earlier release, or has not started yet.
+  // A signing host that has not registered has not started yet.
   const joined = (await joinedComputers(connection)).filter(({ signs }) => signs).map(({ name }) => name);
-  const names = [...new Set([...registered.map(({ host }) => host), ...joined, ...expected])].sort();
+  const names = [...new Set([...registered.map(({ host }) => host), ...joined])].sort();
   const statuses = await Promise.all(
     names.map((host) => askHolder(connection, host, 'status', {}, withinMs).catch(() => undefined)),
   );
   const holders = statuses.filter((status) => status !== undefined);
   return { holders, absent: names.filter((_name, index) => !statuses[index]) };
-}
-
-// COMPAT(0.1.0): the first computer's host did not register, and has no member record.
-/** The names of the running hosts that sign credentials. */
-export async function pingSigningHosts({
-  world: { bus, clock },
-  cluster,
-}: KeysConnection): Promise<string[]> {
-  const names: string[] = [];
-  const onReply = (reply: Message) => names.push((decode(reply.data) as { host: string }).host);
-  const subject = subjectsOf(cluster).trust('token');
-  const channel = bus.channel(subject, encode({ who: true }), undefined, onReply, () => {});
-  channel.send();
-  await clock.sleep(PING_MS);
-  channel.close();
-  return names;
 }
 
 interface StreamInfo {

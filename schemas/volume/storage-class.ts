@@ -23,8 +23,6 @@ export interface StorageClass extends KubeObject {
 }
 
 export const STORAGE_API = 'storage.k8s.io/v1';
-/** The provisioner name of classes whose volumes are created manually. */
-export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
 const topology = struct(
   'TopologySelectorTerm',

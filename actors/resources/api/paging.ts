@@ -19,7 +19,7 @@ const LIST_SHARE = 0.9;
 /** Larger pages would block the host for too long. */
 const PAGE_BYTES = 1_048_576;
 
-/** Follows the plural in the token of a list from the store. No key contains it, so an older host refuses the token. */
+/** Follows the plural in the token of a list from the store. No key contains it. */
 export const STORE_POSITION = '@';
 
 export function pageBytes(bus: { readonly maxPayloadBytes: number }): number {
@@ -125,7 +125,6 @@ function indexAfter(keys: readonly string[], after: string): number {
   return low;
 }
 
-/** A space sorts before every key character, so an older host that reads the token as a key continues correctly. */
 export function encodeContinueToken(key: string, revision?: number): string {
   return Buffer.from(revision === undefined ? key : `${key} ${revision}`).toString('base64url');
 }

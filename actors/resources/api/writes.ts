@@ -44,8 +44,7 @@ export async function handleWrite(
   checkKindSize(definition.kind, address, message.data.length);
   const given = decode(message.data);
   checkDepth(given);
-  // COMPAT(0.1.0): copies `dryRun` from the body to the options.
-  // A host of an older release, which may own the object, reads dryRun from the options only.
+  // The router and the owner's ledger read `dryRun` from the options only.
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
   const id = messageIdOf(message.headers);
   const { name, body } = resolveName(verb, address, given, id, (length) => host.world.random.token(length));
