@@ -100,8 +100,7 @@ export class Transport {
       // The host that relays for a limited service does not know the kind.
       if (error.code === 'UNSUPPORTED')
         return { isHeld: false, refusal: storedRefusal(new TroupeError('NOT_FOUND', error.message)) };
-      // NATS refused it, or a receiver of release 0.2.0 did. Once it has forgotten the sender, it rejects any late
-      // copy.
+      // The refusal is not stored. Once the receiver has forgotten the sender, it rejects any late copy.
       if (hasCode(error, ...UNSTORED_REFUSALS))
         return { isHeld: 'to' in message, refusal: storedRefusal(error) };
       throw error;

@@ -10,7 +10,7 @@ import {
   type Tags,
 } from '../../runtime/index.ts';
 
-/** A smaller value saves too little to be worth a format that earlier releases cannot read. */
+/** A smaller value saves too little to be worth a reference. */
 export const SHARING_LIMITS = { minBytes: 4 * 1024 };
 /** These bound the search, which follows every step. */
 const MAX_DEPTH = 3;

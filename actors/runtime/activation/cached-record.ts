@@ -30,7 +30,7 @@ import {
   type LoadedRecord,
   objectRevisionOf,
 } from '../store/record.ts';
-import { FORMAT_5_RELEASE, type InputPage, inputPagesOf, withoutInputs } from '../store/shared-values.ts';
+import { type InputPage, inputPagesOf, withoutInputs } from '../store/shared-values.ts';
 import {
   downgradeRecord,
   newestVersion,
@@ -274,9 +274,7 @@ export class CachedRecord {
     maxBytes: number,
   ): Uint8Array | undefined {
     const form = this.codec.share?.(pages?.length ? withoutInputs(record, pages) : record, json.length);
-    return form && this.host.peers.allRun(FORMAT_5_RELEASE)
-      ? encodeShared(record, form, json, maxBytes)
-      : undefined;
+    return form && encodeShared(record, form, json, maxBytes);
   }
 
   /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */

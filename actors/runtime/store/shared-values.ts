@@ -8,9 +8,6 @@
 
 import { removeMarkers, withMarkers } from './format-markers.ts';
 
-/** The first release that reads format 5. */
-export const FORMAT_5_RELEASE = 5;
-
 /** Limits what a reader fills in, so a larger record keeps format 4. */
 export const MAX_RESTORED_BYTES = 4 * 1024 * 1024;
 
