@@ -1,4 +1,6 @@
 // A web tier of a later release runs its `upgrades` on the records of an earlier one, whose inputs are in pages.
+import { Kvm } from '@nats-io/kv';
+import { connect } from '@nats-io/transport-node';
 import { assign, createMachine, fromCallback } from 'xstate';
 import { connectApp, defineKind, serve } from '../../library/actors/index.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
@@ -29,7 +31,9 @@ test('upgrades get the input for a current, a missed and a later snapshot', asyn
     handler(new Request(`http://site/actors/tasks/a${path}`, { headers }));
   const tick = () => app.actor(Task, 'a').send({ type: 'tick' });
   await tick().then(tick);
-  expect((await app.resource(Task).list({ fieldSelector: 'recordVersion=501' })).items).toHaveLength(1);
+  await using connection = await connect({ servers: nats.url });
+  const stored = await (await new Kvm(connection).open('troupe_dev')).get(`${Task.kind.plural}.default.a`);
+  expect(stored!.json<any>().actor.inputs).toHaveLength(1);
   const { revision, context }: any = await (await get('')).json();
   expect(context).toEqual({ ticks: 2, size: 9_000 });
   await tick().then(tick);
