@@ -46,6 +46,8 @@ function liveSubjects(root: string) {
     progressRequest: ofActor('resend'),
     /** A host asks a pod to publish the message of a dead letter. */
     republish: (plural: string) => `${live(plural)}.republish`,
+    /** A host asks a replica for the actor and the event of a dead letter's stream message. */
+    reroute: (plural: string) => `${live(plural)}.reroute`,
     /** A host asks a replica how far the upgrade of its kind has come. */
     upgradeProgress: (plural: string) => `${live(plural)}.upgrade`,
     /** Tells every process to drop what it remembers of an actor. */

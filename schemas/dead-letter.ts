@@ -19,7 +19,15 @@ const receiver = struct(
 const streamMessage = struct(
   'DeadLetterStreamMessage',
   { stream: meta(text, 'The name of the stream.'), sequence: meta(int64, 'Its number in the stream.') },
-  { subject: meta(text, 'Its subject.'), data: meta(text, 'Its data, in base64.') },
+  {
+    subject: meta(text, 'Its subject.'),
+    data: meta(text, 'Its data, in base64.'),
+    headers: meta(text, 'If it has led to no event: its headers, as JSON.'),
+    timeMicros: meta(
+      int64,
+      'If it has led to no event: when it was stored, in microseconds since the epoch.',
+    ),
+  },
 );
 
 const deadLetterSpec = struct(

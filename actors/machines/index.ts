@@ -98,6 +98,7 @@ export {
 export { bytesOf } from './record/stored-outbox.ts';
 export { withCondition } from './record/stored-stuck.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
+export type { Rerouted, RerouteRequest } from './subscriptions/rerouting.ts';
 export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
 export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';

@@ -4,7 +4,7 @@
 // users request at once, is applied once. The receiver also remembers a refusal under that ID. So a refusal is counted
 // in the dead letter, which gives the next redelivery a new ID.
 
-import { asTroupeError } from '../../../messaging/envelope.ts';
+import { asTroupeError, decodeReply, encode } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
@@ -18,7 +18,7 @@ import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
-import { republish, unpackEvent } from '../../machines/index.ts';
+import { type Rerouted, type RerouteRequest, republish, unpackEvent } from '../../machines/index.ts';
 import {
   checkDepth,
   checkHosted,
@@ -59,9 +59,10 @@ async function sendAgain(
   revision: number,
   user: UserInfo | undefined,
 ): Promise<void> {
-  const spec = letter.spec!;
   // A finalizer keeps a dead letter that has been redelivered.
   if (letter.metadata.deletionTimestamp) throw cannotRedeliver(id, 'it is being deleted');
+  const spec = await routed(host, id, letter.spec!);
+  if (!spec) return;
   const messageId = `redeliver-${letter.metadata.uid}-${spec.redeliveries ?? 0}`;
   const refusal = await (spec.publication === undefined
     ? sendEvent(host, id, spec, messageId, user)
@@ -73,10 +74,39 @@ async function sendAgain(
     message: message.slice(0, MAX_MESSAGE_LENGTH),
     redeliveries: (spec.redeliveries ?? 0) + 1,
     order: spec.order ?? revision,
+    receiver: spec.receiver,
     final: spec.final ?? (refusal.details.refused ? 'Refused' : undefined),
   };
   await host.router.ask(id, { type: 'object.patch', body: { spec: counted } }, { from: 'host' });
   throw refusal;
+}
+
+/**
+ * Gives a stream message without an event the receiver and the event that its subscription names now. Undefined if the
+ * subscription skips it. A failure is not counted, since a replica of another release may have delivered the message.
+ */
+async function routed(
+  host: VerbHost,
+  id: ActorId,
+  spec: DeadLetterSpec,
+): Promise<DeadLetterSpec | undefined> {
+  const { world, subjects, limits, registry } = host;
+  const { streamMessage: message } = spec;
+  if (!message || (spec.event ?? spec.packedEvent ?? spec.publication) !== undefined) return spec;
+  const { kind } = registry.get(storagePlural(spec.kind)) ?? {};
+  if (!kind) throw unknownKind(spec.kind);
+  const request: RerouteRequest = { name: id.name, message };
+  const reply = await world.bus
+    .request(subjects.reroute(kind.plural), encode(request), { timeoutMs: 2 * limits.attemptTimeoutMs })
+    .catch(async (error: unknown) => {
+      if (!hasCode(error, 'UNAVAILABLE') || !error.details.noResponders) throw error;
+      await checkHosted(world.bus, subjects, kind);
+      throw cannotRedeliver(id, `the replicas of ${kind.kind} have no subscription, or run Troupe 0.5.0`);
+    });
+  const { to, event } = decodeReply(reply) as Rerouted;
+  if (!to) return undefined;
+  const receiver = { kind: spec.kind, namespace: to.namespace || undefined, name: to.name };
+  return { ...spec, receiver, event: JSON.stringify(event) };
 }
 
 /** Resolves to the refusal of the receiver, if any. */

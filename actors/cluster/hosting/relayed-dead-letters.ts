@@ -1,5 +1,6 @@
-// The dead letters that a limited service may store: those of its own kinds, in its own namespace.
-import type { ActorId } from '../../../messaging/identity.ts';
+// The dead letters that a limited service may store and read: those of its own kinds, in its own namespace.
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -11,7 +12,7 @@ import {
   checkPublish,
   type ServiceGrant,
 } from '../../access/service-grant.ts';
-import { CREATE } from '../../runtime/index.ts';
+import { CREATE, recordIn } from '../../runtime/index.ts';
 import { FROM_POD } from './pod-streams.ts';
 
 /** The address and the event to relay. Errors: `FORBIDDEN`. */
@@ -36,6 +37,19 @@ export function ownDeadLetter(
     spec: maySend(grant, spec) ? spec : { ...spec, code: 'FORBIDDEN' },
   };
   return { id, event: { type: CREATE, body } };
+}
+
+/** A reader of a stream asks whether a message is a dead letter already. Any other dead letter counts as absent. */
+export async function ownStreamLetter(
+  grant: ServiceGrant,
+  bucket: Bucket,
+  given: ActorId,
+): Promise<Entry | undefined> {
+  const id = { ...given, namespace: grant.namespace ?? given.namespace };
+  const entry = await bucket.get(keyOf(id), { confirmed: true });
+  const { spec } = ((entry && recordIn(entry)?.object) ?? {}) as Partial<DeadLetter>;
+  const isOwn = spec?.streamMessage && grant.streams.includes(spec.streamMessage.stream);
+  return isOwn && allowsKind(grant, 'kinds', storagePlural(spec.kind)) ? entry : undefined;
 }
 
 function maySend(

@@ -4,6 +4,7 @@ import { checkKey } from '../../../messaging/checks.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Message } from '../../../messaging/ports.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import { groupOf } from '../../../schemas/kind.ts';
@@ -24,6 +25,7 @@ import {
 } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import { encodeParts, entryPart, type Part, POLL_MS, type StoreRequest } from './protocol.ts';
+import { ownStreamLetter } from './relayed-dead-letters.ts';
 
 /** A lease watch ends after this time, so that it cannot outlive a service that crashed. The service resumes it. */
 const WATCH_MS = 30_000;
@@ -44,6 +46,10 @@ export async function relayStoreRequest(
   const bucket = buckets[name];
   if (method === 'lastRevision') return [{ head: await bucket.lastRevision() }];
   checkKey(key);
+  if (name === 'objects' && method === 'get' && idOfKey(key).plural === deadLetterKind.plural) {
+    const entry = await ownStreamLetter(caller.grant, bucket, idOfKey(key));
+    return entry ? [entryPart(entry)] : [];
+  }
   const isWrite = method === 'update' || method === 'put';
   await CHECKS[name](host, caller, key, isWrite ? data : undefined, bucket);
   if (epoch !== undefined) host.checkEpoch(epoch);

@@ -126,7 +126,7 @@ function* contentsOf(failed: FailedMessage): Generator<Content> {
   const { origin, final, streamMessage, error } = failed;
   const [event, publication] = [failed.event, failed.publication].map(textIfJson);
   const isCopy = final === 'Answered';
-  const position = streamMessage && { ...streamMessage, data: undefined };
+  const position = streamMessage && { ...streamMessage, data: undefined, headers: undefined };
   if (!isCopy || Buffer.byteLength(event ?? '') <= MAX_COPY_BYTES)
     yield { event, publication, streamMessage, truncated: failed.event && !event ? true : undefined };
   if (event && !isCopy)

@@ -50,6 +50,8 @@ export class Reader {
   private newest = START;
   /** The number of messages that were read from the stream at the start. */
   private backlog = Infinity;
+  /** Another reader may have finished the messages up to this sequence. */
+  private inherited = 0;
   private batch = MAX_MESSAGES;
   private hasUnsaved = false;
   /** Set while the position is being stored. Aborting it ends the pause after that. */
@@ -88,6 +90,7 @@ export class Reader {
     const { ackFloor, delivered, pending, maxUnacknowledged = Infinity } = consumer;
     const applied = await this.position.load(consumer);
     this.newest = applied;
+    this.inherited = delivered;
     this.batch = Math.min(MAX_MESSAGES, maxUnacknowledged);
     // The floor moves only with redeliveries, so short-lived readers that all start there would make no progress.
     const from =
@@ -167,7 +170,8 @@ export class Reader {
   private async drain(key: string, queue: HeldMessage[]): Promise<void> {
     const { signal } = this.stopping;
     for (let message = queue[0]; message; message = queue[0]) {
-      await deliver(this.host, this.source, message, { since: message.since, signal });
+      const isRepeat = message.stored.sequence <= this.inherited;
+      await deliver(this.host, this.source, message, { since: message.since, isRepeat, signal });
       queue.shift();
       this.held.delete(message.stored.sequence);
       this.heldBytes -= message.sizeBytes;

@@ -10,6 +10,7 @@ import { consumerOf, type StreamSubscription } from '../definition/subscription.
 import { passOnEvent } from '../releases/kind-releases.ts';
 import { STREAMS } from '../xstate/handlers.ts';
 import { Reader } from './reader.ts';
+import { serveRerouting } from './rerouting.ts';
 
 const OWNERSHIP_CHECK_MS = 500;
 const FIRST_RETRY_MS = 50;
@@ -49,6 +50,7 @@ export function isCatchingUp(consumers: Consumers): boolean {
 
 /** They run until the host stops. */
 export function startSubscriptions(host: Runtime, consumers: Consumers, definition: MachineDefinition): void {
+  serveRerouting(host, consumers, definition);
   for (const subscription of definition.subscribes ?? [])
     void subscribe(host, consumers, definition, subscription);
 }
@@ -93,6 +95,7 @@ async function subscribe(
         key,
         kind,
         subscription,
+        release: asDurable(definition).announced().id,
         beforeDrop,
       });
       checkOwnership();

@@ -17,6 +17,8 @@ const ALL: Bug[] = [...VALUES, 'hang'];
 
 /** The bugs that each place can have. */
 export const PLACES = {
+  'subscription actor': ['throw'],
+  'subscription event': ['throw'],
   guard: ['throw'],
   action: VALUES,
   status: ['throw'],
@@ -48,9 +50,14 @@ export interface World {
   readonly keys: Map<string, Set<string>>;
 }
 
-const subscribes: any = [
-  { stream: 'DEPOSITS', subject: 'deposits.*', actor: ({ tokens }: any) => tokens[1] },
-];
+function subscriptionsOf(world: World): any {
+  const actor = ({ tokens: [, id] }: any) => run(world, 'subscription actor', id) ?? id;
+  const event = ({ tokens: [, id], headers, json }: any) => ({
+    ...json(),
+    input: run(world, 'subscription event', id) ?? Number(headers.Cents),
+  });
+  return [{ stream: 'DEPOSITS', subject: 'deposits.*', actor, event }];
+}
 
 /** `release` tells two releases of the kinds apart. */
 export function kindsOf(world: World, release: number) {
@@ -88,7 +95,7 @@ function handlersOf(world: World, release: number, Fees: any) {
   return defineHandlers({
     kind: 'Account',
     state: { booked: [] as number[], [`release${'I'.repeat(release)}`]: true },
-    subscribes,
+    subscribes: subscriptionsOf(world),
     retry: place === 'handler with retry' ? { attempts: 2 } : undefined,
     handlers: {
       async deposit({ state, id, key, call }: any, cents: number) {
@@ -166,7 +173,7 @@ function machineOf(world: World, release: number) {
   return defineKind({
     kind: 'Account',
     machine,
-    subscribes,
+    subscribes: subscriptionsOf(world),
     log: Entries,
     effects: { transfer: async ({ id }: any) => ({ type: 'done', output: await run(world, 'effect', id) }) },
     status({ context: { id, booked: all, cents, note } }: any) {

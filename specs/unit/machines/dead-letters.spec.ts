@@ -1,7 +1,8 @@
 // Dead letters: what is stored, its bounds, and redelivery through the client and the command.
 import { assign, createMachine, fromCallback, sendTo } from 'xstate';
 import { excessOf, PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
-import { ownDeadLetter } from '../../../actors/cluster/hosting/relayed-dead-letters.ts';
+import { ownDeadLetter, ownStreamLetter } from '../../../actors/cluster/hosting/relayed-dead-letters.ts';
+import { encodeRecord } from '../../../actors/runtime/index.ts';
 import { actorOf, defineKind, publish } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -191,6 +192,27 @@ test('a forged dead letter reaches neither a reserved subject nor a verb', async
     );
     await expect(host.run(host.api.redeliver(`l${index}`))).rejects.toThrow(text);
   }
+});
+
+test('a limited service reads only the dead letters of its own subscriptions', async () => {
+  const grant = {
+    kinds: [INBOXES],
+    owns: [],
+    watches: [],
+    sends: [],
+    publish: [],
+    streams: ['A'],
+    namespace: 'shop',
+  };
+  const read = async (kind: string, stream?: string) => {
+    const object = { metadata: { name: 'l' }, spec: { kind, streamMessage: stream && { stream } } };
+    const value = encodeRecord({ object, actor: { value: 'stored', context: {}, deadlines: {} } } as any);
+    const bucket: any = { get: async (key: string) => ({ key, operation: 'put', value }) };
+    return (await ownStreamLetter(grant, bucket, { plural: 'deadletters', namespace: 'default', name: 'l' }))
+      ?.key;
+  };
+  const found = [read(INBOXES, 'A'), read(INBOXES, 'B'), read(INBOXES), read('b.c', 'A')];
+  expect(await Promise.all(found)).toEqual(['deadletters.shop.l', undefined, undefined, undefined]);
 });
 
 test('a limited service stores only its own dead letters, and one beyond its grant is FORBIDDEN', () => {

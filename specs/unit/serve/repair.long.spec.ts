@@ -28,11 +28,18 @@ interface Cell {
 const cells: Cell[] = [
   ...Object.entries(PLACES).flatMap(([place, bugs]) =>
     bugs.flatMap((bug) =>
-      ORIGINS.map((origin) => ({ place: place as Place, bug, origin, accounts: 4, deposits: 3 })),
+      ORIGINS.filter((origin) => origin === 'stream' || !place.startsWith('subscription')).map((origin) => ({
+        place: place as Place,
+        bug,
+        origin,
+        accounts: 4,
+        deposits: 3,
+      })),
     ),
   ),
   { place: 'handler', bug: 'throw', origin: 'actor', accounts: 3, deposits: 600 },
   { place: 'action', bug: 'throw', origin: 'stream', accounts: 111, deposits: 10 },
+  { place: 'subscription actor', bug: 'throw', origin: 'stream', accounts: 111, deposits: 10 },
   { place: 'invocation', bug: 'throw', origin: 'client', accounts: 1_101, deposits: 1 },
 ];
 
@@ -58,7 +65,7 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
     for (const input of cents) {
       const event = { type: 'deposit', input };
       const attempt = () => client.actor(Account, id).send(event);
-      if (origin === 'stream') bus.publish(`deposits.${id}`, encode(event));
+      if (origin === 'stream') bus.publish(`deposits.${id}`, encode(event), { Cents: String(input) });
       else await attempt().catch(() => unsent.push(attempt));
     }
   };
@@ -69,10 +76,14 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
     const names = new Set<string>();
     for (const kind of [Account.kind, Payer.kind, Fees.kind, deadLetterKind])
       for await (const { items } of failurePages(client, collectionOf(kind, undefined)))
-        for (const { actor } of items) names.add(actor!.name);
+        for (const { actor } of items) if (actor) names.add(actor.name);
     return [...names].sort();
   };
-  expect(await run(listed())).toEqual(unsent.length > 0 ? [] : [...world.broken].sort());
+  // Without its `actor` function, a stream message has no receiver to list.
+  const isUnrouted = place === 'subscription actor';
+  expect(await run(listed())).toEqual(unsent.length > 0 || isUnrouted ? [] : [...world.broken].sort());
+  if (isUnrouted)
+    expect(await run(client.failures())).toMatchObject([{ messages: (accounts - 1) * deposits }]);
 
   const fix = Math.floor(random.next() * 3);
   if (fix === 1) await run(stop());
@@ -80,7 +91,7 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
   world.broken.clear();
   if (fix > 0) await run(start(Object.values(kindsOf(world, 2))));
   if (fix === 2) await pass(1);
-  if (accounts > 100 || random.next() < 0.5) {
+  if (accounts > 100 || isUnrouted || random.next() < 0.5) {
     for (const { cause } of await run(client.failures()))
       expect(await run(client.actors(Account, { cause }).retry())).toMatchObject({ failed: 0 });
   } else await run(Promise.all((await run(listed())).map((id) => client.actor(Account, id).retry())));
