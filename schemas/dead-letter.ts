@@ -70,6 +70,14 @@ export function isCopy({ spec }: DeadLetter): boolean {
   return spec?.final === 'Answered';
 }
 
+/** False if `retry` skips it, so that only a user who names it sends it again. */
+export function isRetried({ spec }: DeadLetter): boolean {
+  // COMPAT(0.5.0): it stores neither the release nor whether the client got the error, and may have sent it again.
+  const mayBeAnswered =
+    spec?.origin === 'client' && spec.code === 'STEP_FAILED' && spec.release === undefined;
+  return spec?.code !== 'FORBIDDEN' && spec?.final === undefined && !mayBeAnswered;
+}
+
 /** The order of redelivery: that in which they were stored. */
 export function orderOf({ spec, metadata }: DeadLetter): number {
   return spec?.order ?? Number(metadata.resourceVersion);

@@ -2,7 +2,7 @@
 //
 // A cause is the reason, the name of the work, the message without its data, and the function that threw. Lines, files
 // and the release are not part of it, because a deploy changes them without changing the bug.
-import type { DeadLetter } from '../dead-letter.ts';
+import { type DeadLetter, isRetried } from '../dead-letter.ts';
 import { orElse } from '../errors.ts';
 import type { KubeObject } from '../object.ts';
 import { idOf } from './actor-name.ts';
@@ -79,11 +79,12 @@ export function isFailedWork({ spec }: DeadLetter): boolean {
   return spec?.final !== 'Answered' && spec?.final !== 'Refused';
 }
 
-export function failureOfDeadLetter({ metadata, spec }: DeadLetter): FailureDetails {
+export function failureOfDeadLetter(letter: DeadLetter): FailureDetails {
+  const { metadata, spec } = letter;
   const { code: reason = '', type: name, message = '', stack, release, receiver, event } = spec ?? {};
   const values = [...(receiver ? [idOf({ metadata: receiver })] : []), ...valuesOf(event)];
   const since = metadata.creationTimestamp ?? '';
-  const needsReview = spec?.final === 'Reported' || reason === 'FORBIDDEN' || undefined;
+  const needsReview = (isFailedWork(letter) && !isRetried(letter)) || undefined;
   return identified(
     { sort: 'deadLetter', reason, name, message, stack, release, since, needsReview },
     values,

@@ -8,7 +8,7 @@ import type { FailedWork } from '../../../messaging/failure-list.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import { failureOfActor } from '../../../schemas/custom/failures.ts';
-import { type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { type DeadLetter, deadLetterKind, isRetried } from '../../../schemas/dead-letter.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { recordIn } from '../../runtime/index.ts';
 import type { Selected } from './machine.ts';
@@ -192,9 +192,4 @@ async function addLetters(
     isRetry ? undefined : spec.cause,
   ))
     await inParallel(items.filter(isWanted), PARALLEL_READS, add);
-}
-
-/** As in the `retry` of one actor. */
-function isRetried({ spec }: DeadLetter): boolean {
-  return spec!.code !== 'FORBIDDEN' && spec!.final === undefined;
 }

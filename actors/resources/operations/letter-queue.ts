@@ -10,6 +10,7 @@ import {
   type DeadLetter,
   type DeadLetterSpec,
   deadLetterKind,
+  isRetried,
   orderOf,
 } from '../../../schemas/dead-letter.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -24,9 +25,10 @@ const PARALLEL_READS = 16;
 
 const { plural } = deadLetterKind;
 
-export interface QueuedLetter extends Pick<DeadLetterSpec, 'code' | 'final'> {
+export interface QueuedLetter {
   readonly id: ActorId;
   readonly order: number;
+  readonly isRetried: boolean;
 }
 
 /** The dead letters with an order in the range `(after, upTo]`. */
@@ -60,13 +62,13 @@ export async function nextLetters(
     record !== undefined && terms.some((term) => term in letterTerms(record.object as DeadLetter));
   const add = (key: string, record: ActorRecord | undefined, revision: number) => {
     if (!isQueued(record) || record.object.metadata.deletionTimestamp) return;
-    const { metadata, spec } = record.object as DeadLetter;
+    const { metadata } = record.object as DeadLetter;
     const order = orderOf({
       ...record.object,
       metadata: { ...metadata, resourceVersion: `${revision}` },
     } as DeadLetter);
     const id = { plural, namespace: metadata.namespace ?? '', name: metadata.name };
-    if (order > after) found.set(key, { id, order, code: spec!.code, final: spec!.final });
+    if (order > after) found.set(key, { id, order, isRetried: isRetried(record.object as DeadLetter) });
   };
   const readTerm = async (term: string, maxKeys?: number) => {
     const { keys } = await index.lookUp(term, { plural, maxKeys, signal: view.stopped });

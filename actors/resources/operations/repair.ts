@@ -91,9 +91,7 @@ async function redeliver(
   if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request, untilMs);
   const counts = { messages: 0, skipped: 0 };
   for (const letter of letters) {
-    // Sending what a service was not allowed to send needs the name of the dead letter.
-    const isSkipped = letter.final !== undefined || letter.code === 'FORBIDDEN';
-    const isSent = !isSkipped && (isDry || (await send(host, request, letter)));
+    const isSent = letter.isRetried && (isDry || (await send(host, request, letter)));
     counts[isSent ? 'messages' : 'skipped'] += 1;
     if (clock.monotonic() > untilMs) return { ...counts, continue: `${letter.order}-${range.upTo}` };
   }

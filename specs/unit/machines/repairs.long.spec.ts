@@ -277,6 +277,21 @@ test('retry skips what a sender has learned of and what was refused, and stops a
   expect((await host.run<any>(inbox.get())).status.context.items).toEqual([1, 2, 3]);
 });
 
+test("retry skips a client's event that 0.5.0 has stored, since the client may have sent it again", async () => {
+  const { world, Inbox } = mail();
+  await using app = await serve({ kinds: [Inbox], time: 'virtual', logger });
+  const inbox: any = app.actor(Inbox, 'main');
+  await inbox.apply({});
+  await expect(inbox.send({ type: 'add', item: 1 })).rejects.toThrow('broken');
+  await app.advance('1s');
+  const letters = app.resource('deadletters');
+  const [{ metadata }]: any = (await letters.list()).items;
+  await letters.patch(metadata.name, { spec: { final: null, release: null } } as any);
+  world.bad = () => false;
+  expect(await inbox.retry()).toMatchObject({ messages: 0, skipped: 1 });
+  expect(await app.failures()).toMatchObject([{ needsReview: true }]);
+});
+
 test('the limits apply at once to the errors that askActor has got', async () => {
   injectLimits(PER_KIND, { count: 2 });
   const { Inbox } = mail();
