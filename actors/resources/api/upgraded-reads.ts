@@ -3,7 +3,7 @@
 // (upgrades/kind-upgrade.ts). Nothing would end that wait while releases are mixed, or for a paused actor. A host then
 // upgrades what it shows if the kind runs in its process, and otherwise answers with a warning.
 
-import { asTroupeError } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { poll } from '../../../messaging/retry.ts';
 import {
@@ -55,7 +55,8 @@ export function beforeCurrentRead(
   return progressOf(host, request.kind) ? prepare(host, request) : undefined;
 }
 
-async function prepare(host: VerbHost, { kind, address, options }: AddressedRequest): Promise<CurrentRead> {
+async function prepare(host: VerbHost, request: AddressedRequest): Promise<CurrentRead> {
+  const { kind, address, options, message } = request;
   const { verb, namespace, name } = address;
   const hasVersion = Number(options.resourceVersion ?? 0) > 0;
   if (verb === 'get' ? hasVersion : options.resourceVersionMatch === 'Exact') return {};
@@ -64,9 +65,11 @@ async function prepare(host: VerbHost, { kind, address, options }: AddressedRequ
   const key = criteria ? selectedKey(kind, criteria) : keyOf(address);
   // A later page belongs to the snapshot of the first, and a watch that resumes gets the upgrade as changes.
   const isStart = verb === 'watch' ? (options.sendInitialEvents ?? !hasVersion) : !options.continue;
+  // A request of a flow has a seat, and lists that waited in theirs would keep its writes out.
+  const holdMs = message.headers[HEADER.flow] === undefined ? HOLD_MS : 0;
   const warning = !isStart
     ? undefined
-    : await (key ? beforeReading(host, kind, idOfKey(key)) : beforeListing(host, kind, criteria!));
+    : await (key ? beforeReading(host, kind, idOfKey(key)) : beforeListing(host, kind, criteria!, holdMs));
   const definition = localKind(host.view, kind.plural);
   const progress = progressOf(host, kind);
   if (!definition || !progress) return { warning };
@@ -101,6 +104,7 @@ async function beforeListing(
   host: VerbHost,
   kind: Kind,
   criteria: ListCriteria,
+  holdMs: number,
 ): Promise<string | undefined> {
   const readable = () => {
     const progress = progressOf(host, kind);
@@ -113,7 +117,7 @@ async function beforeListing(
     return `${kind.kind}: ${upgradeText(progress)}, so some actors may not be upgraded`;
   if (!isReadable(progress)) {
     const ended = await poll(
-      { clock: host.world.clock, delayMs: POLL_MS, withinMs: HOLD_MS },
+      { clock: host.world.clock, delayMs: POLL_MS, withinMs: holdMs },
       undefined,
       readable,
     );

@@ -4,6 +4,7 @@ import { requestRollback } from '../../../client/actor-rollback.ts';
 import { clientOf } from '../../../client/index.ts';
 import { defineKind, renameStates } from '../../../library/actors/index.ts';
 import { createHandler } from '../../../library/http/handler.ts';
+import { HEADER } from '../../../messaging/envelope.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import { render } from '../../../messaging/telemetry/exposition.ts';
 import { range } from '../../support/growth/application.ts';
@@ -305,6 +306,18 @@ test('a list that waits does not hold up the list of stuck actors', async () => 
   expect([await count('stuck=true'), await count('recordVersion=1')]).toEqual([0, COUNT]);
   expect(clock.monotonic() - startedAt).toBeLessThan(500);
   expect((await clock.until<any>(listed)).items[0].status.price).toBe(300);
+});
+
+test('a list that has a seat does not wait in it', async () => {
+  const { clock, world, deploy } = await startOrders();
+  const next = release({ upgrades: IN_CENTS });
+  await deploy(next, 4_000);
+  const startedAt = clock.monotonic();
+  const headers = { [HEADER.flow]: encodeURIComponent(JSON.stringify({ id: 'shop' })) };
+  const subject = `troupe.dev.api.list.${next.kind.plural}.default._`;
+  const reply = world('shop').bus.request(subject, new Uint8Array(), { headers, timeoutMs: 5_000 });
+  expect(Buffer.from((await clock.until(reply)).data).toString()).toContain('is being upgraded');
+  expect(clock.monotonic() - startedAt).toBeLessThan(100);
 });
 
 test('a paused actor is shown as upgraded, and is skipped until it is resumed', async () => {
