@@ -20,6 +20,7 @@ import type { KubeObject } from '../schemas/object.ts';
 import { type DirectRoutes, isRoutable } from './direct-routes.ts';
 import { hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
+import { NEWER_VERBS, refusingOlderHosts } from './older-hosts.ts';
 import { inSendOrder, type Turn } from './send-order.ts';
 import { WriteAttempts } from './write-attempts.ts';
 
@@ -127,11 +128,18 @@ async function sendRequest(
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
+  const isNewer = NEWER_VERBS.has(verb);
   if (!isMutation(verb, body, options)) {
-    return sendWithRetries(requester, request, subject, (timeoutMs, waitMs) => {
+    const read: Send = (timeoutMs, waitMs) => {
       const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
       return bus.request(subject, data, { timeoutMs: waitMs, headers: timed });
-    });
+    };
+    return sendWithRetries(
+      requester,
+      request,
+      subject,
+      isNewer ? withHostCheck(requester, request, read) : read,
+    );
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
@@ -143,7 +151,13 @@ async function sendRequest(
     return attempts.send(via, subject, data, withTimeoutHeader(headers, timeoutMs), waitMs);
   };
   try {
-    return await sendWithRetries(requester, request, subject, send, attempts);
+    return await sendWithRetries(
+      requester,
+      request,
+      subject,
+      isNewer ? withHostCheck(requester, request, send) : send,
+      attempts,
+    );
   } catch (error) {
     throw attempts.toCallerError(error);
   } finally {
@@ -153,6 +167,14 @@ async function sendRequest(
 
 /** Sends one copy, which the host should answer within `timeoutMs`, and waits `waitMs` for its reply. */
 type Send = (timeoutMs: number, waitMs: number) => Promise<Message>;
+
+function withHostCheck(requester: Requester, { verb, id }: ApiRequest, send: Send): Send {
+  const { bus, subjects } = requester;
+  return refusingOlderHosts(verb, send, () => {
+    const headers = requestHeaders(requester, undefined);
+    return bus.request(subjects.api('get', id), EMPTY, { timeoutMs: CLIENT_LIMITS.attemptMs, headers });
+  });
+}
 
 /** A client has a budget from its first late request on. */
 const budgets = new WeakMap<Session, RetryBudget>();

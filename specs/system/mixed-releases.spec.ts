@@ -105,6 +105,18 @@ test('[long] a rolling update from the last release and back, under traffic, los
   expect(await total()).toBe(length);
 });
 
+test('[long] a client names the release that its verb needs, if only the last release runs', async () => {
+  await using nats = await userNats(JETSTREAM);
+  await using _old = await replica(LAST, nats.url, 'old');
+  await using client = await connect({ servers: nats.url });
+  const page = client.actor(Page, 'a');
+  for (const call of [() => page.erase(), () => page.retry(), () => page.cancel(), () => client.failures()])
+    await expect(call()).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: expect.stringContaining('needs Troupe 0.6'),
+    });
+});
+
 test('[long] beside 0.4.0, the replica that starts later is refused, and a stopped store of 0.4.0 opens', async () => {
   await using nats = await userNats(JETSTREAM);
   await using old = await replica(TOO_OLD, nats.url, 'old');
