@@ -17,6 +17,7 @@ export function olderProcessText(process: string, version = `0.${OLDEST_PEER - 1
   const [peer, own] = [`0.${OLDEST_PEER}`, `0.${RELEASE}`];
   return (
     `${process} runs Troupe ${version}, and ${own} runs only beside ${peer} or newer. ` +
-    `Upgrade every process to ${peer} first, or stop the older ones and start them with ${own}`
+    `Stop the older processes and start them with ${own}. Before a rolling upgrade through ${peer}, ` +
+    'see docs/operations/start-stop-upgrade.md#which-releases-run-together'
   );
 }

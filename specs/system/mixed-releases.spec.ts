@@ -18,7 +18,7 @@ const built = (...version: string[]) =>
 const LAST = built();
 const TOO_OLD = built('0.4.0');
 const REFUSAL =
-  '"old" runs Troupe 0.4.0 or older, and 0.6 runs only beside 0.5 or newer. Upgrade every process';
+  '"old" runs Troupe 0.4.0 or older, and 0.6 runs only beside 0.5 or newer. Stop the older processes';
 const [Page, Tally] = ['Page', 'Tally'].map((kind) =>
   defineKind({ kind, machine: createMachine({}) }),
 ) as any[];

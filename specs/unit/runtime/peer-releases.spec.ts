@@ -99,7 +99,7 @@ describe.each([
   [2, undefined, 'host or replica "old"'],
   [4, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
 ] as const)('a process of 0.%i.0 in the shard group %s', (release, group, name) => {
-  const text = `${name} runs Troupe 0.4.0 or older, and 0.6 runs only beside 0.5 or newer. Upgrade every`;
+  const text = `${name} runs Troupe 0.4.0 or older, and 0.6 runs only beside 0.5 or newer. Stop the older`;
 
   test('that holds a shard keeps running, and the host does not start until it has crashed', async () => {
     const world = new RuntimeWorld();
