@@ -14,7 +14,9 @@ export class RecentVersions {
   }
 
   add(key: string, revision: number, value: Uint8Array): void {
-    this.values.set(`${revision} ${key}`, value, value.length + OVERHEAD_BYTES);
+    // A small value is a part of one of Node.js's pooled buffers, all of which it would keep.
+    const own = value.length < value.buffer.byteLength ? new Uint8Array(value) : value;
+    this.values.set(`${revision} ${key}`, own, value.length + OVERHEAD_BYTES);
   }
 
   has(key: string, revision: number): boolean {
