@@ -12,7 +12,7 @@ const CARTS = scaled(100_000);
 const CALLERS = 32;
 const BASELINE_MS = scaled(10_000);
 /** The callers stop after this long, so that the rest of the operation is soon over. */
-const LOADED_MS = scaled(60_000);
+const LOADED_MS = scaled(30_000);
 
 /** The calls a second of callers that each ask their own cart, until `end` settles. */
 async function callRate(client: Client, end: Promise<unknown>): Promise<number> {
@@ -30,7 +30,7 @@ async function callRate(client: Client, end: Promise<unknown>): Promise<number> 
   return calls / ((performance.now() - since) / 1_000);
 }
 
-/** `bulk`: an event to every cart, without a rate limit. Baseline: the same replica and callers before it. */
+/** `bulk`: an event to every cart, without a rate limit. Baseline: the same replica and callers without it. */
 export async function* bulk(): AsyncIterable<Figure> {
   await using testbed = await openTestbed({ newerServer: true });
   const world = await testbed.connect('load');
@@ -40,10 +40,13 @@ export async function* bulk(): AsyncIterable<Figure> {
   await createOriginals(client);
   await terminateChild(first);
   await storeCopies(world, CARTS, CARTS);
-  const replica = await start();
+  // Building the index has a peak of its own, which would hide that of the operation.
+  const indexer = await start();
   await untilIndexed(world);
+  await terminateChild(indexer);
+  const replica = await start();
   await callRate(client, sleep(BASELINE_MS / 2));
-  const baseline = await callRate(client, sleep(BASELINE_MS));
+  const rateBefore = await callRate(client, sleep(BASELINE_MS));
   const peak = () => residentMebibytes(replica.pid!, 'VmHWM');
   const [peakBefore, liveBefore] = [peak(), await readReplica(replica, 'liveMebibytes')];
   const since = performance.now();
@@ -52,8 +55,13 @@ export async function* bulk(): AsyncIterable<Figure> {
   const live = await readReplica(replica, 'liveMebibytes');
   const result = await operation;
   if (result.succeeded !== CARTS + 2) throw new Error(`the operation ended as ${JSON.stringify(result)}`);
-  yield { name: 'bulk-time', value: (performance.now() - since) / 1_000, unit: 's' };
+  const seconds = (performance.now() - since) / 1_000;
+  const [peakAfter, liveAfter] = [peak(), await readReplica(replica, 'liveMebibytes')];
+  // A replica that has just started is slower, which would make the operation look cheap.
+  const baseline = Math.max(rateBefore, await callRate(client, sleep(BASELINE_MS)));
+  yield { name: 'bulk-time', value: seconds, unit: 's' };
   yield { name: 'bulk-other-calls', value, unit: 'calls/s', baseline };
-  yield { name: 'bulk-peak-memory', value: peak(), unit: 'MB', baseline: peakBefore };
+  yield { name: 'bulk-peak-memory', value: peakAfter, unit: 'MB', baseline: peakBefore };
   yield { name: 'bulk-live-memory', value: live, unit: 'MB', baseline: liveBefore };
+  yield { name: 'bulk-live-memory-after', value: liveAfter, unit: 'MB', baseline: liveBefore };
 }
