@@ -117,20 +117,23 @@ test('a replica of the last release shares the actors, takes them over and hands
   await using first = await serve({ nats: server.url, name: 'first', kinds });
   const leases = await new Kvm(connection).open('troupe_dev_leases');
   const keys = kinds.flatMap(({ kind }) => [...Array(64).keys()].map((shard) => `${kind.plural}.${shard}`));
-  const untilOldHolds = (share: number) =>
-    until(`the old replica holds ${share} of the shards`, async () => {
+  const untilOldHolds = (...counts: number[]) =>
+    until(`the old replica holds ${counts.join(' or ')} shards of each kind`, async () => {
       const all = await Promise.all(keys.map((key) => leases.get(key)));
-      return all.filter((one) => one?.json<any>().host === 'old').length === share * keys.length || undefined;
+      const held = all.filter((one) => one?.json<any>().host === 'old').length;
+      return counts.includes(held / kinds.length) || undefined;
     });
+  // The replica that runs the indexer has the smaller share.
+  const shares = [29, 35];
   expect(await add(first)).toEqual([1]);
   const old = spawn(process.execPath, ['--input-type=module', '--eval', program], { cwd, stdio: 'inherit' });
   try {
-    await untilOldHolds(1 / 2);
+    await untilOldHolds(...shares);
     expect(await add(first)).toEqual([2]);
     await first.close();
-    await untilOldHolds(1);
+    await untilOldHolds(64);
     await using second = await serve({ nats: server.url, name: 'second', kinds });
-    await untilOldHolds(1 / 2);
+    await untilOldHolds(...shares);
     old.kill('SIGTERM');
     const [counts] = await Promise.all([add(second), once(old, 'close')]);
     expect([counts, await add(second)]).toEqual([[3], [4]]);
