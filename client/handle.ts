@@ -10,9 +10,11 @@ import type {
 import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
+import { requestsDryRun } from '../messaging/verb-options.ts';
 import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
+import { refuse } from '../schemas/options.ts';
 import { askUntil } from './ask-until.ts';
 import { type FollowLogOptions, followLog } from './follow-log.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
@@ -120,12 +122,16 @@ export class ActorRef<
    * Stops the actor's steps. Until `resume`, timers and results wait, and events and writes are refused with
    * `UNAVAILABLE`, which their senders retry. Errors: `NOT_FOUND`.
    */
-  async pause(): Promise<Own> {
+  pause(): Promise<Own>;
+  async pause(options?: object): Promise<Own> {
+    refuseDryRun('pause', options);
     return (await this.#rawClient.ask('pause', this.id)).value as Own;
   }
 
   /** Continues a paused actor. Errors: `NOT_FOUND`. */
-  async resume(): Promise<Own> {
+  resume(): Promise<Own>;
+  async resume(options?: object): Promise<Own> {
+    refuseDryRun('resume', options);
     return (await this.#rawClient.ask('resume', this.id)).value as Own;
   }
 
@@ -164,7 +170,9 @@ export class ActorRef<
   }
 
   /** Removes the actor at once, without its machine, finalizers, admission or outbox. Errors: `NOT_FOUND`. */
-  async forceDelete(): Promise<void> {
+  forceDelete(): Promise<void>;
+  async forceDelete(options?: object): Promise<void> {
+    refuseDryRun('forceDelete', options);
     await this.#rawClient.ask('forcedelete', this.id);
   }
 
@@ -175,6 +183,11 @@ export class ActorRef<
   async erase(options?: RequestIdOption): Promise<void> {
     await this.#rawClient.ask('erase', this.id, { options });
   }
+}
+
+/** The method of an `ActorSet` with this name has a dry run, so an untyped caller may expect one here. */
+function refuseDryRun(method: string, options: object | undefined): void {
+  if (requestsDryRun(options)) refuse(method, 'has no dry run for one actor');
 }
 
 /** A Standard Schema may fill in defaults, so `defineKind` adds its input type to the object's, without a value. */
