@@ -64,8 +64,10 @@ async function sendAgain(
   const spec = await routed(host, id, letter.spec!);
   if (!spec) return;
   const messageId = `redeliver-${letter.metadata.uid}-${spec.redeliveries ?? 0}`;
+  // An erasure removes only the dead letters that name their receiver.
+  const storedAt = letter.spec!.receiver && revision;
   const refusal = await (spec.publication === undefined
-    ? sendEvent(host, id, spec, messageId, user)
+    ? sendEvent(host, id, { ...spec, storedAt }, messageId, user)
     : publish(host, id, letter, messageId, user));
   if (!refusal) return;
   const { code, message } = refusal;
@@ -113,7 +115,7 @@ async function routed(
 async function sendEvent(
   host: VerbHost,
   id: ActorId,
-  { receiver, event: plain, packedEvent, run, truncated }: DeadLetterSpec,
+  { receiver, event: plain, packedEvent, run, truncated, storedAt }: DeadLetterSpec & { storedAt?: number },
   messageId: string,
   user: UserInfo | undefined,
 ): Promise<TroupeError | undefined> {
@@ -137,7 +139,7 @@ async function sendEvent(
       id: messageId,
       identity: 'key',
       user,
-      options: { mustHandle: true, wants: 'nothing', run },
+      options: { mustHandle: true, wants: 'nothing', run, storedAt },
       hasShardGroup: true,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     });

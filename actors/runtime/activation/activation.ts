@@ -343,6 +343,9 @@ export class Activation implements GroupingActor {
   /** Answers the message from the loaded record. Returns false if its step failed and is to be retried. */
   private async attempt(received: ActorMessage, mayGroup = false): Promise<boolean> {
     const { decider, requests } = this;
+    // The refusal is not stored, since that would replace the erasure's tombstone.
+    if (this.cache.erasedAt > 0 && this.precedesErasure(received))
+      throw new TroupeError('GONE', `"${this.id.name}" has been erased, and so are its earlier dead letters`);
     const preparing = requests.prepare(received);
     if (preparing) await preparing;
     const earlier = requests.earlierReply(received);
@@ -371,6 +374,11 @@ export class Activation implements GroupingActor {
       this.answerUnchanged(message, decision);
     }
     return true;
+  }
+
+  /** True for a redelivery, with the revision of its dead letter in `storedAt`, that would bring erased data back. */
+  private precedesErasure({ options }: ActorMessage): boolean {
+    return typeof options?.storedAt === 'number' && options.storedAt < this.cache.erasedAt;
   }
 
   private withStamp(decision: Decision, message: ActorMessage): Decision {
@@ -429,6 +437,7 @@ export class Activation implements GroupingActor {
 
   decideMember(message: ActorMessage): Member | undefined {
     for (const _ of this.dueBefore(message)) return undefined;
+    if (this.cache.erasedAt > 0 && this.precedesErasure(message)) return undefined;
     const span = this.startSpan(message);
     try {
       this.checkFence(message);

@@ -27,6 +27,7 @@ import {
   encodeRecord,
   encodeShared,
   encodeTombstone,
+  isErasure,
   type LoadedRecord,
   objectRevisionOf,
 } from '../store/record.ts';
@@ -68,6 +69,8 @@ export class CachedRecord {
   private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
   revision = 0;
+  /** The revision of the last erasure that a read has found; 0 if there was none. */
+  erasedAt = 0;
   /** The newest revision that is known to be stored. */
   private newest = 0;
   /** Since the record was read. */
@@ -132,6 +135,7 @@ export class CachedRecord {
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.set(record, entry?.revision ?? 0);
     this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
+    if (entry?.operation === 'delete' && isErasure(entry)) this.erasedAt = entry.revision;
     // The tombstone that the view reported may have been compacted since.
     if (!entry) this.newest = 0;
     // A former leader that has not yet noticed the election can return a stale value.
