@@ -56,7 +56,10 @@ export async function startOperation(
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
     const stored = await getOperation(requester, id);
     const compared = (one: object) => JSON.parse(JSON.stringify({ ...one, ...UNCOMPARED }));
-    if (!sameJson(compared(stored.spec!), compared(spec))) throw error;
+    if (sameJson(compared(stored.spec!), compared(spec))) return;
+    const what = `${stored.spec!.dryRun ? 'dry run' : 'operation'} that differs from this one`;
+    const text = `the name "${id.name}" belongs to an earlier ${what}: choose another name`;
+    throw new TroupeError('ALREADY_EXISTS', text, { details: error.details });
   }
 }
 

@@ -7,7 +7,7 @@ import { hasHost } from '../../runtime/index.ts';
 
 export async function checkHosted(bus: Bus, subjects: Subjects, { plural, kind }: Kind): Promise<void> {
   if (await hasHost(bus, subjects, plural)) return;
-  const fix = 'start the service that passes it to hostKinds()';
+  const fix = 'start the service that passes it to serve() or hostKinds()';
   throw new TroupeError(
     'NO_HOST',
     `no running service hosts the kind ${kind}, so its objects are read-only: ${fix}`,

@@ -117,7 +117,10 @@ test('a call with the name of an operation follows it, until that is removed a d
   await using app = await appWith(1);
   const send = (type: string) => app.actors(Ticket, { all: true }).send({ type }, { name: 'once' });
   expect(await send('count')).toEqual(await send('count'));
-  await expect(send('close')).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
+  await expect(send('close')).rejects.toMatchObject({
+    code: 'ALREADY_EXISTS',
+    message: expect.stringContaining('choose another name'),
+  });
   expect(await app.counts()).toEqual([1]);
   await app.advance('23h');
   expect((await app.resource('bulkoperations').list()).items).toHaveLength(1);
