@@ -200,7 +200,9 @@ async function sendWithRetries(
   // Events have no actor that could detect a duplicate, and their revisions come from another bucket.
   const isEvent = id.plural === 'events';
   const isSentOnce = isEvent && attempts !== undefined;
-  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readHedgeMs : CLIENT_LIMITS.writeHedgeMs;
+  // A second copy of `retry` would redeliver messages that no reply counts.
+  const writeHedgeMs = verb === 'retry' ? Infinity : CLIENT_LIMITS.writeHedgeMs;
+  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readHedgeMs : writeHedgeMs;
   let startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
   let sent = 0;

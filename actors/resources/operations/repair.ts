@@ -18,12 +18,8 @@ import type { ResourceHost } from '../registry/registry.ts';
 import { type LetterRange, nextLetters, type QueuedLetter } from './letter-queue.ts';
 import type { OperationRequest } from './operate.ts';
 
-/**
- * A reply follows this soon, even if dead letters are left. After 1.5 seconds a client sends a second copy of its
- * request, whose redeliveries no reply would count.
- */
-const REPLY_MS = 1_000;
-const SETTLE_MS = 2_000;
+/** A reply follows this soon, even if dead letters are left, so that the client does not repeat its request. */
+const REPLY_MS = 2_000;
 const SETTLE_CHECK_MS = 50;
 
 type Redelivered = Pick<RepairResult, 'messages' | 'skipped' | 'continue'>;
@@ -92,7 +88,7 @@ async function redeliver(
   const { clock } = host.world;
   const isDry = isDryRun(request.message.options);
   const { letters, end } = await nextLetters(host, request.id, range);
-  if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request);
+  if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request, untilMs);
   const counts = { messages: 0, skipped: 0 };
   for (const letter of letters) {
     const isSent = letter.isRetried && (isDry || (await send(host, request, letter)));
@@ -103,9 +99,8 @@ async function redeliver(
 }
 
 /** The messages have arrived after the failed work, so they are usually meant for the state that follows it. */
-async function untilSettled(host: ResourceHost, request: OperationRequest): Promise<void> {
+async function untilSettled(host: ResourceHost, request: OperationRequest, untilMs: number): Promise<void> {
   const { clock } = host.world;
-  const untilMs = clock.monotonic() + SETTLE_MS;
   for (let ms = SETTLE_CHECK_MS; clock.monotonic() + ms < untilMs; ms *= 2) {
     const entry = await entryOf(host, request);
     if (!entry || recordIn(entry)?.actor.settled !== false) return;

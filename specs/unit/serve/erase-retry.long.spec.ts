@@ -1,4 +1,4 @@
-// An erasure during a retry, and dry runs of the repairs that have none.
+// A retry that is slow or meets an erasure, and dry runs of the repairs that have none.
 import { defineHandlers, serve } from 'troupe/actors';
 import { MemoryBucket } from '../../../messaging/memory/bucket.ts';
 
@@ -86,4 +86,15 @@ test.each(['pause', 'resume', 'forceDelete'])('%s of one actor refuses a dry run
   const before = verb === 'resume' ? await door.pause() : await door.get();
   await expect(door[verb]({ dryRun: true })).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   expect((await door.get()).status).toEqual(before.status);
+});
+
+test('a slow retry counts every message', async () => {
+  await using app = await walletWithDeadLetters();
+  const { get } = MemoryBucket.prototype;
+  let reads = 0;
+  jest.spyOn(MemoryBucket.prototype, 'get').mockImplementation(async function (this: any, key, options) {
+    if (key.startsWith('deadletters.') && options?.confirmed && ++reads === 7) await app.advance('3s');
+    return get.call(this, key, options);
+  });
+  expect(await app.ann.retry()).toMatchObject({ messages: COUNT });
 });
