@@ -78,7 +78,8 @@ test('every verb and client method rejects an unknown option by name', async () 
   const { client } = api;
   const typo = { typo: true } as never;
   for (const verb of [...Object.keys(HEADER_OPTIONS), 'why'].filter((verb) => verb !== 'watch')) {
-    await expect(api.ask(verb, 'pods/a', typo)).rejects.toThrow('unknown option "typo"');
+    const path = verb === 'failures' ? 'pods' : 'pods/a';
+    await expect(api.ask(verb, path, typo)).rejects.toThrow('unknown option "typo"');
   }
   expect(await api.watch('pods', typo)).toEqual(['BAD_REQUEST']);
   const calls: (() => Promise<unknown>)[] = [
