@@ -94,6 +94,8 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
   };
 }
 
+const isSame = (one: unknown, other: unknown) => JSON.stringify(one) === JSON.stringify(other);
+
 function snapshots<Kind extends RemoteKind>(
   endpoint: Endpoint,
 ): Pick<RemoteActor<Kind>, 'getSnapshot' | 'subscribe'> {
@@ -101,6 +103,14 @@ function snapshots<Kind extends RemoteKind>(
   let progress: RemoteSnapshot['progress'] = {};
   /** True once the current channel has sent progress. */
   let hasProgress = false;
+  /** What the subscribers have. A resumed stream can repeat it. */
+  let shown = { data, progress };
+  const hasChanged = () => {
+    const before = shown;
+    shown = { data, progress };
+    if (!isSame(before.progress, progress)) return true;
+    return !isSame(before.data, { ...data, revision: before.data.revision });
+  };
   const [handle] = subscriptions(endpoint, {
     request(status): [string, Record<string, string>] {
       hasProgress = false;
@@ -117,13 +127,15 @@ function snapshots<Kind extends RemoteKind>(
           ]),
         );
         hasProgress = true;
-        return !hasSnapshot;
+        return hasSnapshot ? undefined : hasChanged();
       }
-      if (message.event) return false;
-      data = JSON.parse(message.data!);
+      if (message.event) return undefined;
+      const next: SnapshotData = JSON.parse(message.data!);
+      // A selector of the context then ignores a change of the state value alone.
+      data = isSame(next.context, data.context) ? { ...next, context: data.context } : next;
       // A replica whose release has no progress would never end the texts of another.
       if (!hasProgress && Object.keys(progress).length > 0) progress = {};
-      return true;
+      return hasChanged();
     },
     snapshot: (connected, error) =>
       snapshotOf<Kind>(error ? { ...data, status: 'error', error } : data, connected, progress),

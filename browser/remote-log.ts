@@ -58,9 +58,15 @@ export function remoteLog<Kind extends RemoteKind = RemoteKind>(
       `/log/watch?${queryOf(held ? { after: held.through, uid: held.uid } : { after, last })}`,
       {},
     ],
-    receive({ event, data }) {
-      if (!event) held = appended(held, JSON.parse(data!), keep);
-      return !event;
+    receive({ event, data }): boolean | undefined {
+      if (event) return undefined;
+      held = appended(held, JSON.parse(data!), keep);
+      const { entries, hasEarlier }: RemoteLogSnapshot<Kind> = handle.getSnapshot();
+      return (
+        hasEarlier !== held.from > held.first ||
+        entries.length !== held.entries.length ||
+        entries.at(-1) !== held.entries.at(-1)
+      );
     },
     recovers(status, failures) {
       // The actor was deleted, or restored from a backup.

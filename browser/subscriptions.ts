@@ -15,8 +15,8 @@ interface Status {
 interface Source<Snapshot> {
   /** Resumes after what has been received. Gets the status of the last refusal since then, or 0. */
   request(status: number): [path: string, headers: Record<string, string>];
-  /** Gets each message with data. Returns true if the subscribers should get a snapshot. */
-  receive(message: Message): boolean;
+  /** Gets each message with data. Returns whether the snapshot has changed, or undefined if it is not whole yet. */
+  receive(message: Message): boolean | undefined;
   snapshot(connected: boolean, error?: Error): Snapshot;
   /** Returns true to try again after a refusal. */
   recovers?(status: number, failures: number): boolean;
@@ -47,7 +47,8 @@ export function subscriptions<Snapshot extends Status>(endpoint: Endpoint, sourc
         const [path, headers] = source.request(status);
         const refusal = await runChannel(endpoint, path, { headers, signal }, (message) => {
           failures = status = 0;
-          if (message.data ? source.receive(message) : !snapshot.connected) publish(true);
+          const hasChanged = message.data ? source.receive(message) : false;
+          if (hasChanged || (hasChanged === false && !snapshot.connected)) publish(true);
         });
         if (refusal) await check(refusal, EVENTS_TYPE);
       } catch (thrown) {

@@ -164,6 +164,6 @@ test('it is typed from the kind, and small', async () => {
     format: 'esm',
     write: false,
   });
-  expect(outputFiles[0]!.contents.length).toBeLessThan(10_500);
-  expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThan(4_600);
+  expect(outputFiles[0]!.contents.length).toBeLessThan(12_000);
+  expect(gzipSync(outputFiles[0]!.contents).length).toBeLessThan(5_200);
 });
