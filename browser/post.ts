@@ -20,8 +20,8 @@ export class Post {
   readonly #key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   #endsAt: number | undefined;
   #applied = false;
-  /** True once a replica has answered that has shared streams. */
-  #mayShare = false;
+  /** Those of the kind. Set once a replica has answered that has shared streams. */
+  queries: readonly unknown[] | undefined;
 
   constructor(endpoint: Endpoint, event: unknown, onQueries: (queries: readonly unknown[]) => void) {
     this.#endpoint = endpoint;
@@ -78,7 +78,7 @@ export class Post {
       signal: AbortSignal.timeout(ATTEMPT_MS + holdMs),
     };
     let carried: Response | undefined;
-    const direct = await (holdMs && this.#mayShare
+    const direct = await (holdMs && this.queries
       ? runChannel(this.#endpoint, path, init, ({ data }) => {
           if (!data) return;
           const { status, body } = JSON.parse(data) as CarriedResponse;
@@ -90,7 +90,7 @@ export class Post {
     await check(response, JSON_TYPE);
     const answer = (await response.json()) as Answer;
     if (Array.isArray(answer.queries)) {
-      this.#mayShare = true;
+      this.queries = answer.queries;
       this.#onQueries(answer.queries);
     }
     return answer;

@@ -4,6 +4,7 @@ import type { ProgressUpdate } from '../schemas/custom/page-protocol.ts';
 import type { Plain } from '../schemas/custom/tagged-values.ts';
 import { type Endpoint, endpointOf } from './connection.ts';
 import { RemoteError } from './errors.ts';
+import { methodsOf, type RemoteCalls } from './methods.ts';
 import { REMOTE_ACTOR_OPTIONS, type RemoteActorOptions, warnOfUnknown } from './options.ts';
 import { Post } from './post.ts';
 import {
@@ -60,17 +61,26 @@ const MAX_WAIT_MS = 60_000;
  * @example
  * const booking = remoteActor<typeof Booking>('/actors/bookings/b1');
  * const isPaid = useSelector(booking, (snapshot) => snapshot.matches('paid'));
+ * await remoteActor<typeof Room>('/actors/rooms/lobby').call.post('hello');
  */
 export function remoteActor<Kind extends RemoteKind = RemoteKind>(
   url: string,
   options: RemoteActorOptions = {},
-): RemoteActor<Kind> {
+): RemoteActor<Kind> & RemoteCalls<Kind> {
   warnOfUnknown('remoteActor', options, Object.keys(REMOTE_ACTOR_OPTIONS));
   const endpoint = endpointOf(url, options);
   const turns = new Turns();
   const postOf = (event: unknown) => new Post(endpoint, event, (queries) => turns.exempt(queries));
+  const call = async (type: string, input: unknown) => {
+    const post = postOf({ type, input });
+    const { reply } = await turns.run(() => post.send(() => '/ask'), type);
+    if (post.queries) return post.queries.includes(type) ? reply : (reply as { output?: unknown }).output;
+    const message = 'call needs a kind of defineHandlers, and the headers Accept and Idempotency-Key';
+    throw new RemoteError(0, { code: 'BAD_REQUEST', message, applied: true });
+  };
   return {
     ...snapshots<Kind>(endpoint),
+    call: methodsOf(call) as never,
     async send(event) {
       const post = postOf(event);
       return (await turns.run(() => post.send(() => '/send'))).handled as boolean;
