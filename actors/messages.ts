@@ -71,11 +71,11 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'readlog',
     "Reads a range of the actor's log.",
     '`{ after, before, limit, last, uid }`',
-    '`{ uid, first, last, entries }`',
+    '`{ uid, first, last, entries, droppedAfter, next }`',
   ),
   row(
     'followlog',
-    'With `uid`, waits up to 3 s for an entry after `after`. Without it, waits as long for the actor, and replies ' +
+    'With `uid`, waits up to 3 s for a drop or an entry after `after`. Without it, waits as long for the actor, and replies ' +
       'with `Troupe-Result: pending` if that does not exist.',
     '`{ after, last, uid }`',
     'as for `readlog`',

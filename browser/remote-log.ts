@@ -83,13 +83,20 @@ export function remoteLog<Kind extends RemoteKind = RemoteKind>(
   });
   const loadEarlier = async (count = DEFAULT_COUNT): Promise<void> => {
     if (!held || held.from <= held.first) return;
-    const { from: before, uid } = held;
     // New entries must not push out the oldest meanwhile, or the range would not fit.
     if (count > 0) keep += count;
-    const { from, first, entries } = await read(endpoint, queryOf({ before, last: count, uid }));
-    if (held?.from !== before || held.uid !== uid) return;
-    held = { ...held, from, first, entries: [...entries, ...held.entries] };
-    publish(handle.getSnapshot().connected, handle.getSnapshot().error);
+    const before = held.from;
+    for (let at = before; held?.from === at; ) {
+      const { uid }: PublicLogRange = held;
+      const range = await read(endpoint, queryOf({ before: at, last: count - (before - at), uid }));
+      // After such a drop, the stream replaces all entries.
+      if (held?.from !== at || (range.droppedAfter ?? at) < at - 1) return;
+      if (held.uid !== uid) continue;
+      at = range.from;
+      held = { ...held, from: at, first: range.first, entries: [...range.entries, ...held.entries] };
+      publish(handle.getSnapshot().connected, handle.getSnapshot().error);
+      if (!range.next) return;
+    }
   };
   return { ...handle, loadEarlier };
 }
@@ -98,17 +105,16 @@ function queryOf(fields: object): URLSearchParams {
   return new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== undefined));
 }
 
-/** Drops the entries that the actor has trimmed, and the oldest beyond `keep`. */
+/** Removes the entries that the actor has trimmed or dropped, and the oldest beyond `keep`. */
 function appended(held: PublicLogRange | undefined, range: PublicLogRange, keep: number): PublicLogRange {
-  const earlier = held?.uid === range.uid ? held : undefined;
-  const all = [...(earlier?.entries ?? []), ...range.entries].filter(
-    ({ position }) => position >= range.first,
-  );
+  const { first, from } = range;
+  const earlier = held?.entries.filter(({ position }) => position >= first && position < from) ?? [];
+  const all = [...earlier, ...range.entries];
   const entries = all.slice(-keep);
   return {
     ...range,
     entries,
-    from: entries.length < all.length ? entries[0]!.position : (earlier ?? range).from,
+    from: entries.length < all.length ? entries[0]!.position : Math.min(held?.from ?? from, from),
   };
 }
 

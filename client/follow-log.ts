@@ -1,6 +1,6 @@
 // Follows an actor's log with one waiting request at a time, so a slow follower makes nobody buffer for it.
 
-import { checkedLogQuery, type LogQuery, type LogRange, logGone } from '../messaging/actor-log.ts';
+import { checkedLogQuery, isSameLog, type LogQuery, type LogRange, logGone } from '../messaging/actor-log.ts';
 import { decodeReply, encode, HEADER } from '../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { HOLD_MS, PENDING } from '../messaging/state-wait.ts';
@@ -31,17 +31,31 @@ export async function* followLog(
     refuse('followLog.signal', 'must be an AbortSignal');
   const { signal, release } = combineSignals(requester.signal, given);
   try {
-    // A request without the UID is answered at once if the actor exists.
-    let range = await nextRange(requester, id, first, signal, uid === undefined);
-    if (uid !== undefined && range?.uid !== uid && !signal.aborted) throw logGone(id);
-    for (let isFirst = true; range; isFirst = false) {
-      const next = { uid: range.uid, after: range.entries.at(-1)?.position ?? range.last };
-      if (isFirst || range.entries.length > 0) yield range;
-      range = await nextRange(requester, id, next, signal);
+    let range = await (uid === undefined
+      ? nextRange(requester, id, first, signal, true)
+      : resumedRange(requester, id, { ...first, uid }, signal));
+    for (let next: LogQuery | undefined; range; range = await nextRange(requester, id, next, signal)) {
+      const hasNews = range.uid !== next?.uid || range.entries.length > 0;
+      next = { uid: range.uid, after: range.entries.at(-1)?.position ?? range.last };
+      if (hasNews) yield range;
     }
   } finally {
     release();
   }
+}
+
+/** A request with the UID is answered at once only if the log has changed, and one without it if the actor exists. */
+async function resumedRange(
+  requester: Requester,
+  id: ActorId,
+  { uid, ...start }: LogQuery & { readonly uid: string },
+  signal: AbortSignal,
+): Promise<LogRange | undefined> {
+  const end = await nextRange(requester, id, { last: 0 }, signal);
+  if (signal.aborted) return undefined;
+  if (!end || !isSameLog(end.uid, uid)) throw logGone(id);
+  if (end.uid === uid && end.last === (start.after ?? 0)) return end;
+  return nextRange(requester, id, { ...start, uid }, signal);
 }
 
 async function nextRange(

@@ -117,14 +117,15 @@ export class ActorRef<
     return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
   }
 
-  /** Reads committed entries of the actor's log. It needs no service. Errors: `NOT_FOUND`, `GONE`. */
+  /** Reads a range of the actor's log; its `next` reads the rest. It needs no service. Errors: `NOT_FOUND`, `GONE`. */
   async readLog(query?: LogQuery): Promise<LogRange<LogEntryOf<Own>>> {
     return (await this.#rawClient.ask('readlog', this.id, { body: checkedLogQuery(query) })).value as never;
   }
 
   /**
    * Yields a first range as soon as the actor exists, and then each later entry once and in order, unless it is trimmed
-   * first. It continues after an outage. Errors: `GONE` if the actor is deleted, or the store goes back.
+   * first. A range with `droppedAfter` takes entries back. It continues after an outage.
+   * Errors: `GONE` if the actor is deleted, or the store goes back.
    */
   followLog(options?: FollowLogOptions): AsyncGenerator<LogRange<LogEntryOf<Own>>> {
     return followLog(this.#rawClient.requester, this.id, options) as never;

@@ -16,19 +16,23 @@ export interface LogQuery {
   readonly limit?: number;
   /** At most this many of them, up to the newest. */
   readonly last?: number;
-  /** Fail with `GONE` unless the log still has this UID. */
+  /** That of the last range, to get `droppedAfter`. The read fails with `GONE` if that log has ended. */
   readonly uid?: string;
 }
 
-/** Consecutive entries, oldest first. A range ends early at about 256 KiB. */
+/** Consecutive entries, oldest first. A range has at most 1,000 entries and about 256 KiB. */
 export interface LogRange<Entry = unknown> {
-  /** The UID of the log. It changes if the actor is created again, or the store goes back. */
+  /** The UID of the log. It changes if the actor is created again, the store goes back, or entries are dropped. */
   readonly uid: string;
   /** The oldest position of the log that is not trimmed. */
   readonly first: number;
   /** The newest position of the log; 0 before the first append. */
   readonly last: number;
   readonly entries: readonly { readonly position: number; readonly value: Entry }[];
+  /** Since the query's `uid`, the log has dropped the entries after this position. Discard them, then add `entries`. */
+  readonly droppedAfter?: number;
+  /** Set if the range has fewer entries than the query selects. It is the query for the others. */
+  readonly next?: LogQuery;
 }
 
 /** Gives the type of a kind's objects that of its entries. The field has no value. */
@@ -50,6 +54,39 @@ const QUERIES = {
   readLog: fields<LogQuery>({ ...START, before: logPosition, limit: count }),
   followLog: fields<typeof START>(START),
 };
+
+/**
+ * A store that has gone back gives the positions of lost entries to others, and so does a drop. So the UID of a log has
+ * the store's epoch, and its generation, which is the number of drops.
+ */
+export function logUid(actorUid: string, epoch: number, generation: number): string {
+  return `${actorUid}${epoch ? `_${epoch}` : ''}${generation ? `_g${generation}` : ''}`;
+}
+
+const GENERATION = /_g(\d+)$/;
+
+export function actorUidOf({ uid }: LogQuery): string | undefined {
+  return uid?.split('_')[0];
+}
+
+export function generationOf(uid: string): number {
+  return Number(GENERATION.exec(uid)?.[1] ?? 0);
+}
+
+/** True if the UIDs differ at most in their generation. */
+export function isSameLog(one: string, other: string): boolean {
+  return one.replace(GENERATION, '') === other.replace(GENERATION, '');
+}
+
+/** A follower only goes forward. So if its `last` entries do not fit in one range, it starts with the oldest of them. */
+export async function readForward<Range extends LogRange | undefined>(
+  query: LogQuery,
+  read: (query: LogQuery) => Promise<Range>,
+): Promise<Range> {
+  const range = await read(query);
+  if (query.last === undefined || !range?.next) return range;
+  return read({ after: Math.max(query.after ?? 0, range.last - query.last), uid: query.uid ?? range.uid });
+}
 
 export function logGone(id: ActorId): TroupeError {
   return new TroupeError(

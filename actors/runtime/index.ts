@@ -89,8 +89,17 @@ export {
   lastPaged,
   writePages,
 } from './store/log-pages.ts';
-export { actorUidOf, readLog } from './store/log-reader.ts';
+export { readLog } from './store/log-reader.ts';
 export { lastRemovable, removeLog, removePages, removePagesOf } from './store/log-removal.ts';
+export {
+  type LogPage,
+  positionsOf,
+  type StoredLog,
+  slotIn,
+  slotsOf,
+  withFirst,
+  withLast,
+} from './store/log-runs.ts';
 export { objectBucket } from './store/object-bucket.ts';
 export { isLogKey, ownerOfPage, PAGES, pageKindOf } from './store/pages.ts';
 export {
@@ -121,7 +130,6 @@ export {
   isErasure,
   isPending,
   type LoadedRecord,
-  type LogPage,
   type NewMessage,
   type ObjectIn,
   type OutboxMessage,
@@ -134,7 +142,6 @@ export {
   recordIn,
   type StoredCauses,
   type StoredChild,
-  type StoredLog,
   type StoredMachine,
   type StoredOutbox,
   type StoredSnapshot,

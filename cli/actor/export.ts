@@ -110,12 +110,10 @@ async function* logLines(client: Client, kind: Kind, { record }: StoredActor): A
   const id = idOf(record.object);
   try {
     let range = await actor.readLog();
-    const { uid, last } = range;
-    while (range.entries.length > 0) {
+    for (const before = range.last + 1; ; range = await actor.readLog({ ...range.next, before })) {
+      if (range.droppedAfter !== undefined) yield { id, namespace, droppedAfter: range.droppedAfter };
       for (const { position, value } of range.entries) yield { id, namespace, position, value };
-      const after = range.entries.at(-1)!.position;
-      if (after >= last) return;
-      range = await actor.readLog({ after, before: last + 1, uid });
+      if (!range.next) return;
     }
   } catch (error) {
     // The actor was deleted meanwhile.

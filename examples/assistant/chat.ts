@@ -35,7 +35,12 @@ const Messages = defineLog<Message>();
 
 const answer = fromPromise<{ text: string; mail?: Mail }>(async ({ self, signal }) => {
   const progress = progressOf(self, 'answer');
-  const { entries } = await Messages.read(self, { last: 20 });
+  let range = await Messages.read(self, { last: 20 });
+  const entries = [...range.entries];
+  while (range.next) {
+    range = await Messages.read(self, range.next);
+    entries.unshift(...range.entries);
+  }
   const messages = entries.map(({ value }) => value);
   for await (const piece of complete(messages, signal)) {
     if (typeof piece !== 'string') return { text: progress.text, mail: piece };

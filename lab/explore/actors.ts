@@ -8,7 +8,13 @@ import {
   withNewFields,
 } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
-import { type ActorRecord, inNewestVersion } from '../../actors/runtime/index.ts';
+import {
+  type ActorRecord,
+  EMPTY_LOG,
+  inNewestVersion,
+  positionsOf,
+  slotsOf,
+} from '../../actors/runtime/index.ts';
 import { isActive, stateLabel } from '../../dashboard/model/states.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
@@ -57,6 +63,21 @@ function appendedAfter(before: TrackedActor | undefined, { object, actor }: Acto
   for (const { first, entries } of actor.outgoing?.log?.tail ?? [])
     for (const [index, entry] of entries.entries()) all[first - 1 + index] = entry;
   return all;
+}
+
+const logOf = (actor?: TrackedActor) => actor?.record.actor.outgoing?.log ?? EMPTY_LOG;
+
+function logChanges(before: TrackedActor | undefined, actor: TrackedActor): string[] {
+  const known = before?.appended.length ?? 0;
+  const log = logOf(actor);
+  const added = (entry: unknown) => `log += ${show(entry)}`;
+  if (!log.positions) return actor.appended.slice(known).map(added);
+  const slots = slotsOf(log, actor.appended).filter((slot) => slot > known);
+  const dropped = positionsOf(logOf(before)).last + slots.length - positionsOf(log).last;
+  return [
+    ...(dropped > 0 ? [`log -= ${dropped} newest`] : []),
+    ...slots.map((slot) => added(actor.appended[slot - 1])),
+  ];
 }
 
 export class Actors {
@@ -132,7 +153,7 @@ export class Actors {
     const context = layout.readContext(
       handlers ? withNewFields(stored as HandlersContext, handlers.initial) : stored,
     );
-    const log = actor.appended.slice((actor.record.actor.outgoing?.log?.first ?? 1) - 1);
+    const log = slotsOf(logOf(actor), actor.appended).map((slot) => actor.appended[slot - 1]);
     this.#views.set(actor, { id: actor.id, value, context, log, matches: (state) => isActive(state, value) });
     return this.#views.get(actor)!;
   }
@@ -290,7 +311,7 @@ export class Actors {
     const changes = [
       ...(from === to || actor.definition.handlers ? [] : [`${from} → ${to}`.trim()]),
       ...fields,
-      ...actor.appended.slice(before?.appended.length).map((entry) => `log += ${show(entry)}`),
+      ...logChanges(before, actor),
     ].join(', ');
     const cause = edges.map(({ trigger }) => trigger).join(', ');
     return cause || changes ? `  ${actor.label}${cause && ` on ${cause}`}${changes && `: ${changes}`}` : '';

@@ -187,7 +187,8 @@ function digestOf({ actors, work, clients, steps }: Run): string {
     if (isUnchanged && pending + appended.length === 0) return [];
     const children = Object.values(machine?.actors ?? {});
     const state = handlers ? Reflect.get(context as object, 'state') : [context, children, machine?.history];
-    return [JSON.stringify([label, value, state, record.object.spec, appended, pending])];
+    const log = outgoing?.log?.positions ? [appended, outgoing.log.positions] : appended;
+    return [JSON.stringify([label, value, state, record.object.spec, log, pending])];
   };
   const isBusy = work.jobs.size + clients.pending > 0;
   return sha256(

@@ -1,7 +1,13 @@
 // Reads and follows the public entries of an actor's log. The followers of an actor share one tail. One that has fallen
 // behind it reads the store from its own position, so at most one range waits for a slow reader.
 import { followLog } from '../../client/follow-log.ts';
-import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
+import {
+  generationOf,
+  isSameLog,
+  type LogQuery,
+  type LogRange,
+  readForward,
+} from '../../messaging/actor-log.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
 import type { PublicLogRange } from '../../schemas/custom/page-protocol.ts';
 import { plainJson } from '../../schemas/custom/tagged-values.ts';
@@ -15,15 +21,18 @@ const NO_LOG: LogRange = { uid: '', first: 1, last: 0, entries: [] };
 
 /** An actor that does not exist has an empty log. Errors: `GONE`, `UNAVAILABLE`, and what `publicLog` throws. */
 export async function readPublicLog(
-  { client }: Services,
+  services: Services,
   target: Target,
   query: LogQuery,
 ): Promise<PublicLogRange> {
-  const range = await client.raw.ask('readlog', target.id, { body: query }).then(
+  return publicRange(target, await storedRange(services, target, query), query.before);
+}
+
+function storedRange({ client }: Services, target: Target, query: LogQuery): Promise<LogRange> {
+  return client.raw.ask('readlog', target.id, { body: query }).then(
     ({ value }) => value as LogRange,
     (error: unknown) => (hasCode(error, 'NOT_FOUND') ? NO_LOG : Promise.reject(error)),
   );
-  return publicRange(target, range, query.before);
 }
 
 function publicRange(
@@ -31,20 +40,25 @@ function publicRange(
   range: LogRange,
   before = Number.POSITIVE_INFINITY,
 ): PublicLogRange {
-  const { uid, first, last } = range;
+  const { uid, first, last, droppedAfter, next } = range;
   const through = range.entries.at(-1)?.position ?? Math.max(0, Math.min(last, before - 1));
   const entries = range.entries
     .map(({ position, value }) => ({ position, value: plainJson(definition.publicLog!(value)) }))
     .filter(({ value }) => value !== undefined);
-  return { uid, first, last, from: range.entries[0]?.position ?? through + 1, through, entries };
+  const from = range.entries[0]?.position ?? through + 1;
+  return { uid, first, last, from, through, entries, droppedAfter, next };
 }
 
 function messageOf(range: PublicLogRange): string {
   return `id: ${range.through}:${range.uid}\ndata: ${JSON.stringify(range)}\n\n`;
 }
 
+type Position = Pick<PublicLogRange, 'uid' | 'through' | 'last'>;
+
 export class LogTail {
   newest: { readonly range: PublicLogRange; readonly message: string } | undefined;
+  /** A reader that is here continues with `newest`. */
+  previous: Position | undefined;
   hasEnded = false;
   readonly #closed = new AbortController();
 
@@ -53,6 +67,7 @@ export class LogTail {
       const start = { last: 0, signal: this.#closed.signal };
       for await (const stored of followLog(client.raw.requester, target.id, start)) {
         const range = publicRange(target, stored);
+        this.previous = this.newest?.range;
         this.newest = { range, message: messageOf(range) };
         onChange();
       }
@@ -77,7 +92,7 @@ export class LogChannel implements Channel {
   readonly #isAllowed: () => Promise<boolean>;
   #tail!: LogTail;
   /** Of the last range that the reader has, or that waits for it. */
-  #position = { uid: '', through: 0, last: 0 };
+  #position: Position = { uid: '', through: 0, last: 0 };
   #waiting: string[] = [];
   #isReading = false;
 
@@ -104,10 +119,11 @@ export class LogChannel implements Channel {
   #advance(): void {
     const { uid, through, last } = this.#position;
     const { range, message } = this.#tail.newest ?? {};
+    const { previous } = this.#tail;
     // The reader is not authorized for another actor with the ID.
-    if (uid && range && range.uid !== uid) this.#outlet.end();
-    else if (uid && range?.from === through + 1 && range.through > through) this.#hold(range, message!);
-    else if (through < Math.max(last, range?.last ?? 0))
+    if (uid && range && !isSameLog(range.uid, uid)) this.#outlet.end();
+    else if (previous?.uid === uid && previous.through === through) this.#hold(range!, message!);
+    else if (through < last || (range && isBehind(this.#position, range)))
       this.#catchUp(uid || range!.uid).then(this.#outlet.wake, (error: unknown) => {
         this.#services.logFailure(error);
         this.#outlet.end();
@@ -122,8 +138,10 @@ export class LogChannel implements Channel {
   }
 
   async #read(query: LogQuery): Promise<void> {
-    const range = await readPublicLog(this.#services, this.#target, query);
-    if (range.last < (query.after ?? 0)) throw new TroupeError('GONE', `the log ends at ${range.last}`);
+    const stored = await readForward(query, (one) => storedRange(this.#services, this.#target, one));
+    const range = publicRange(this.#target, stored);
+    if (range.last < (range.droppedAfter ?? query.after ?? 0))
+      throw new TroupeError('GONE', `the log ends at ${range.last}`);
     this.#isReading = false;
     this.#hold(range, messageOf(range));
   }
@@ -132,4 +150,8 @@ export class LogChannel implements Channel {
     this.#position = { uid, through, last };
     this.#waiting = [message];
   }
+}
+
+function isBehind({ uid, through }: Position, end: Position): boolean {
+  return (generationOf(uid) - generationOf(end.uid) || through - end.last) < 0;
 }

@@ -39,20 +39,28 @@ const COUNT = { ...POSITION, maximum: MAX_RANGE_ENTRIES };
 const LOG_START = [
   parameter('query', 'after', POSITION, 'Only entries after this position'),
   parameter('query', 'last', COUNT, 'At most this many entries, up to the newest'),
-  parameter('query', 'uid', STRING, 'Fails with 410 unless the log has this UID'),
+  parameter('query', 'uid', STRING, 'The UID of the last range. Fails with 410 if that log has ended'),
 ];
 const LOG_END = [
   parameter('query', 'before', POSITION, 'Only entries before this position'),
   parameter('query', 'limit', COUNT, 'At most this many entries, from the oldest'),
 ];
-const LOG_RANGE = object({
-  uid: STRING,
-  first: POSITION,
-  last: POSITION,
-  from: POSITION,
-  through: POSITION,
-  entries: { type: 'array', items: object({ position: POSITION, value: {} }) },
-});
+const LOG_RANGE = object(
+  {
+    uid: STRING,
+    first: POSITION,
+    last: POSITION,
+    from: POSITION,
+    through: POSITION,
+    entries: { type: 'array', items: object({ position: POSITION, value: {} }) },
+    droppedAfter: {
+      ...POSITION,
+      description: 'The log has dropped the entries after this position since `uid`',
+    },
+    next: { type: 'object', description: 'The parameters that read the selected entries that did not fit' },
+  },
+  ['uid', 'first', 'last', 'from', 'through', 'entries'],
+);
 
 export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): object {
   const refused = { ...BOOLEAN, description: 'The actor has refused the event, and `message` is its reason' };

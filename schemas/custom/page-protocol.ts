@@ -23,7 +23,7 @@ export interface ProgressUpdate {
 
 /** Consecutive entries of a log, without those that `publicLog` hides. */
 export interface PublicLogRange<Entry = unknown> {
-  /** Of the actor, or empty if it does not exist. */
+  /** Of the log, or empty if the actor does not exist. */
   readonly uid: string;
   /** The positions of the oldest and the newest entry of the whole log. */
   readonly first: number;
@@ -32,6 +32,10 @@ export interface PublicLogRange<Entry = unknown> {
   readonly from: number;
   readonly through: number;
   readonly entries: readonly { readonly position: number; readonly value: Entry }[];
+  /** The reader must first discard its entries after this position. */
+  readonly droppedAfter?: number;
+  /** The parameters that read the selected entries that did not fit. */
+  readonly next?: object;
 }
 
 /** The one message of a call's channel: the response that its request would have got. */

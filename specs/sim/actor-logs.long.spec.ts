@@ -1,11 +1,13 @@
 // Callers append to logs and trim them, while replicas crash, and messages and writes are lost or arrive late. Readers
-// and followers get each entry once and in the same order, and a deletion leaves no page.
+// and followers get each entry once and in the same order, and a deletion leaves no page. Other logs also drop
+// entries, and their followers end with the entries of a model.
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { LogWriter } from '../../actors/machines/log/log-writer.ts';
 import { isLogKey } from '../../actors/runtime/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { KernelWorld } from '../support/kernel-world.ts';
 import { Journal, Room } from '../support/log-kinds.ts';
+import { LogCopy, LogModel } from '../support/log-model.ts';
 
 const SEEDS = process.env.SEED
   ? [Number(process.env.SEED)]
@@ -41,7 +43,7 @@ async function simulate(seed: number) {
     onMessage: (_from, _to, subject) =>
       /\.(api|mail)\./.test(subject) && random.next() < 0.03 ? 'drop' : 'deliver',
     onWrite: (_client, _bucket, key) => {
-      const draw = isLogKey(key) ? random.next() / 5 : key.endsWith('.default.a') ? random.next() : 1;
+      const draw = isLogKey(key) ? random.next() / 5 : /\.default\.[abc]$/.test(key) ? random.next() : 1;
       return draw < 0.02 ? 'loseReply' : draw < 0.04 ? 'loseRequest' : { delayMs: draw < 0.05 ? 3_000 : 3 };
     },
   };
@@ -74,6 +76,28 @@ async function simulate(seed: number) {
       await clock.sleep(random.below(1_000));
     }
   };
+  const edit = async (actor: any, type: string) => {
+    const model = new LogModel();
+    const [live, resumed] = [new LogCopy(), new LogCopy()];
+    const follow = async () => {
+      for await (const range of actor.followLog()) live.add(range);
+    };
+    const end = follow().catch(({ code }) => code);
+    for (let at = 0; at < 40; at++) {
+      const event = { type, input: model.edit(random) };
+      await insist(() => actor.ask(event, { requestId: `edit-${at}` }));
+      if (random.below(5) === 0) {
+        resumed.add((await actor.followLog(resumed.query).next()).value);
+        expect(resumed.entries).toEqual(model.entries);
+      }
+      await clock.sleep(random.below(1_000));
+    }
+    return { actor, model, live, end };
+  };
+  const edited = Promise.all([
+    edit(reader.actor(Room, 'b'), 'edit'),
+    edit(reader.actor(Journal, 'b'), 'edit'),
+  ]);
   const replace = async () => {
     for (let round = 0; round < 4; round++) {
       await clock.sleep(random.below(10_000));
@@ -81,7 +105,7 @@ async function simulate(seed: number) {
       replicas.push(await insist(serve));
     }
   };
-  await clock.until(Promise.all([replace(), ...[0, 1, 2, 3, 4, 5].map(call)]), 3_600_000);
+  await clock.until(Promise.all([edited, replace(), ...[0, 1, 2, 3, 4, 5].map(call)]), 3_600_000);
   world.network.faults = {};
   await clock.advance(15_000);
   for (const { actor, followed, sent, end } of logs) {
@@ -89,6 +113,11 @@ async function simulate(seed: number) {
     expect(followed.map(({ value }: any) => value).sort()).toEqual(sent.sort());
     expect(entries).toEqual(followed.slice(first - 1));
     await clock.until<unknown>(actor.delete());
+    expect(await clock.until(end)).toBe('GONE');
+  }
+  for (const { actor, model, live, end } of await edited) {
+    expect(live.entries).toEqual(model.entries);
+    await clock.until(actor.delete());
     expect(await clock.until(end)).toBe('GONE');
   }
   await clock.advance(1_000);

@@ -1,12 +1,20 @@
 // A machine and a kind of handlers that keep a log.
 import { assign, enqueueActions, fromPromise, setup } from 'xstate';
-import { defineHandlers, defineKind, defineLog, refuse } from '../../library/actors/index.ts';
+import {
+  defineHandlers,
+  defineKind,
+  defineLog,
+  type HandlerScope,
+  refuse,
+} from '../../library/actors/index.ts';
+import type { Edit } from './log-model.ts';
 
 export const Lines = defineLog<string>();
 
 type RoomEvent =
   | { type: 'post'; lines: string[] }
   | { type: 'trim'; how: { keep: number } | { through: number } }
+  | { type: 'edit'; input: Edit[] }
   | { type: 'veto' }
   | { type: 'quote'; last: number };
 
@@ -34,6 +42,14 @@ export const Room = defineKind({
         ],
       },
       trim: { actions: Lines.trim(({ event }) => event.how) },
+      edit: {
+        actions: enqueueActions(({ event, enqueue }) => {
+          for (const edit of event.input) {
+            if (typeof edit === 'string') enqueue(Lines.append(edit));
+            else enqueue(Lines.trim(edit));
+          }
+        }),
+      },
       veto: { actions: [Lines.append('vetoed'), refuse('no')] },
     },
     states: {
@@ -49,6 +65,16 @@ export const Room = defineKind({
   }),
 });
 
+export function editLog(
+  { log }: { log: Omit<HandlerScope<object, string>['log'], 'read'> },
+  edits: Edit[],
+): void {
+  for (const edit of edits) {
+    if (typeof edit === 'string') log.append(edit);
+    else log.trim(edit);
+  }
+}
+
 export const Journal = defineHandlers({
   kind: 'Journal',
   state: { posts: 0 },
@@ -58,6 +84,7 @@ export const Journal = defineHandlers({
       log.append(...lines);
       state.posts += lines.length;
     },
+    edit: editLog,
     keep: ({ log }, keep: number) => log.trim({ keep }),
     newest: async ({ log }) => (await log.read({ last: 1 })).entries[0]?.value.trim(),
     relay({ log, send, id }, line: string) {

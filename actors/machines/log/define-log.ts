@@ -16,7 +16,7 @@ export interface Log<Entry> {
   append<C extends MachineContext, X extends EventObject, P extends Params, E extends EventObject>(
     entry: ValueOr<Entry, C, X, E, P>,
   ): Action<C, X, E, P>;
-  /** An action that removes the oldest entries. The others keep their positions. */
+  /** An action that removes the oldest or the newest entries. The others keep their positions. */
   trim<C extends MachineContext, X extends EventObject, P extends Params, E extends EventObject>(
     options: ValueOr<LogTrim, C, X, E, P>,
   ): Action<C, X, E, P>;

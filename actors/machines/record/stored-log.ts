@@ -3,7 +3,14 @@
 import { logPosition } from '../../../messaging/actor-log.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { checkDefinition, fields } from '../../../schemas/options.ts';
-import { LOG_BLOCK, lastOfPage, type StoredLog } from '../../runtime/index.ts';
+import {
+  LOG_BLOCK,
+  lastOfPage,
+  positionsOf,
+  type StoredLog,
+  withFirst,
+  withLast,
+} from '../../runtime/index.ts';
 import { bytesOf } from './stored-outbox.ts';
 
 /** Each commit writes the open page again. A smaller one would save little, and need more keys and reads. */
@@ -15,10 +22,18 @@ export const MAX_WAITING_BYTES = 128 * 1024;
 
 export class AppendTooLarge extends RangeError {}
 
-/** Removes all but the newest `keep` entries, or those up to and including the position `through`. */
-export type LogTrim = { readonly keep: number } | { readonly through: number };
+/**
+ * Removes the oldest entries: all but `keep`, or those up to and including the position `through`. Or drops the newest:
+ * the count `newest`, or those after the position `after`. The next entries take the positions of dropped ones.
+ */
+export type LogTrim =
+  | { readonly keep: number }
+  | { readonly through: number }
+  | { readonly newest: number }
+  | { readonly after: number };
 
-export type LogChange = { readonly entry: unknown; readonly bytes: number } | LogTrim;
+type LogAppend = { readonly entry: unknown; readonly bytes: number };
+export type LogChange = LogAppend | LogTrim;
 
 /** The last positions whose pages the owner has written and removed. */
 export interface LogProgress {
@@ -26,10 +41,15 @@ export interface LogProgress {
   readonly removed: number;
 }
 
-const TRIM = fields<{ keep: number; through: number }>({ keep: logPosition, through: logPosition });
+const TRIM = fields<{ keep: number; through: number; newest: number; after: number }>({
+  keep: logPosition,
+  through: logPosition,
+  newest: logPosition,
+  after: logPosition,
+});
 
 /** Copies the entry. Throws if it is not JSON. */
-export function appending(value: unknown): LogChange {
+export function appending(value: unknown): LogAppend {
   const entry = plainJson(value);
   if (entry === undefined) throw new TypeError(`an entry of a log must be JSON, not ${typeof value}`);
   return { entry, bytes: bytesOf(entry) + 1 };
@@ -38,10 +58,13 @@ export function appending(value: unknown): LogChange {
 /** Throws if the options are invalid. */
 export function trimming(options: LogTrim): LogChange {
   checkDefinition(TRIM, options, 'trim', (message) => new TypeError(message));
-  const { keep, through } = options as { keep?: number; through?: number };
-  if ((keep === undefined) === (through === undefined))
-    throw new TypeError('trim takes either keep or through');
-  return keep === undefined ? { through: through! } : { keep };
+  const given = options as Partial<Record<string, number>>;
+  const [name, ...others] = Object.keys(TRIM.fields).filter((one) => given[one] !== undefined);
+  if (!name || others.length > 0)
+    throw new TypeError(
+      'trim takes one option: either keep or through for the oldest entries, or newest or after',
+    );
+  return { [name]: given[name] } as LogTrim;
 }
 
 export function appendedBytes(changes: readonly LogChange[]): number {
@@ -55,24 +78,29 @@ export function checkAppendedBytes(bytes: number): void {
     );
 }
 
-export function withChanges(log: StoredLog, changes: readonly LogChange[]): StoredLog {
-  let { first, last } = log;
-  const tail = [...log.tail];
+export function withChanges(before: StoredLog, changes: readonly LogChange[]): StoredLog {
+  const tail = [...before.tail];
+  let log: StoredLog = { ...before, tail };
+  const append = ({ entry, bytes }: LogAppend) => {
+    const last = log.last + 1;
+    const open =
+      tail.length > 0 && !tail.at(-1)!.isFull ? tail.pop()! : { first: last, bytes: 0, entries: [] };
+    const page = { first: open.first, bytes: open.bytes + bytes, entries: [...open.entries, entry] };
+    tail.push(page.bytes >= PAGE_BYTES || last % LOG_BLOCK === 0 ? { ...page, isFull: true } : page);
+    log = { ...log, last };
+  };
+  const dropAfter = (position: number) => {
+    const dropped = withLast(log, position);
+    log = dropped.log;
+    for (const parts of dropped.parts) append(appending(parts));
+  };
   for (const change of changes) {
-    if ('entry' in change) {
-      last += 1;
-      const open =
-        tail.length > 0 && !tail.at(-1)!.isFull ? tail.pop()! : { first: last, bytes: 0, entries: [] };
-      const page = {
-        first: open.first,
-        bytes: open.bytes + change.bytes,
-        entries: [...open.entries, change.entry],
-      };
-      tail.push(page.bytes >= PAGE_BYTES || last % LOG_BLOCK === 0 ? { ...page, isFull: true } : page);
-    } else
-      first = Math.max(first, 1 + ('keep' in change ? last - change.keep : Math.min(change.through, last)));
+    if ('entry' in change) append(change);
+    else if ('keep' in change) log = withFirst(log, positionsOf(log).last - change.keep + 1);
+    else if ('through' in change) log = withFirst(log, Math.min(change.through, positionsOf(log).last) + 1);
+    else dropAfter('after' in change ? change.after : positionsOf(log).last - change.newest);
   }
-  return { ...log, first, last, tail };
+  return log;
 }
 
 /** Drops the pages that are written. */

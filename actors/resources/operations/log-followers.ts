@@ -1,6 +1,6 @@
 // The requests that wait for the next entry of one activation's log. Each is held for at most `HOLD_MS`.
 
-import type { LogQuery } from '../../../messaging/actor-log.ts';
+import { actorUidOf, generationOf, type LogQuery } from '../../../messaging/actor-log.ts';
 import { HOLD_MS } from '../../../messaging/state-wait.ts';
 import { busyError } from '../../../schemas/errors.ts';
 import { type DurableOwner, READ } from '../../machines/index.ts';
@@ -13,14 +13,17 @@ import {
   committedLog,
   HeldMessages,
   lastOfPage,
+  positionsOf,
+  slotIn,
 } from '../../runtime/index.ts';
 
 /**
  * Without `uid`, it waits for the actor's creation. The reply has the `uid` and the `log` of
  * the last commit, without the entries that the follower has.
  */
-export function followEvent({ uid, after }: LogQuery): ActorEvent {
-  return { type: READ, followsLog: true, uid, after };
+export function followEvent(query: LogQuery): ActorEvent {
+  const generation = generationOf(query.uid ?? '') || undefined;
+  return { type: READ, followsLog: true, uid: actorUidOf(query), after: query.after ?? 0, generation };
 }
 
 /** A service may read the objects that it sends to, but not their logs. */
@@ -64,18 +67,21 @@ export class LogFollowers {
     this.held.close(() => actorMovedError(this.owner.actor.key));
   }
 
-  private hasNews({ event: { uid, after = 0 } }: ActorMessage): boolean {
+  private hasNews({ event: { uid, after = 0, generation = 0 } }: ActorMessage): boolean {
     const current = this.record && committedLog(this.owner.actor.id, this.record);
-    return current?.uid !== uid || (current?.log.last ?? 0) !== after;
+    const end = current ? positionsOf(current.log) : { last: 0, generation: 0 };
+    return current?.uid !== uid || end.last !== after || end.generation !== generation;
   }
 
   private answer(message: ActorMessage): void {
     this.held.answer(message, this.replyTo(message.event as LogQuery));
   }
 
-  private replyTo({ after = 0 }: LogQuery): ActorReply {
+  private replyTo({ after: position = 0 }: LogQuery): ActorReply {
     if (!this.record) return { ok: true, value: {} };
     const { uid, log } = committedLog(this.owner.actor.id, this.record);
+    const newest = positionsOf(log).runs.at(-1)!;
+    const after = position + 1 >= newest.position ? slotIn(newest, position) : 0;
     const tail = log.tail.flatMap((page) => {
       const known = Math.max(0, after + 1 - page.first);
       return lastOfPage(page) > after

@@ -1,4 +1,5 @@
 // The pages (pages.ts) of actors' logs. A key has a digest of the actor's UID, and the position of the first entry.
+// Pages, their writer and their removal count dropped entries too: their positions are slots (log-runs.ts).
 //
 // A page is committed in the actor's record before it is written to its key, and never changes. So a former owner can
 // only write the same bytes, and none over a tombstone. No page crosses the end of a block of positions, so a reader
@@ -13,9 +14,10 @@ import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
+import type { LogPage, StoredLog } from './log-runs.ts';
 import { createPage, groupPlural, LOG_PREFIX, pageIn, pageRecord, readPage } from './pages.ts';
 import { readPlainRecord, writePlainRecord } from './plain-records.ts';
-import { type ActorRecord, type LogPage, recordIn, type StoredLog } from './record.ts';
+import { type ActorRecord, recordIn } from './record.ts';
 
 /** Part of the stored format. */
 export const LOG_BLOCK = 16;

@@ -1,11 +1,28 @@
 // Reads a range of an actor's log from its record and its pages. The cost depends on the range, not on the log.
 
-import { type LogQuery, type LogRange, logGone, MAX_RANGE_ENTRIES } from '../../../messaging/actor-log.ts';
+import {
+  generationOf,
+  isSameLog,
+  type LogQuery,
+  type LogRange,
+  logGone,
+  logUid,
+  MAX_RANGE_ENTRIES,
+} from '../../../messaging/actor-log.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { EpochBucket } from './epoch.ts';
-import { blocksOf, type CommittedLog, currentLog, LOG_BLOCK, lastPaged, readBlock } from './log-pages.ts';
+import {
+  blockStart,
+  blocksOf,
+  type CommittedLog,
+  currentLog,
+  LOG_BLOCK,
+  lastPaged,
+  readBlock,
+} from './log-pages.ts';
+import { positionsOf, type Run, runAt, slotIn } from './log-runs.ts';
 import { PARALLEL_PAGES } from './pages.ts';
 
 const MAX_RANGE_BYTES = 256 * 1024;
@@ -18,71 +35,131 @@ interface LogSource {
   readonly world: World;
 }
 
-/** A store that has gone back gives the positions of lost entries to others, so a log has a new UID in each epoch. */
-function logUid({ bucket, view }: LogSource, actorUid: string): string {
-  const epoch = Math.max(view.epoch, bucket.epoch?.revision ?? 0);
-  return epoch === 0 ? actorUid : `${actorUid}_${epoch}`;
+class MissingSlot extends Error {
+  readonly slot: number;
+
+  constructor(slot: number) {
+    super();
+    this.slot = slot;
+  }
 }
 
-export function actorUidOf({ uid }: LogQuery): string | undefined {
-  return uid?.split('_')[0];
-}
-
-/** Errors: `GONE` if the log has another UID; `INTERNAL` if the store has lost a page; those of the store. */
+/** Errors: `GONE` if the UID is of another log; `INTERNAL` if the store has lost a page; those of the store. */
 export async function readLog(host: LogSource, of: CommittedLog, query: LogQuery): Promise<LogRange> {
-  const { id, log } = of;
-  const uid = logUid(host, of.uid);
-  if ((query.uid ?? uid) !== uid) throw logGone(id);
-  const maxBytes = Math.min(MAX_RANGE_BYTES, host.world.bus.maxPayloadBytes / 4);
-  const found = await readEntries(host.bucket, of, query, maxBytes);
-  if (typeof found !== 'number') return { uid, first: log.first, last: log.last, entries: found };
-  const current = await currentLog(host.bucket, id);
-  if (current?.uid !== of.uid) throw logGone(id);
-  if (current.log.first > found) return readLog(host, current, query);
-  throw new TroupeError('INTERNAL', `the store has lost entry ${found} of the log of "${keyOf(id)}"`);
+  try {
+    return await readRange(host, of, query);
+  } catch (error) {
+    if (!(error instanceof MissingSlot)) throw error;
+    const current = await currentLog(host.bucket, of.id);
+    if (current?.uid !== of.uid) throw logGone(of.id);
+    if (current.log.first > error.slot) return readLog(host, current, query);
+    throw new TroupeError(
+      'INTERNAL',
+      `the store has lost entry ${error.slot} of the log of "${keyOf(of.id)}"`,
+    );
+  }
 }
 
-/** Resolves to copies of the entries, or to a position whose page is missing. */
-async function readEntries(
-  bucket: Bucket,
+async function readRange(
+  { bucket, view, world }: LogSource,
   of: CommittedLog,
-  { after = 0, before = Infinity, limit = MAX_RANGE_ENTRIES, last }: LogQuery,
-  maxBytes: number,
-): Promise<Entries | number> {
-  let [from, to] = [Math.max(of.log.first, after + 1), Math.min(of.log.last, before - 1)];
-  if (last === undefined) to = Math.min(to, from + limit - 1);
-  else from = Math.max(from, to - last + 1);
-  const directed = <T>(items: T[]) => (last === undefined ? items : items.reverse());
-  const blocks = directed(blocksOf(from, to));
-  const entries: Entries = [];
-  let bytes = 0;
-  // The size of the entries is not known yet, so the first reads are few.
-  for (let width = 1; blocks.length > 0; width = Math.min(2 * width, PARALLEL_PAGES)) {
-    const reads = blocks.splice(0, width).map((start) => entriesOfBlock(bucket, of, start, from, to));
-    for (const { position, value } of (await Promise.all(reads)).flatMap(directed)) {
-      if (value === undefined) return position;
-      const text = JSON.stringify({ position, value });
-      bytes += Buffer.byteLength(text);
-      if (bytes > maxBytes && entries.length > 0) return directed(entries);
-      entries.push(JSON.parse(text));
+  query: LogQuery,
+): Promise<LogRange> {
+  const { first, last, generation } = positionsOf(of.log);
+  const uid = logUid(of.uid, Math.max(view.epoch, bucket.epoch?.revision ?? 0), generation);
+  const known = generationOf(query.uid ?? uid);
+  if (!isSameLog(query.uid ?? uid, uid) || known > generation) throw logGone(of.id);
+  const slots = new Slots(bucket, of);
+  const kept = known < generation ? await slots.lastKeptSince(known) : Infinity;
+  const isBackward = query.last !== undefined;
+  const { after = 0, before = Infinity, limit = Infinity } = query;
+  let from = Math.max(first, Math.min(after, kept) + 1);
+  let to = Math.min(last, before - 1);
+  if (isBackward) from = Math.max(from, to - query.last + 1);
+  else to = Math.min(to, from + limit - 1);
+  const maxBytes = Math.min(MAX_RANGE_BYTES, world.bus.maxPayloadBytes / 4);
+  const entries = await slots.read(from, Math.min(to, from + MAX_RANGE_ENTRIES - 1), isBackward, maxBytes);
+  const rest = to - from + 1 - entries.length;
+  const next = isBackward
+    ? { before: from + rest, last: rest, uid }
+    : { ...query, after: to - rest, ...(query.limit && { limit: rest }), uid };
+  // A reader that goes forward has no entry beyond `after`.
+  const hasDropped = kept < (isBackward ? Infinity : (query.after ?? Infinity));
+  return { uid, first, last, entries, ...(hasDropped && { droppedAfter: kept }), ...(rest > 0 && { next }) };
+}
+
+/** The slots (log-runs.ts) of one commit. Errors: `MissingSlot`, and those of the store. */
+class Slots {
+  private readonly bucket: Bucket;
+  private readonly of: CommittedLog;
+  private readonly blocks = new Map<number, ReturnType<typeof readBlock>>();
+  /** No later page is read. */
+  private lastNeeded: number;
+
+  constructor(bucket: Bucket, of: CommittedLog) {
+    this.bucket = bucket;
+    this.of = of;
+    this.lastNeeded = lastPaged(of.log);
+  }
+
+  /** The last position that no drop since that generation has changed. Drops among trimmed entries are forgotten. */
+  async lastKeptSince(generation: number): Promise<number> {
+    let { first, runs } = positionsOf(this.of.log);
+    for (let changed = Infinity; ; ) {
+      changed = Math.min(changed, runs.find((run) => run.generation > generation)?.position ?? Infinity);
+      const parts = runs.findLast((run) => run.generation <= generation)?.parts;
+      if (!parts || changed <= first) return changed - 1;
+      runs = (await this.valueIn(parts.slot)) as Run[];
     }
   }
-  return directed(entries);
-}
 
-async function entriesOfBlock(
-  bucket: Bucket,
-  of: CommittedLog,
-  start: number,
-  from: number,
-  to: number,
-): Promise<Entries> {
-  const paged = Math.min(to, lastPaged(of.log));
-  const pages = [...(from <= paged ? await readBlock(bucket, of, start, paged) : []), ...of.log.tail];
-  const entries: Entries = [];
-  for (let position = Math.max(from, start); position <= to && position < start + LOG_BLOCK; position++) {
-    const page = pages.findLast(({ first }) => first <= position);
-    entries.push({ position, value: page?.entries[position - page.first] });
+  /** Copies of as many entries as fit, from one end of the positions. */
+  async read(from: number, to: number, isBackward: boolean, maxBytes: number): Promise<Entries> {
+    if (!this.of.log.positions) this.lastNeeded = Math.min(this.lastNeeded, to);
+    const directed = <T>(items: T[]) => (isBackward ? items.reverse() : items);
+    const starts = directed(blocksOf(from, to));
+    const entries: Entries = [];
+    let bytes = 0;
+    // The size of the entries is not known yet, so the first reads are few.
+    for (let width = 1; starts.length > 0; width = Math.min(2 * width, PARALLEL_PAGES)) {
+      const reads = starts
+        .splice(0, width)
+        .map((start) => this.entriesAt(Math.max(from, start), Math.min(to, start + LOG_BLOCK - 1)));
+      for (const entry of (await Promise.all(reads)).flatMap(directed)) {
+        const text = JSON.stringify(entry);
+        bytes += Buffer.byteLength(text);
+        if (bytes > maxBytes && entries.length > 0) return directed(entries);
+        entries.push(JSON.parse(text));
+      }
+      // Dropped entries do not count towards `maxBytes`, so their blocks must not add up.
+      if (this.blocks.size > LOG_BLOCK) this.blocks.clear();
+    }
+    return directed(entries);
   }
-  return entries;
+
+  private async entriesAt(from: number, to: number): Promise<Entries> {
+    const { runs } = positionsOf(this.of.log);
+    const entries: Entries = [];
+    for (let position = from; position <= to; position++) {
+      let run = runAt(runs, position);
+      while (run.parts) run = runAt((await this.valueIn(run.parts.slot)) as Run[], position);
+      entries.push({ position, value: await this.valueIn(slotIn(run, position)) });
+    }
+    return entries;
+  }
+
+  private async valueIn(slot: number): Promise<unknown> {
+    const { log } = this.of;
+    const pages = slot > lastPaged(log) ? log.tail : await this.blockAt(blockStart(slot));
+    const page = pages.findLast(({ first }) => first <= slot);
+    const value = page?.entries[slot - page.first];
+    if (value === undefined) throw new MissingSlot(slot);
+    return value;
+  }
+
+  private blockAt(start: number): ReturnType<typeof readBlock> {
+    if (!this.blocks.has(start))
+      this.blocks.set(start, readBlock(this.bucket, this.of, start, this.lastNeeded));
+    return this.blocks.get(start)!;
+  }
 }

@@ -18,6 +18,7 @@ import {
   readBlock,
   writePages,
 } from './log-pages.ts';
+import type { StoredLog } from './log-runs.ts';
 import {
   actorOfPage,
   deletePages,
@@ -26,7 +27,7 @@ import {
   PARALLEL_PAGES,
   type PageHost,
 } from './pages.ts';
-import type { ActorRecord, StoredLog } from './record.ts';
+import type { ActorRecord } from './record.ts';
 import { inputPagesOf } from './shared-values.ts';
 
 const SWEEP_MS = 3_600_000;

@@ -10,6 +10,7 @@ import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import type { DeliveryResult } from '../ledger/deliveries.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 import type { ActorEvent } from '../message.ts';
+import type { StoredLog } from './log-runs.ts';
 import {
   inputPagesOf,
   MAX_RESTORED_BYTES,
@@ -261,23 +262,6 @@ export interface StoredOutbox {
   readonly isDeleted?: true;
   /** It is part of the outbox because earlier releases keep the outbox's unknown fields, and drop the actor's. */
   readonly log?: StoredLog;
-}
-
-export interface StoredLog {
-  /** The oldest position that is not trimmed. */
-  readonly first: number;
-  readonly last: number;
-  /** The pages up to this position are removed. */
-  readonly removed?: number;
-  /** The newest pages. All earlier ones were written to their keys (log-pages.ts). */
-  readonly tail: readonly LogPage[];
-}
-
-export interface LogPage {
-  readonly first: number;
-  readonly bytes: number;
-  readonly entries: readonly unknown[];
-  readonly isFull?: true;
 }
 
 export type NewMessage = EventMessage | Publication;

@@ -3,7 +3,8 @@ import { useSelector } from '@xstate/react';
 import { type App, defineHandlers, defineKind, defineLog, type Handler, serve } from 'troupe/actors';
 import { type RemoteLogOptions, remoteLog } from 'troupe/browser';
 import { seededRandom } from '../../../messaging/memory/index.ts';
-import { Journal } from '../../support/log-kinds.ts';
+import { editLog, Journal, Lines } from '../../support/log-kinds.ts';
+import { LogCopy, LogModel } from '../../support/log-model.ts';
 import { answer, call, cartMachine } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -19,12 +20,21 @@ const Board = defineHandlers({
   },
 });
 
+const isShown = (line: string) => Number(line) % 7 > 0;
+const Draft = defineHandlers({
+  kind: 'Draft',
+  state: {},
+  log: Lines,
+  publicLog: (line) => (isShown(line) ? line : undefined),
+  handlers: { edit: editLog },
+});
+
 let app: App;
 let handler: Handler;
 let other: Handler;
 const refused = new Set<unknown>(['closed']);
 beforeAll(async () => {
-  app = await serve({ kinds: [Board, Journal], logger: SILENT });
+  app = await serve({ kinds: [Board, Draft, Journal], logger: SILENT });
   handler = app.handler({ authorize: (_, { id }) => !refused.has(id) });
   other = app.handler({ authorize: (_, { id }) => !refused.has(id) });
 });
@@ -32,7 +42,7 @@ afterEach(unfollowAll);
 afterAll(() => app.close());
 
 const numbers = (from: number, through: number, bytes = 0) =>
-  Array.from({ length: through - from + 1 }, (_, index) => `${from + index}`.padEnd(bytes));
+  Array.from({ length: through - from + 1 }, (_, index) => `${from + index}`.padEnd(bytes, '.'));
 const post = (id: string, ...texts: string[]) => Board.of(app, id).post(texts);
 
 function pageOf(id: string, options: RemoteLogOptions = {}, site = siteOf(handler, other)) {
@@ -64,7 +74,7 @@ test('only what publicLog returns is shown, to callers who may read the actor', 
   for (const [path, status] of Object.entries(statuses))
     expect([path, (await call(handler, path)).status]).toEqual([path, status]);
   const [, { paths }] = await answer(handler, 'openapi.json');
-  expect(Object.keys(paths).filter((path) => path.includes('/log'))).toEqual([
+  expect(Object.keys(paths).filter((path) => /(boards|journals).*log/.test(path))).toEqual([
     '/boards/{id}/log',
     '/boards/{id}/log/watch',
   ]);
@@ -100,6 +110,57 @@ test('a page starts at the end, loads earlier entries, and drops those beyond ke
   await shows(['11', '12']);
   expect(site.open).toBe(1);
 });
+
+test('last and loadEarlier get all their entries, in as many ranges as it takes', async () => {
+  for (const text of numbers(1, 12, 100_000)) await post('large', text);
+  const { log, shows } = pageOf('large', { last: 5 });
+  await shows(numbers(8, 12, 100_000), true);
+  await log.loadEarlier(5);
+  await shows(numbers(3, 12, 100_000), true);
+  const [, { next }] = await answer(handler, 'boards/large/log?last=3');
+  const [, rest] = await answer(handler, `boards/large/log?${new URLSearchParams(next)}`);
+  expect([rest.from, rest.through, rest.next]).toEqual([10, 10, undefined]);
+});
+
+test.each([1, 2, 3])(
+  'seed %i: pages and streams that resume agree with a log that drops entries',
+  async (seed) => {
+    const random = seededRandom(seed);
+    const model = new LogModel();
+    const sites = [siteOf(handler), siteOf(handler, other), siteOf(other)];
+    const [steady, cut, short] = sites.map(({ url, fetch }, at) =>
+      remoteLog<typeof Draft>(`${url}/drafts/${seed}`, { fetch, ...(at < 2 ? { after: 0 } : { keep: 2 }) }),
+    );
+    for (const page of [steady, cut, short]) follow(page!);
+    const copy = new LogCopy();
+    let lastId = '';
+    for (let round = 1; round <= 60; round++) {
+      if (random.below(6) === 0) sites[1]!.cut();
+      await Promise.all([
+        Draft.of(app, `${seed}`).edit(model.edit(random)),
+        short!.loadEarlier(random.below(2)),
+      ]);
+      const shown = model.entries.filter(({ value }) => isShown(value));
+      // A page learns of a trim with the next append.
+      const agrees = (page: typeof steady) => {
+        const { entries, hasEarlier } = page!.getSnapshot();
+        const kept = entries.filter(({ position }) => position >= model.first);
+        expect(kept).toEqual(hasEarlier && page === short ? shown.slice(shown.length - kept.length) : shown);
+      };
+      await eventually(() => (round % 10 ? [steady] : [steady, cut, short]).forEach(agrees));
+      if (random.below(5) > 0) continue;
+      const { body } = await call(other, `drafts/${seed}/log/watch`, undefined, { 'last-event-id': lastId });
+      const reader = body!.getReader();
+      const [, id, data] = /^id: (.*)\ndata: (.*)/.exec(
+        Buffer.from((await reader.read()).value!).toString(),
+      )!;
+      await reader.cancel();
+      lastId = id!;
+      copy.add(JSON.parse(data!));
+      expect(copy.entries).toEqual(shown);
+    }
+  },
+);
 
 test('each entry arrives once while streams are cut, from before the actor exists', async () => {
   const random = seededRandom(1);

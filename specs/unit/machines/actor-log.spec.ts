@@ -4,6 +4,7 @@ import { createMachine } from 'xstate';
 import { objectsPage, scanPage } from '../../../actors/cluster/hosting/feed-handler.ts';
 import { LOG_LIMITS } from '../../../actors/machines/record/stored-log.ts';
 import { isLogKey } from '../../../actors/runtime/index.ts';
+import { PeerReleases } from '../../../actors/runtime/sharding/peer-releases.ts';
 import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { defineLog } from '../../../index.ts';
@@ -121,6 +122,60 @@ test('a range of large entries ends early, on the side that it does not ask for'
   const lines = linesOf(4, 100_000);
   for (const line of lines) await post([line]);
   expect([await read(), await read({ last: 4 })]).toEqual([lines.slice(0, 2), lines.slice(2)]);
+});
+
+test('a range that ends early has the query for the rest, and a follower gets all of its last entries', async () => {
+  const { host, room, post, read, follow } = await start();
+  const lines = linesOf(4, 100_000);
+  for (const line of lines) await post([line]);
+  const { next, uid } = await host.run(room.readLog({ last: 3 }));
+  expect(await read(next)).toEqual([lines[1]]);
+  const followers = [{ last: 3 }, { last: 3, uid }, { after: 1, last: 9 }].map(follow);
+  await host.clock.advance(200);
+  for (const { values } of followers) expect(values).toEqual(lines.slice(1));
+});
+
+test('a range of 1,000 entries has the query for the rest', async () => {
+  const { host, room, post, read } = await start();
+  await post(linesOf(1_001, 0));
+  expect(await read((await host.run(room.readLog())).next)).toEqual(['1001']);
+});
+
+test('a follower sees a drop at once, also if the log keeps its length, and ends if the store loses it', async () => {
+  const { host, room, post, read, follow } = await start();
+  const { network } = host.world;
+  await post(linesOf(40));
+  const goBack = network.buckets.get('troupe_spec')!.mark();
+  const ranges = room.followLog();
+  const edit = async (...input: any[]) =>
+    (await host.run(Promise.all([ranges.next(), room.send({ type: 'edit', input })])))[0].value;
+  await host.run(ranges.next());
+  const since = host.clock.now();
+  expect(await edit({ newest: 1 }, 'again')).toMatchObject({ droppedAfter: 39, entries: [{ position: 40 }] });
+  const range = await edit({ after: 3 });
+  expect(range).toMatchObject({ droppedAfter: 3, last: 3, entries: [] });
+  expect(host.clock.now() - since).toBeLessThan(500);
+  goBack();
+  network.restart();
+  await host.clock.advance(10_000);
+  const resumed = follow({ uid: range.uid, after: 3 });
+  expect(await read()).toEqual(linesOf(40));
+  expect(resumed).toEqual({ values: [], end: 'GONE' });
+});
+
+test('the first drop waits until no process runs 0.5', async () => {
+  const { host, room, read } = await start();
+  const input = ['a', { newest: 1 }, 'b'];
+  const mixed = jest.spyOn(PeerReleases.prototype, 'allRun').mockReturnValue(false);
+  await expect(host.run(room.send({ type: 'edit', input }))).rejects.toThrow('every process runs Troupe 0.6');
+  const journal = host.api.actor(Journal, 'j');
+  await host.run(journal.send({ type: 'edit', input }));
+  await host.clock.advance(3_000);
+  expect(valuesOf(await host.run(journal.readLog()))).toEqual([]);
+  mixed.mockRestore();
+  await host.run(room.send({ type: 'edit', input }));
+  await host.clock.advance(6_000);
+  expect([await read(), valuesOf(await host.run(journal.readLog()))]).toEqual([['b'], ['b']]);
 });
 
 test('a step that fails appends nothing, and bad input names its cause', async () => {
