@@ -43,7 +43,13 @@ import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { callErrorHook, reportError } from './effects/user-code.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
-import { CALL_FAILED, type FailedCall, reportFailedCall } from './failures/failed-calls.ts';
+import {
+  CALL_FAILED,
+  type FailedCall,
+  MUTATION_THREW,
+  reportFailedCall,
+  reportMutationError,
+} from './failures/failed-calls.ts';
 import { FailingEffects } from './failures/failing-effects.ts';
 import { StuckTracker } from './failures/stuck.ts';
 import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
@@ -71,6 +77,7 @@ import { liveWaits } from './waits/live-waits.ts';
 import { ATTEMPT } from './xstate/invoke-identity.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
+import { atStepTime } from './xstate/step-time.ts';
 
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
   const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
@@ -104,8 +111,9 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),
     keepsReplies: true,
     repeatReply(request, record) {
-      if (handlers) checkRebuiltReply(definition, request, record);
-      return replyTo(definition, request, record);
+      if (!handlers) return replyTo(definition, request, record);
+      checkRebuiltReply(definition, request, record);
+      return atStepTime(host.world.clock.now(), () => replyTo(definition, request, record));
     },
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     isReadOnly: (message) => isReadOnly(definition, message),
@@ -458,6 +466,7 @@ class HandlersActor extends DurableActor {
   }
 
   override perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
+    if (effect.type === MUTATION_THREW) return void reportMutationError(this, effect, stored);
     if (effect.type !== CALL_FAILED) return super.perform(effect, stored);
     return void reportFailedCall(this, effect.params as FailedCall, stored);
   }

@@ -34,7 +34,7 @@ export {
 export { type InvocationOptions, invocationLimitsOf } from './definition/invocation-limits.ts';
 export { dataUseOf } from './definition/kind-functions.ts';
 export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
-export type { HandlerMessages, HandlerSend, OutboxFailed } from './definition/outbox-protocol.ts';
+export type { HandlerMessages, OutboxFailed } from './definition/outbox-protocol.ts';
 export {
   checkedSubscriptions,
   consumerOf,
@@ -44,8 +44,9 @@ export {
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
 export { unpackEvent } from './failures/dead-letters.ts';
-export { CALL_ACTIONS, type Returned } from './handlers/call-actions.ts';
+export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
+export { NAMED_TIMER } from './handlers/timed-calls.ts';
 export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { finishedWorkName } from './invocations/work.ts';
@@ -56,6 +57,7 @@ export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';
 export { type ActorTarget, actorOf, defer, isRefuseAction, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
+export { CallSends } from './outbox/call-sends.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
 export { messagesOfInvocation } from './outbox/handler-messages.ts';
 export { republish } from './outbox/publisher.ts';
@@ -66,12 +68,17 @@ export {
   type CallEvent,
   type CallResult,
   HANDLER,
+  type HandlerSend,
   type HandlersContext,
   type HandlersDefinition,
   IDLE,
+  type MutationEnd,
+  type MutationRun,
   RETURNED,
   Refusal,
+  type Returned,
   RUNNING,
+  type TimerChange,
   withNewFields,
 } from './record/stored-call.ts';
 export {

@@ -44,6 +44,8 @@ export interface Decision {
   readonly isPending?: boolean;
   /** With a record: the outcomes of pending requests, which this commit stores. */
   readonly completes?: readonly Completion[];
+  /** With a record: the message's own outcome, if the record does not show it. It is stored as a completion is. */
+  readonly outcome?: Completion['result'];
 }
 
 export interface Behavior {
@@ -164,7 +166,7 @@ export interface ActorHandle {
   readonly closed: boolean;
   deliver(message: ActorMessage): void;
   /** Puts a message that has waited elsewhere at the front of the mailbox. Not while a group is being decided. */
-  deliverNext(message: ActorMessage): void;
+  deliverNext(...messages: ActorMessage[]): void;
   /** Counts an effect as running until the returned function is called. */
   begin(): () => void;
   /** Returns the record to store next: one whose object is unchanged keeps the revision of that object. */

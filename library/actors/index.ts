@@ -53,9 +53,16 @@ export {
   type CallOptions,
   defineHandlers,
   type HandlersKind,
-  type HandlersOptions,
 } from './handlers/define-handlers.ts';
-export type { HandlerContext, HandlerScope, QueryContext, Refusing } from './handlers/types.ts';
+export type { HandlersOptions } from './handlers/options.ts';
+export type {
+  HandlerContext,
+  HandlerScope,
+  MutationScope,
+  QueryContext,
+  Refusing,
+  Timing,
+} from './handlers/types.ts';
 export type { ConnectAppOptions, ServeLimits, ServeOptions } from './options.ts';
 export { connectApp, serve } from './serve.ts';
 export type { Health } from './tier.ts';

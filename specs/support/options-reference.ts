@@ -26,7 +26,7 @@ import { REPLAY_OPTIONS } from '../../lab/sim/replay.ts';
 import { SEED_OPTIONS } from '../../lab/sim/run.ts';
 import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
 import { CALL_OPTIONS, SEND_OPTIONS } from '../../library/actors/handlers/context.ts';
-import { HANDLERS_OPTIONS } from '../../library/actors/handlers/define-handlers.ts';
+import { HANDLERS_OPTIONS } from '../../library/actors/handlers/options.ts';
 import { CONNECT_APP_OPTIONS, SERVE_OPTIONS } from '../../library/actors/options.ts';
 import * as blocks from '../../library/building-blocks.ts';
 import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
@@ -81,7 +81,11 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'defineHandlers',
     table: HANDLERS_OPTIONS,
-    types: ['library/actors/handlers/define-handlers.ts HandlersOptions', ...KIND],
+    types: [
+      'library/actors/handlers/options.ts HandlersOptions',
+      'library/actors/handlers/options.ts CommonOptions',
+      ...KIND,
+    ],
   },
   {
     title: 'call in a handler',

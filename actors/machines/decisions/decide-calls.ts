@@ -1,17 +1,21 @@
 // The stage that follows each step of an actor from `defineHandlers`. The step that starts a call leaves its request
-// pending, and the one that ends it gives the outcome to the ledger. Pure.
+// pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
 import type { AnyEventObject } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ActorRecord, type Decision, type FailedRun, hasKey } from '../../runtime/index.ts';
-import { CALL_FAILED, type FailedCall, failureMessage } from '../failures/failed-calls.ts';
+import { shortMessageOf } from '../effects/user-code.ts';
+import { CALL_FAILED, type FailedCall, failureMessage, MUTATION_THREW } from '../failures/failed-calls.ts';
 import {
   awaitsHandler,
   completionsOf,
   completionsOfSend,
   failureOf,
   formerResultsAfter,
+  resultOf,
 } from '../handlers/call-outcomes.ts';
+import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
+import { withoutCallsOf } from '../handlers/timed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import {
@@ -19,6 +23,7 @@ import {
   HANDLER,
   type HandlersContext,
   handlersContextOf,
+  type MutationEnd,
   RETURNED,
   type RunningCall,
   runningCallOf,
@@ -32,6 +37,7 @@ import { causeOf, failedRunIn } from '../xstate/causes.ts';
 import { describes } from '../xstate/charts.ts';
 import { readStored, textIfJson } from '../xstate/json.ts';
 import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
+import type { Effect } from '../xstate/step.ts';
 import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
 import type { Commit, DurableTurn } from './turn.ts';
@@ -39,6 +45,7 @@ import type { Commit, DurableTurn } from './turn.ts';
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (!turn.definition.handlers) return given;
   const decision = withInitialFields(given, turn);
+  if (decision.effects[0]?.type === MUTATION_ENDED) return mutated(decision, turn);
   const running = runningCallOf(turn.before);
   if (handlersContextOf(decision.record).ended) return ended(decision, running ?? { type: '' }, turn);
   if (!running) return runningCallOf(decision.record) ? started(decision, turn) : decision;
@@ -74,18 +81,57 @@ function withoutClearedFields(context: HandlersContext, { object }: ActorRecord)
   return { ...context, fields: context.fields?.filter((field) => !Object.hasOwn(shown, field)) };
 }
 
-function started(decision: Commit, { message, before, definition, actor }: DurableTurn): Commit {
+/** The call that the step to `record` has started, if nobody waits for it. */
+function sentCall({ message, before }: DurableTurn, record: ActorRecord) {
+  const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
+  const { id, from = 'api', event } = recalled ?? message;
+  const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
+  const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
+  return { from, event, sendId, run: recalled ? recalled.run : causeOf(message).run };
+}
+
+/** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
+function mutated(given: Commit, turn: DurableTurn): Commit {
+  const { message, definition } = turn;
+  const [first, ...effects]: readonly Effect[] = given.effects;
+  const result = first!.params as MutationEnd;
+  const end: CallEnd = { output: result.returned?.output, error: result.error };
+  const sent = awaitsHandler(definition, message) ? undefined : sentCall(turn, given.record);
+  const { type, call } = (sent ?? message).event as RunningCall;
+  let record = withoutCallsOf(
+    given.record,
+    result.returned?.timers?.map(({ id }) => id),
+  );
+  if (result.error && !result.error.isRefusal) {
+    record = withFields(record, {
+      failure: { id: message.id, name: type, message: shortMessageOf(result.error) },
+    });
+    effects.push({ type: MUTATION_THREW, params: type, thrown: result.thrown });
+  }
+  if (!sent) {
+    if (end.error?.isRefusal) throw failureOf(end.error);
+    const outcome = resultOf({ type, call }, end, message.origin.type === 'outbox');
+    return { ...given, record, effects, object: undefined, outcome };
+  }
+  const { from, event, sendId, run } = sent;
+  const decision = { ...given, record, effects, completes: completionsOfSend({ type, call, sendId }, end) };
+  if (!result.error) return decision;
+  const error = failureOf({ ...result.error, fields: undefined });
+  const stack = result.error.isRefusal ? undefined : framesOf(result.thrown);
+  // A sender can use its request ID again later, and each failure needs its own dead letter.
+  const id = `${message.id} ${outboxOf(turn.before)?.sequence ?? 0}`;
+  return withFailure(decision, turn, { id, from, event, error, stack, run });
+}
+
+function started(decision: Commit, turn: DurableTurn): Commit {
+  const { message, definition, actor } = turn;
   const { record } = decision;
   const context = handlersContextOf(record);
   const withCaller = (caller: Partial<RunningCall>) =>
     withContext(decision, { ...context, running: { ...context.running!, ...caller } });
   if (!awaitsHandler(definition, message)) {
-    const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
-    const { id, from = 'api', event } = recalled ?? message;
+    const { from, event, sendId, run } = sentCall(turn, record);
     const sent = definition.eventCodec ? textIfJson(event) : undefined;
-    const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
-    const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
-    const run = recalled ? recalled.run : causeOf(message).run;
     const unawaited = withCaller({
       from,
       ...(sendId && { sendId }),
@@ -111,7 +157,10 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
   const end: CallEnd = readStored(stored!);
   const decision = {
-    ...withContext(given, { ...context, ...formerResultsAfter(whole, running) }),
+    ...given,
+    record: withFields(withoutCallsOf(given.record, end.timers), {
+      context: { ...context, ...formerResultsAfter(whole, running) },
+    }),
     completes: completionsOfSend(running, end),
   };
   const { request, from, call } = running;

@@ -1,5 +1,6 @@
 // The outbox's part in the decisions of a user's actor: it stores the messages that a step sends in that step's commit,
 // records the progress of their delivery, and keeps the record of a deleted object until they are delivered. Pure.
+
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, fromToken, idOfKey } from '../../../messaging/identity.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
@@ -7,7 +8,6 @@ import { busyError, fromStatus, hasCode, type Status, TroupeError } from '../../
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
-  type ActorMessage,
   DELETE,
   type Decision,
   isPending,
@@ -23,6 +23,7 @@ import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
 import { applyProgress, type Progress } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
+import { RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
@@ -79,7 +80,7 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
     const calls = { ...outbox?.calls, ...restored.calls };
     outbox = { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots, calls };
   }
-  return withSends(decision, outbox, headroomFor(message), turn, traceOfStep(turn, record));
+  return withSends(decision, outbox, headroomFor(turn), turn, traceOfStep(turn, record));
 }
 
 function upgradedOutbox(
@@ -109,7 +110,9 @@ function upgradedOutbox(
 }
 
 /** The result of an effect has no sender that could retry it, so only the size of a record limits what it sends. */
-function headroomFor({ origin, event }: ActorMessage): number {
+function headroomFor({ message: { origin, event }, definition }: DurableTurn): number {
+  // A deferred mutation holds up the messages that would drain the outbox, as the result of a handler does.
+  if (origin.type === 'timer' && origin.deadline === RECALL && definition.handlers) return ACTOR_HEADROOM;
   if (origin.type === 'result') return Number.POSITIVE_INFINITY;
   return origin.type === 'report' || origin.type === 'outbox' || event.type === DELETE ? ACTOR_HEADROOM : 1;
 }

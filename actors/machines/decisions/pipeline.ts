@@ -25,6 +25,7 @@ import {
 import { asTimerStep } from '../effects/retried-effects.ts';
 import { waitsForResult } from '../failures/finished-attempts.ts';
 import { isMark } from '../failures/stuck.ts';
+import { withDueCall } from '../handlers/timed-calls.ts';
 import { withKernelTimers } from '../lifecycle/kernel-timers.ts';
 import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
@@ -40,12 +41,14 @@ import { checkUntil } from '../visits/visits.ts';
 import { DELETE_SELF } from '../xstate/declared-effects.ts';
 import type { Step } from '../xstate/step.ts';
 import {
+  accepted,
   decideSkipped,
   decideWrite,
   decisionFromStep,
   decodedEvent,
   noChange,
   recommitted,
+  storing,
 } from './decide.ts';
 import { withAsks } from './decide-asks.ts';
 import { withCalls, withUnhandledSend } from './decide-calls.ts';
@@ -128,9 +131,12 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
 }
 
 function stepMachine(given: DurableTurn): Decision {
-  const turn = prepared(given);
+  const selected = prepared(given);
+  const timedCall = given.message.origin.type === 'timer' ? asTimedCall(selected) : undefined;
+  const turn = timedCall ?? selected;
   const { before, definition, nowMs } = turn;
   let decision = turn.write ? decideWrite(turn, turn.write) : decideByOrigin(turn);
+  if (!decision.record && timedCall) decision = accepted(storing(before!));
   if (!decision.record) decision = withUnhandledSend(decision, turn);
   // A message that changes nothing still restarts the idle timer.
   if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))
@@ -148,6 +154,14 @@ function prepared(turn: DurableTurn): DurableTurn {
   // The upgrade that precedes a message has failed. This repeats its error for the sender.
   if (message.event.type !== DELETE && isOutdated(before, definition)) upgradeOf(turn);
   return message.origin.type === 'timer' ? { ...turn, message: firstOfSameTime(message, before) } : turn;
+}
+
+/** A named timer or a schedule of `defineHandlers` defers its call, and recalls it in the same step if it can. */
+function asTimedCall(turn: DurableTurn): DurableTurn | undefined {
+  const { message, definition, nowMs } = turn;
+  if (!definition.handlers || !turn.before || message.origin.type !== 'timer') return undefined;
+  const before = withDueCall(turn, turn.before, message.origin.deadline, nowMs);
+  return before && { ...turn, before, message: { ...message, origin: { type: 'timer', deadline: RECALL } } };
 }
 
 function upgradeOf({ before, definition, host, nowMs, rules }: DurableTurn, past?: ActorRecord[]): Step {

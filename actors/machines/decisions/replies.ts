@@ -18,6 +18,7 @@ import type { DurableDefinition, MachineDefinition } from '../definition/definit
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { describes } from '../xstate/charts.ts';
+import { atStepTime } from '../xstate/step-time.ts';
 import type { DurableTurn } from './turn.ts';
 
 /** A ticket is stored in the receipt of its request. */
@@ -25,12 +26,16 @@ const MAX_TICKET_EVENT_BYTES = 8 * 1024;
 
 type Request = Pick<ActorMessage, 'event' | 'options'> & Partial<Pick<ActorMessage, 'origin'>>;
 
-export function withReply(decision: Decision, { definition, message, before }: DurableTurn): Decision {
-  if (decision.isPending) return decision;
+export function withReply(decision: Decision, { definition, message, before, nowMs }: DurableTurn): Decision {
+  if (decision.isPending || decision.outcome) return decision;
   // An invocation needs no object, which would end a group commit.
   if (message.origin.type === 'report' && !definition.handlers) return { ...decision, object: undefined };
   const after = decision.record ?? before;
-  const value = after && replyTo(definition, message, after);
+  const value =
+    after &&
+    (definition.handlers
+      ? atStepTime(nowMs, () => replyTo(definition, message, after))
+      : replyTo(definition, message, after));
   return value ? { ...decision, object: undefined, value } : decision;
 }
 

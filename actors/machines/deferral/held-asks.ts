@@ -1,6 +1,7 @@
 // Keeps the `ask`s whose event is deferred, until their turn. They need no storing, since their callers still wait, and
 // repeat them after a crash. Those of one type are offered to the machine one at a time, in order of arrival.
-// The calls of all handlers count as one type.
+// The calls of all handlers and mutations count as one type. A mutation leaves its actor idle, so the call after it is
+// offered with it, and they can share a commit.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -25,14 +26,17 @@ interface Place {
   expiry?: Timer;
 }
 
+/** A message that is in the mailbox, and the one that it copies. A mutation that has had its turn holds up no call. */
+type Offer = [offer: ActorMessage, held: ActorMessage, hadTurn?: boolean];
+
 export class HeldAsks {
   private readonly actor: ActorHandle;
   private readonly clock: Clock;
   private readonly handlers: HandlersDefinition | undefined;
   /** By request ID, in order of arrival. */
   private readonly places = new Map<string, Place>();
-  /** By event type, the message that is in the mailbox, and the one that it copies. */
-  private readonly offered = new Map<string, readonly [offer: ActorMessage, held: ActorMessage]>();
+  /** By event type, and then by request ID. Only a type with offers has an entry. */
+  private readonly offered = new Map<string, Map<string, Offer>>();
   private readonly held: HeldMessages<ActorMessage, Place>;
 
   constructor(actor: ActorHandle, clock: Clock, handlers?: HandlersDefinition) {
@@ -59,13 +63,16 @@ export class HeldAsks {
     return this.handlers?.names.has(type) ? ANY_CALL : type;
   }
 
-  /** True if an earlier request with this type of event waits. */
-  isBehind({ id, event }: ActorMessage): boolean {
+  /** True if an earlier request with this type of event waits. Call it in the turn of the message. */
+  isBehind({ id, event, options }: ActorMessage): boolean {
     const type = this.typeOf(event);
+    const offers = this.offered.get(type);
+    const own = offers?.get(id);
+    if (own && own[0].options === options) own[2] = this.handlers?.mutations.has(event.type);
     for (const [other, place] of this.places) {
       if (other === id) return false;
-      if (place.type === type && (place.copies.size > 0 || this.offered.get(type)?.[1].id === other))
-        return true;
+      const offer = offers?.get(other);
+      if (place.type === type && (offer ? !offer[2] : place.copies.size > 0)) return true;
     }
     return false;
   }
@@ -74,13 +81,13 @@ export class HeldAsks {
   hold(given: ActorMessage): boolean {
     const { id, event, untilMs = Infinity } = given;
     const type = this.typeOf(event);
-    const [offer, held] = this.offered.get(type) ?? [];
+    const [offer, held] = this.offered.get(type)?.get(id) ?? [];
     // The activation can wrap the `answer` of an offer, but keeps its options.
     const message = offer && given.options === offer.options ? held! : given;
     const holdMs = Math.min(HOLD_MS, untilMs - REPLY_MS - this.clock.monotonic());
     const isFull = this.places.size >= LIMITS.messages || !this.held.hasRoomFor(given);
     if (holdMs <= 0 || this.actor.closed || (isFull && message === given)) return false;
-    if (message !== given) this.offered.delete(type);
+    if (message !== given) this.withdraw(type, id);
     const after = this.actor.current?.record.actor.deferred?.at(-1)?.id;
     const place: Place = this.places.get(id) ?? { type, after, copies: new Set() };
     this.places.set(id, place);
@@ -97,28 +104,46 @@ export class HeldAsks {
 
   /** With `isNext`, it follows the message that is being decided, and can share its commit. */
   offerFirst(isNext: boolean): void {
+    const calls: ActorMessage[] = [];
     for (const [id, place] of this.places) {
       const [held] = place.copies;
-      if (!held || this.offered.has(place.type)) continue;
-      this.take(place, held);
-      const isOldest = !this.actor.current?.record.actor.deferred?.some((one) => one.id === place.after);
-      const answer: ActorMessage['answer'] = (reply) => {
-        held.answer(reply);
-        if (this.offered.get(place.type)?.[1] !== held) return;
-        this.offered.delete(place.type);
-        if (reply.ok || reply.error.code !== 'TOO_MANY_REQUESTS') this.finish(id, place);
-        void Promise.resolve().then(() => this.offer());
-      };
-      const offer = { ...held, options: { ...held.options, [IS_OLDEST]: isOldest }, answer };
-      this.offered.set(place.type, [offer, held]);
-      if (isNext) return void this.actor.deliverNext(offer);
-      this.actor.deliver(offer);
+      if (!held || (calls.length > 0 ? place.type !== ANY_CALL : this.offered.has(place.type))) continue;
+      const offer = this.offerOf(id, place, held);
+      const isMutation = this.handlers?.mutations.has(held.event.type);
+      if (!isNext && !isMutation && calls.length === 0) {
+        this.actor.deliver(offer);
+        continue;
+      }
+      calls.push(offer);
+      if (!isMutation) break;
     }
+    if (calls.length > 0) this.actor.deliverNext(...calls);
+  }
+
+  private offerOf(id: string, place: Place, held: ActorMessage): ActorMessage {
+    this.take(place, held);
+    const isOldest = !this.actor.current?.record.actor.deferred?.some((one) => one.id === place.after);
+    const answer: ActorMessage['answer'] = (reply) => {
+      held.answer(reply);
+      if (this.offered.get(place.type)?.get(id)?.[1] !== held) return;
+      this.withdraw(place.type, id);
+      if (reply.ok || reply.error.code !== 'TOO_MANY_REQUESTS') this.finish(id, place);
+      if (!this.offered.has(place.type)) void Promise.resolve().then(() => this.offer());
+    };
+    const offer = { ...held, options: { ...held.options, [IS_OLDEST]: isOldest }, answer };
+    const offers = this.offered.get(place.type) ?? new Map<string, Offer>();
+    this.offered.set(place.type, offers.set(id, [offer, held]));
+    return offer;
+  }
+
+  private withdraw(type: string, id: string): void {
+    const offers = this.offered.get(type);
+    if (offers?.delete(id) && offers.size === 0) this.offered.delete(type);
   }
 
   /** The call with this request ID runs, so it gives up its place before it is answered. */
   started(id: string): void {
-    if (this.offered.get(ANY_CALL)?.[1].id === id) this.offered.delete(ANY_CALL);
+    this.withdraw(ANY_CALL, id);
     const place = this.places.get(id);
     if (place) this.finish(id, place);
   }

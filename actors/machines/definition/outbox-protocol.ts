@@ -1,7 +1,9 @@
 // What the rest of the kernel uses of an activation's outbox.
+
 import type { AnyEventObject } from 'xstate';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Call, EventMessage } from '../../runtime/index.ts';
+import type { HandlerSend, TimerChange } from '../record/stored-call.ts';
 import type { Target } from '../record/stored-outbox.ts';
 
 /**
@@ -37,12 +39,6 @@ export interface HandlerRun {
   readonly traceparent?: string;
 }
 
-export interface HandlerSend {
-  readonly to: Target;
-  readonly event: AnyEventObject;
-  readonly delayMs?: number;
-}
-
 /** The messages of one attempt of a handler. */
 export interface HandlerMessages {
   /** Set once the attempt has reached a limit: the error of each further call, or of each further send. */
@@ -52,6 +48,8 @@ export interface HandlerMessages {
   call(to: Target, event: AnyEventObject, key?: string): Promise<unknown>;
   /** Errors: `TOO_LARGE`, which `end` repeats. */
   send(send: HandlerSend): void;
+  /** Errors: `TOO_LARGE` if the actor has no room for these timers and the delayed sends. */
+  checkTimers(changes: readonly TimerChange[]): void;
   /** Resolves to the sends, if there are any, once the calls are stored. Errors: `TOO_LARGE`. */
   end(): Promise<readonly HandlerSend[] | undefined>;
 }

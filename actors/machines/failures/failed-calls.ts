@@ -4,15 +4,21 @@
 // A refusal is no fault of the handler, so it becomes only a dead letter, with the code CONFLICT.
 
 import type { AnyEventObject } from 'xstate';
+import { failureTitle } from '../../../messaging/history.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { reportError, shortMessageOf } from '../effects/user-code.ts';
 import { Refusal } from '../record/stored-call.ts';
+import type { Effect } from '../xstate/step.ts';
 import { type DeadLetterHost, originOfSender, storeDeadLetter } from './dead-letters.ts';
 
 /** The effect whose parameters are a {@link FailedCall}. */
 export const CALL_FAILED = 'troupe.callFailed';
+
+/** The effect whose parameter is the name of a mutation, and whose `thrown` is its exception. */
+export const MUTATION_THREW = 'troupe.mutationThrew';
 
 export interface FailedCall {
   readonly id: string;
@@ -37,6 +43,18 @@ export function reportFailedCall(
     host.recordEvent(record.object, { type: 'Warning', ...details });
   }
   actor.deadLetter(actor.id, { event, id, from }, error);
+}
+
+/** Reports it as the exception of a handler, whether or not a caller waits. */
+export function reportMutationError(
+  owner: DurableOwner,
+  { params, thrown }: Effect,
+  { record }: LoadedRecord,
+): void {
+  const source = { type: 'handler', name: String(params) } as const;
+  reportError(owner, thrown, source, owner.actor.span);
+  const message = `${failureTitle(source)}: ${shortMessageOf(thrown)}`;
+  owner.host.recordEvent(record.object, { type: 'Warning', reason: 'AttemptFailed', message });
 }
 
 /** The outbox does not send this message, but stores it as a dead letter. */

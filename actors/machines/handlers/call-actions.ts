@@ -2,18 +2,12 @@
 // applies the same functions without xstate. Pure.
 
 import { type AnyActorRef, type AnyEventObject, assign, enqueueActions } from 'xstate';
-import type { HandlerSend } from '../definition/outbox-protocol.ts';
-import type { CallEvent, HandlersContext } from '../record/stored-call.ts';
-import type { LogChange } from '../record/stored-log.ts';
+import type { CallEvent, HandlersContext, Returned } from '../record/stored-call.ts';
 import { LOG, LOG_TARGET } from '../xstate/protocol.ts';
+import { stepTime } from '../xstate/step-time.ts';
 
-/** What the invocation of a handler resolves to. A field is undefined if the handler has not used its feature. */
-export interface Returned {
-  readonly state: object;
-  readonly output: unknown;
-  readonly sends?: readonly HandlerSend[];
-  readonly changes?: readonly LogChange[];
-}
+/** The property of a mutation's event that has its {@link Returned}. No message from the bus has a symbol. */
+export const MUTATED = Symbol('mutated');
 
 interface Change {
   readonly context: Partial<HandlersContext>;
@@ -30,20 +24,32 @@ export function contextOnStart({ type, call }: CallEvent): Partial<HandlersConte
   return { running: { type, call } };
 }
 
-export function changeOnReturn({ state, output, sends = [], changes }: Returned): Change {
+export function changeOnReturn({ state, output, sends = [], changes, timers }: Returned): Change {
   return {
-    context: { state, ended: { output } },
+    context: { state, ended: { output, ...(timers && { timers: timers.map(({ id }) => id) }) } },
     sends: changes ? [{ to: LOG_TARGET, event: { type: LOG, changes } }, ...sends] : sends,
   };
 }
 
+const applyResult = enqueueActions(({ event: cause, enqueue }) => {
+  const mutated = (cause as { readonly [MUTATED]?: Returned })[MUTATED];
+  const result: Returned | undefined = cause.type.startsWith('xstate.done.')
+    ? (cause as AnyEventObject).output
+    : mutated;
+  // A tool can try an event on the machine alone, and then no mutation has run.
+  if (!result) return;
+  const { context, sends } = changeOnReturn(result);
+  enqueue.assign(mutated ? { state: context.state } : context);
+  for (const { to, event, delayMs } of sends)
+    enqueue.sendTo(() => to as AnyActorRef, event, { delay: delayMs });
+  for (const { id, event, delayMs, atMs } of result.timers ?? []) {
+    enqueue.cancel(id);
+    if (event) enqueue.raise(event, { id, delay: delayMs ?? Math.max(0, atMs! - stepTime()) });
+  }
+});
+
 export const CALL_ACTIONS = {
   start: assign(({ event }) => contextOnStart(event)),
-  return: enqueueActions(({ event, enqueue }) => {
-    const { context, sends } = changeOnReturn((event as AnyEventObject).output);
-    enqueue.assign(context);
-    for (const { to, event, delayMs } of sends)
-      enqueue.sendTo(() => to as AnyActorRef, event, { delay: delayMs });
-  }),
+  return: applyResult,
   end: assign(AFTER_CALL),
 } as Readonly<Record<'start' | 'return' | 'end', never>>;

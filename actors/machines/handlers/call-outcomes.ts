@@ -26,15 +26,16 @@ const MAX_RESULTS_AGE = 400;
 
 type Request = Pick<ActorMessage, 'event' | 'options'>;
 
-/** True if the sender of the message waits for the end of a handler. */
+/** True if the sender of the message waits for the end of a handler or a mutation. */
 export function awaitsHandler(
   { handlers, stepper }: DurableDefinition,
   { event, options }: Request,
 ): boolean {
   if (!options?.mustHandle || !handlers!.names.has(event.type)) return false;
-  if (options.until) return ![options.until].flat().includes(RUNNING);
+  const isMutation = handlers!.mutations.has(event.type);
+  if (options.until) return isMutation || ![options.until].flat().includes(RUNNING);
   // The `call` of another handler has this mark, and always needs the result.
-  if (stepper.charts.rules.answersAtStart && event.call !== 0) return false;
+  if (stepper.charts.rules.answersAtStart && event.call !== 0 && !isMutation) return false;
   return options.wants === undefined || options.wants === 'reply';
 }
 
@@ -98,10 +99,14 @@ export function nameOfSend(sendId: string): string {
   return `send ${sendId}`;
 }
 
-function resultOf({ type, call, request }: RunningCall, { output, error }: CallEnd): Completion['result'] {
+export function resultOf(
+  { type, call, request }: RunningCall,
+  { output, error }: CallEnd,
+  isForActor: boolean | undefined = request?.isFromOutbox,
+): Completion['result'] {
   if (error) return { error: failureOf(error) };
   const value = { call, output };
-  if (!request?.isFromOutbox || bytesOf(value) <= MAX_REPLY_BYTES) return { value: { kind: 'Reply', value } };
+  if (!isForActor || bytesOf(value) <= MAX_REPLY_BYTES) return { value: { kind: 'Reply', value } };
   const text = `"${type}" was applied, but its result exceeds the ${MAX_REPLY_BYTES} bytes that an actor can get`;
   return { error: new TroupeError('TOO_LARGE', text, { details: { applied: true } }) };
 }

@@ -6,7 +6,14 @@
 
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine, AnyTransitionDefinition } from 'xstate';
 import type { StoredMachine } from '../../runtime/index.ts';
-import { HANDLER, type HandlersDefinition, IDLE, RETURNED, RUNNING } from '../record/stored-call.ts';
+import {
+  HANDLER,
+  type HandlersDefinition,
+  IDLE,
+  RETURNED,
+  type Returned,
+  RUNNING,
+} from '../record/stored-call.ts';
 import { deferralError } from '../record/stored-deferred.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import { REF_BASE, StepNames } from '../xstate/causes.ts';
@@ -21,7 +28,8 @@ import {
   type ReportEvent,
 } from '../xstate/protocol.ts';
 import type { Step, StepOrigin, Steps } from '../xstate/step.ts';
-import { AFTER_CALL, CALL_ACTIONS, changeOnReturn, contextOnStart, type Returned } from './call-actions.ts';
+import { AFTER_CALL, CALL_ACTIONS, changeOnReturn, contextOnStart } from './call-actions.ts';
+import { withMutations } from './mutation-steps.ts';
 
 const COMMON = { changed: true, done: false, arm: new Map<string, number>(), disarm: [] } as const;
 const SELF = { [REF]: ROOT };
@@ -29,11 +37,14 @@ const KNOWN_FIELDS: ReadonlySet<string> = new Set<keyof Returned>(['state', 'out
 
 /** Returns the machine's own steps if the shortcut would skip a part of them. */
 export function stepsOfCalls(machine: MachineSteps, handlers: HandlersDefinition): Steps {
-  return hasUsualPath(machine.charts.root.machine, handlers) ? new CallSteps(machine, handlers) : machine;
+  const steps = hasUsualPath(machine.charts.root.machine, handlers)
+    ? new CallSteps(machine, handlers)
+    : machine;
+  return handlers.mutations.size > 0 ? withMutations(steps, machine, handlers) : steps;
 }
 
 /** True if a call that returns passes only the states, the invoke and the actions that the shortcut stands for. */
-function hasUsualPath({ root, states }: AnyStateMachine, { names }: HandlersDefinition): boolean {
+function hasUsualPath({ root, states }: AnyStateMachine, { names, mutations }: HandlersDefinition): boolean {
   const [idle, running, returned] = [states[IDLE]!, states[RUNNING]!, states[RETURNED]!];
   const isUsual = (transitions: readonly AnyTransitionDefinition[] = [], state: string, action?: unknown) => {
     const [{ guard, target, actions = [] } = {}] = transitions;
@@ -47,7 +58,7 @@ function hasUsualPath({ root, states }: AnyStateMachine, { names }: HandlersDefi
     isList(idle.entry) &&
     isList(running.entry, CALL_ACTIONS.start) &&
     isList(returned.entry, CALL_ACTIONS.end) &&
-    [...names].every((name) => isUsual(idle.transitions.get(name), RUNNING)) &&
+    [...names].every((name) => mutations.has(name) || isUsual(idle.transitions.get(name), RUNNING)) &&
     isUsual(running.transitions.get(`xstate.done.actor.${HANDLER}`), RETURNED, CALL_ACTIONS.return) &&
     isUsual(returned.always, IDLE)
   );

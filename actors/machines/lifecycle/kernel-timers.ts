@@ -7,7 +7,9 @@ import { nextTime } from '../../../schemas/workload/schedule.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
+import { withNewFields } from '../record/stored-call.ts';
 import { isFinalState } from '../xstate/declarations.ts';
+import { readStored } from '../xstate/json.ts';
 
 const DELETE = 'troupe.expire.self';
 const IDLE = 'troupe.expire.idle';
@@ -57,12 +59,11 @@ export function withKernelTimers(
   const { expireAfter, schedules } = definition.lifecycle ?? {};
   if (!expireAfter && !schedules) return deadlines;
   const stored = definition.layout.stateOf(record);
-  const state = {
-    ...stored,
-    context: definition.layout.readContext(stored.context),
-    object,
-    id: idOf(object),
+  const context = definition.layout.readContext(stored.context);
+  const own = definition.handlers && {
+    state: withNewFields(context, readStored(definition.handlers.initial)),
   };
+  const state = { ...stored, context, object, id: idOf(object), ...own };
   const isFinal = actor.machine?.status !== undefined || isFinalState(definition.machine.root, actor.value);
   const idle = valueFor(expireAfter?.idle, state);
   if (idle !== undefined)

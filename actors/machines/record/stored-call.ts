@@ -1,9 +1,13 @@
 // The context of an actor from `defineHandlers`: its state, and the call that it runs. Pure.
 
+import type { AnyEventObject } from 'xstate';
+import type { ActorId } from '../../../messaging/identity.ts';
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, PendingRequest } from '../../runtime/index.ts';
+import type { LogChange } from './stored-log.ts';
 import { outboxOf } from './stored-machine.ts';
+import type { Target } from './stored-outbox.ts';
 
 export const IDLE = 'idle';
 export const RUNNING = 'running';
@@ -14,7 +18,10 @@ export const HANDLER = 'handler';
 
 /** What the kernel knows of a kind from `defineHandlers`. */
 export interface HandlersDefinition {
+  /** Of the handlers and the mutations. */
   readonly names: ReadonlySet<string>;
+  /** @internal */
+  readonly mutations: ReadonlyMap<string, (run: MutationRun) => MutationEnd>;
   /** The state of a new actor in its stored form, without fields that are undefined. */
   readonly initial: Readonly<Record<string, unknown>>;
 }
@@ -40,7 +47,51 @@ export class Refusal extends TroupeError {
   }
 }
 
+export interface HandlerSend {
+  readonly to: Target;
+  readonly event: AnyEventObject;
+  readonly delayMs?: number;
+}
+
+/** Replaces the timer with this ID. Without `event`, it only cancels it. */
+export interface TimerChange {
+  readonly id: string;
+  readonly event?: AnyEventObject;
+  /** The time from the commit, unless there is `atMs`. */
+  readonly delayMs?: number;
+  readonly atMs?: number;
+}
+
+/** What a handler or a mutation has done. A field is undefined if the function has not used its feature. */
+export interface Returned {
+  readonly state: object;
+  readonly output: unknown;
+  readonly sends?: readonly HandlerSend[];
+  readonly changes?: readonly LogChange[];
+  readonly timers?: readonly TimerChange[];
+}
+
+export interface MutationRun {
+  readonly id: string;
+  readonly actor: ActorId;
+  readonly event: CallEvent;
+  readonly nowMs: number;
+  /** In its stored form. */
+  readonly context: HandlersContext;
+  readonly record: ActorRecord | undefined;
+}
+
+export type MutationEnd =
+  | { readonly returned: Returned; readonly storedState: unknown; readonly error?: undefined }
+  | {
+      readonly returned?: undefined;
+      readonly error: NonNullable<CallEnd['error']>;
+      readonly thrown: unknown;
+    };
+
 export interface CallEnd {
+  /** The IDs of the timers that the call has set or cancelled. */
+  readonly timers?: readonly string[];
   readonly output?: unknown;
   readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object; readonly isRefusal?: true };
 }

@@ -15,6 +15,7 @@ import {
   type MachineContext,
   type StateValue,
 } from 'xstate';
+import type { ActorId } from '../../../messaging/identity.ts';
 import type { ActorEffect, ActorMessage, ActorRecord, Cause } from '../../runtime/index.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { ActionInternals } from './internals.ts';
@@ -62,6 +63,7 @@ export interface TimerParams {
 
 /** What has led to a step. */
 export interface StepOrigin {
+  readonly actor?: { readonly id: ActorId };
   readonly message: ActorMessage;
   readonly before: ActorRecord | undefined;
   /** Default: that of the message. */

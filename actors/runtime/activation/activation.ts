@@ -61,6 +61,7 @@ import {
 } from './commit-group.ts';
 import { FailedSteps, redactError } from './failed-steps.ts';
 import { Fences } from './fences.ts';
+import { completedReply } from './joined-requests.ts';
 import { Mailbox } from './mailbox.ts';
 import { RequestDeduplicator } from './request-deduplicator.ts';
 import { stamped } from './stamp.ts';
@@ -163,9 +164,9 @@ export class Activation implements GroupingActor {
     if (this.mailbox.push(queued) && !this.isProcessing) void this.drainMailbox();
   }
 
-  deliverNext(message: ActorMessage): void {
-    if (this.isProcessing && !this.closed) this.mailbox.putBack([message]);
-    else this.deliver(message);
+  deliverNext(...messages: ActorMessage[]): void {
+    if (this.isProcessing && !this.closed) this.mailbox.putBack(messages);
+    else for (const message of messages) this.deliver(message);
   }
 
   deadLetter(
@@ -481,6 +482,7 @@ export class Activation implements GroupingActor {
     const { work } = this.decider;
     if (decision.completes) this.requests.complete(decision.completes);
     if (decision.isPending) this.requests.join(message, message.id);
+    else if (decision.outcome) message.answer(completedReply(decision.outcome));
     else message.answer(this.replyOf(message, decision, revision));
     if (!record) return;
     const effects = fact ? [{ type: ANNOUNCE, params: { fact } }, ...decision.effects] : decision.effects;

@@ -65,13 +65,14 @@ function gatherGroup(actor: GroupingActor, first: Decided): CommitGroup {
   const { mailbox, cache, requests } = actor;
   const members: Member[] = [];
   const outcomes: GroupedRequest[] = [];
+  const copies: ActorMessage[] = [];
   let last = first;
   let bytes = 0;
   const successors = first.message.successors?.();
   for (
     let member: Member | undefined = first;
     member;
-    member = successors ? decideSuccessor(actor, successors.next().value) : decideNext(actor)
+    member = successors ? decideSuccessor(actor, successors.next().value) : decideNext(actor, members, copies)
   ) {
     const change = 'decision' in member && member.decision.record ? member : undefined;
     const result = 'decision' in member ? member.decision : { refusal: storedRefusal(member.refusal) };
@@ -88,25 +89,37 @@ function gatherGroup(actor: GroupingActor, first: Decided): CommitGroup {
     cache.stage(change?.decision.record, outcome);
     requests.resumeParked();
   }
+  if (copies.length > 0) mailbox.putBack(copies);
   const others: GroupedRequest[] = [];
   for (const [index, outcome] of outcomes.entries()) {
     if (outcome.others) others.push(...outcome.others);
+    // The completion of a request replaces its entry.
+    if (outcome.others?.[0]?.isCompletion && outcome.others[0].id === outcome.id) continue;
     if (members[index] !== last) others.push(outcome.others ? { ...outcome, others: undefined } : outcome);
   }
   const request = requests.entryFor(last.message, { ...last.decision, completes: undefined });
   return { members, last, request: others.length > 0 ? { ...request, others } : request };
 }
 
-/** Decides on the next message, and leaves it in the mailbox. Undefined if it needs a turn of its own. */
-function decideNext(actor: GroupingActor): Member | undefined {
+/**
+ * Decides on the next message, and leaves it in the mailbox. Undefined if it needs a turn of its own. A client repeats
+ * a call that has waited, so the repeats of members are moved to `copies`, and do not end the group.
+ */
+function decideNext(
+  actor: GroupingActor,
+  members: readonly Member[],
+  copies: ActorMessage[],
+): Member | undefined {
   const { mailbox, requests } = actor;
   for (let message = mailbox.peek(); message; message = mailbox.peek()) {
-    if (
-      actor.isExpired(message) ||
-      !actor.kind.behavior.groupCommit!.accepts(message) ||
-      !requests.isNew(message)
-    )
-      return undefined;
+    if (actor.isExpired(message) || !actor.kind.behavior.groupCommit!.accepts(message)) return undefined;
+    if (!requests.isNew(message)) {
+      const { id } = message;
+      if (!members.some((one) => one.message.id === id && 'decision' in one && one.decision.outcome))
+        return undefined;
+      copies.push(mailbox.shift()!);
+      continue;
+    }
     if (requests.park(message)) {
       mailbox.shift();
       continue;

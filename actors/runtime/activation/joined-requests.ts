@@ -30,10 +30,7 @@ export class JoinedRequests {
 
   /** Call it once the completion is committed. */
   complete({ request, result }: Completion): void {
-    const reply: ActorReply =
-      'error' in result
-        ? { ok: false, error: asFinal(result.error) }
-        : { ok: true, value: result.value, headers: { [HEADER.result]: 'configured' } };
+    const reply = completedReply(result);
     this.held.visit((message, id) => {
       if (id === request.id) this.held.answer(message, reply);
     });
@@ -45,6 +42,12 @@ export class JoinedRequests {
       if (!pending.some((request) => request.id === id)) this.held.answer(message, reply());
     });
   }
+}
+
+export function completedReply(result: Completion['result']): ActorReply {
+  return 'error' in result
+    ? { ok: false, error: asFinal(result.error) }
+    : { ok: true, value: result.value, headers: { [HEADER.result]: 'configured' } };
 }
 
 /** Not a 503 or a 429, which would say that the request was not applied. */

@@ -1,6 +1,6 @@
 // Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 
-import { HEADER, isReply } from '../../../messaging/envelope.ts';
+import { HEADER, isReply, statusOf } from '../../../messaging/envelope.ts';
 import { asFinal, staleStamp } from '../../../messaging/outcome.ts';
 import { type Identity, mayHaveDuplicates } from '../../../messaging/session.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
@@ -15,7 +15,13 @@ import {
   requestLedger,
 } from '../ledger/outcomes.ts';
 import { ParkedRequests } from '../ledger/parked-requests.ts';
-import { type Completion, completedEntry, isCopyOf, type PendingRequest } from '../ledger/pending.ts';
+import {
+  type Completion,
+  completedEntry,
+  isCopyOf,
+  type PendingRequest,
+  pendingRequestOf,
+} from '../ledger/pending.ts';
 import { MAX_REPLY_BYTES } from '../ledger/receipts.ts';
 import { refusalOfOtherType, storedTypeOf } from '../ledger/request-shape.ts';
 import { streamLedger } from '../ledger/stream-marks.ts';
@@ -210,6 +216,7 @@ export class RequestDeduplicator {
 
   /** The outcome entry to store with a decision; undefined if nothing is stored about the message. */
   entryFor(message: ActorMessage, result: Result & Partial<Decision>): CurrentRequest | undefined {
+    if (result.outcome) return this.entryOfOutcome(message, result.outcome);
     const { origin, event } = message;
     const others = result.completes?.flatMap((completion) => this.entriesOf(completion));
     if (!origin.identity && !verbOf(event) && !this.actor.kind.behavior.storesResult?.(message))
@@ -219,6 +226,14 @@ export class RequestDeduplicator {
     if (entry.key && hasKey(origin)) entry = this.receipts.entryWith(entry, message, result);
     if (others || result.isPending) entry = { ...entry, others, isPending: result.isPending || undefined };
     return origin.type === 'outbox' ? this.withAcks(entry, message) : entry;
+  }
+
+  private entryOfOutcome(message: ActorMessage, result: Completion['result']): CurrentRequest | undefined {
+    const request = pendingRequestOf(message, true);
+    // The entry of a delivery holds its result, and a sender without a stamp or a key cannot ask for it again.
+    if (request.isFromOutbox || !(request.stamp || request.hasKey))
+      return this.entryFor(message, 'error' in result ? { refusal: statusOf(result.error) } : result);
+    return { others: this.entriesOf({ request, result }) };
   }
 
   private withAcks(entry: CurrentRequest, message: ActorMessage): CurrentRequest {

@@ -351,6 +351,8 @@ export interface DeferredEvent {
   readonly cause?: Cause['type'];
   readonly run?: Cause['run'];
   readonly traceparent?: string;
+  /** The ID of the timer or the schedule that has made this call of a handler. */
+  readonly timer?: string;
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
 }

@@ -1,6 +1,11 @@
 // `call` and `send` in the context of a handler: methods that turn into events for other actors.
 import type { AnyEventObject } from 'xstate';
-import { type HandlerMessages, type HandlerSend, targetOf } from '../../../actors/machines/index.ts';
+import {
+  type HandlerMessages,
+  type HandlerSend,
+  type TimerChange,
+  targetOf,
+} from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
@@ -15,9 +20,9 @@ import type { AnyKind, HandlerScope, ScopeCallOptions, ScopeSendOptions } from '
 
 type HandlerReply = { readonly call?: unknown; readonly output?: unknown } | undefined;
 
-const MAX_DELAY_MS = 100 * 365 * 24 * 3_600_000;
+export const MAX_DELAY_MS = 100 * 365 * 24 * 3_600_000;
 
-const msOf = (delay: unknown) => (typeof delay === 'string' ? parseDuration(delay) : delay);
+export const msOf = (delay: unknown) => (typeof delay === 'string' ? parseDuration(delay) : delay);
 
 export const CALL_OPTIONS = fields<ScopeCallOptions>({ key: text });
 export const SEND_OPTIONS = fields<ScopeSendOptions>({
@@ -64,19 +69,12 @@ export class OtherActors {
     });
   };
 
-  readonly send: HandlerScope<unknown>['send'] = (kind, id, options = {}) => {
-    checkArgument(SEND_OPTIONS, options, 'send');
-    const to = targetFor(kind, id);
-    return methods((type, args) => {
-      if (this.messages?.sendLimit) throw this.messages.sendLimit;
-      if (kind.kind.functions?.get(type) === 'query')
-        throw new TroupeError('BAD_REQUEST', `"${type}" is a query of ${kind.kind.kind}, so use call for it`);
-      const event = eventOf(kind, type, args);
-      // The receiver would refuse it only after this handler has committed.
-      (kind as Partial<ActorDefinition>).decodeEvent?.(taggedJson(event));
-      this.use('send').send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
-    });
-  };
+  readonly send = sendWith(() => this.use('send'));
+
+  /** Errors: `TOO_LARGE`. */
+  checkTimers(changes: readonly TimerChange[]): void {
+    this.use('set a timer').checkTimers(changes);
+  }
 
   /** Call it when the handler has returned. Resolves to what it has sent. Errors: `TOO_LARGE`. */
   end(): Promise<readonly HandlerSend[] | undefined> | undefined {
@@ -102,13 +100,33 @@ export class OtherActors {
   }
 }
 
+/** The `send` of a handler or a mutation. `open` returns what collects the messages. */
+export function sendWith(
+  open: () => Pick<HandlerMessages, 'send' | 'sendLimit'>,
+): HandlerScope<unknown>['send'] {
+  return (kind, id, options = {}) => {
+    checkArgument(SEND_OPTIONS, options, 'send');
+    const to = targetFor(kind, id);
+    return methods((type, args) => {
+      const messages = open();
+      if (messages.sendLimit) throw messages.sendLimit;
+      if (kind.kind.functions?.get(type) === 'query')
+        throw new TroupeError('BAD_REQUEST', `"${type}" is a query of ${kind.kind.kind}, so use call for it`);
+      const event = eventOf(kind, type, args);
+      // The receiver would refuse it only after this handler has committed.
+      (kind as Partial<ActorDefinition>).decodeEvent?.(taggedJson(event));
+      messages.send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
+    });
+  };
+}
+
 function targetFor(kind: AnyKind, id: ActorAddress): HandlerSend['to'] {
   if (kind?.kind?.plural) return targetOf(kind, id);
   throw new TroupeError('BAD_REQUEST', 'call and send take a kind from defineHandlers or defineKind');
 }
 
 /** A method for every name, since a machine can handle events with a wildcard. */
-function methods(run: (type: string, args: unknown[]) => unknown): never {
+export function methods(run: (type: string, args: unknown[]) => unknown): never {
   const get = (_: object, name: string | symbol) =>
     typeof name === 'symbol' || name === 'then' || name === 'toJSON'
       ? undefined

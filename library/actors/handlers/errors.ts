@@ -1,7 +1,9 @@
 // The exception or the refusal of a handler or a query, as it is stored and as a caller in the library gets it.
 import { type CallEnd, isRefuseAction, Refusal, showStored, toJson } from '../../../actors/machines/index.ts';
-import { hasCode, orElse } from '../../../schemas/errors.ts';
+import { hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 
+/** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
+const MAX_VALUE_BYTES = 256 * 1024;
 const MAX_ERROR_FIELDS = 100;
 const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
 const MAX_MESSAGE_LENGTH = 1_000;
@@ -47,6 +49,14 @@ function ownFieldsOf(error: object): object | undefined {
   return kept.length > 0 ? Object.fromEntries(kept) : undefined;
 }
 
-export function sizeOf(json: unknown): number {
+/** Fails the call for a value that its commit would refuse, which would leave the actor stuck. */
+export function storedForm(value: unknown, name: string): unknown {
+  const stored = toJson(value, name, () => {});
+  const bytes = sizeOf(stored);
+  if (bytes <= MAX_VALUE_BYTES) return stored;
+  throw new TroupeError('TOO_LARGE', `${name} has ${bytes} bytes, and the limit is ${MAX_VALUE_BYTES}`);
+}
+
+function sizeOf(json: unknown): number {
   return Buffer.byteLength(JSON.stringify(json) ?? '');
 }

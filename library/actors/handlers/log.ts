@@ -11,10 +11,10 @@ import {
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { HandlerLog } from './types.ts';
 
-/** Call `end` when the handler has returned. */
+/** Call `end` when the handler has returned. A mutation has no `self`. */
 export function handlerLog(
   declared: Log<unknown> | undefined,
-  self: Pick<AnyActorRef, 'sessionId'>,
+  self: Pick<AnyActorRef, 'sessionId'> | undefined,
 ): { readonly log: HandlerLog<unknown>; end(): readonly LogChange[] | undefined } {
   const changes: LogChange[] = [];
   let [bytes, hasEnded] = [0, false];
@@ -33,11 +33,15 @@ export function handlerLog(
     log: {
       append: (...entries) => add(entries.map(appending)),
       trim: (options) => add([trimming(options)]),
-      read: async (query) => use().read(self, query),
+      read: self ? async (query) => use().read(self, query) : cannotRead,
     },
     end() {
       hasEnded = true;
       return changes.length > 0 ? changes : undefined;
     },
   };
+}
+
+function cannotRead(): never {
+  throw new TypeError('a mutation cannot read the log; move it from mutations to handlers');
 }

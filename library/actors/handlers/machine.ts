@@ -1,4 +1,5 @@
 // The state machine behind `defineHandlers`. It is idle, or runs one handler as an invocation and defers other calls.
+// A mutation is a transition of the idle state, whose result the kernel adds to its event.
 // The kernel has a shortcut for its usual steps, which it drops if this machine gains an action on their path.
 
 import { type AnyActorRef, type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
@@ -11,7 +12,6 @@ import {
   type HandlersContext,
   IDLE,
   invocationOf,
-  type Log,
   messagesOfInvocation,
   RETURNED,
   Refusal,
@@ -19,7 +19,7 @@ import {
   type Returned,
   RUNNING,
   scopeOfInvocation,
-  toJson,
+  stepTime,
   withNewFields,
   withRetry,
 } from '../../../actors/machines/index.ts';
@@ -28,13 +28,12 @@ import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { progressOf } from '../../progress/writer.ts';
 import { OtherActors } from './context.ts';
-import { checkResult, errorOf, refuse, sizeOf } from './errors.ts';
+import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
 import { handlerLog } from './log.ts';
+import type { KindCode } from './mutations.ts';
 import { runObserved } from './observed.ts';
-import type { HandlerFunction, HandlerScope, Refusing } from './types.ts';
-
-/** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
-const MAX_VALUE_BYTES = 256 * 1024;
+import { namedTimers } from './timers.ts';
+import type { HandlerFunction, HandlerScope, Refusing, Timing } from './types.ts';
 
 /** No attempt of `retry` can succeed. */
 class HandlerRemoved extends TroupeError {}
@@ -42,10 +41,13 @@ class HandlerRemoved extends TroupeError {}
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
-function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unknown> | undefined) {
+function handlerLogic(code: KindCode) {
+  const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
   return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { actor, event } = input;
+    // A deploy can turn a running handler into a mutation.
+    const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
     if (!Object.hasOwn(handlers, event.type))
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const state = structuredClone(withNewFields(contextOf(actor, self), initial));
@@ -53,6 +55,8 @@ function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unkn
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
     const progress = (name: string) => progressOf(self, name);
+    const now = scopeOfInvocation(self)?.world.clock.now() ?? stepTime();
+    const timed = namedTimers(code.kind(), now);
     const context = Object.freeze({
       state,
       id: actor.id,
@@ -62,35 +66,33 @@ function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unkn
       log,
       progress,
       refuse,
+      now,
+      timers: timed.timers,
       ...invocationOf(self),
     });
     const run = handlers[event.type]!;
-    const scope = context as HandlerScope<never> & Refusing;
+    const scope = context as HandlerScope<never> & Refusing & Timing;
     const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
     const output = await (notes
       ? runObserved(handlers, scope, event, notes)
       : run.call(handlers, scope, event.input as never));
     checkResult(output);
     const changes = end();
+    const timers = timed.end();
+    if (timers) others.checkTimers(timers);
     const sends = await others.end();
-    return {
-      sends,
-      changes,
-      state: storable(state, 'state'),
-      output: storable(plainJson(output), 'the result'),
-    };
+    storedForm(state, 'state');
+    const result = plainJson(output);
+    storedForm(result, 'the result');
+    return { sends, changes, timers, state, output: result };
   });
 }
 
-export function handlersMachine(
-  initial: object,
-  handlers: Handlers,
-  retry?: RetryPolicy,
-  declaredLog?: Log<unknown>,
-): AnyStateMachine {
-  const handler = handlerLogic(initial, handlers, declaredLog);
-  const on = (transition: object) =>
-    Object.fromEntries(Object.keys(handlers).map((name) => [name, transition]));
+export function handlersMachine(code: KindCode, retry?: RetryPolicy): AnyStateMachine {
+  const { initial, handlers, mutations } = code;
+  const handler = handlerLogic(code);
+  const on = (functions: object, transition: object) =>
+    Object.fromEntries(Object.keys(functions).map((name) => [name, transition]));
   return setup({
     types: {} as { context: HandlersContext; events: CallEvent },
     actors: { [HANDLER]: retry ? withRetry(handler, policyOf(retry)) : handler },
@@ -98,10 +100,12 @@ export function handlersMachine(
     context: () => ({ state: structuredClone(initial), results: [] }),
     initial: IDLE,
     states: {
-      [IDLE]: { on: on({ target: RUNNING }) },
+      [IDLE]: {
+        on: { ...on(handlers, { target: RUNNING }), ...on(mutations, { actions: CALL_ACTIONS.return }) },
+      },
       [RUNNING]: {
         entry: CALL_ACTIONS.start,
-        on: on({ actions: defer() }),
+        on: on({ ...handlers, ...mutations }, { actions: defer() }),
         invoke: {
           id: HANDLER,
           src: HANDLER,
@@ -119,13 +123,6 @@ export function handlersMachine(
       [RETURNED]: { entry: CALL_ACTIONS.end, always: IDLE },
     },
   });
-}
-
-/** Fails the call for a value that its commit would refuse, which would leave the actor stuck. */
-function storable<Value>(value: Value, name: string): Value {
-  const bytes = sizeOf(toJson(value, name, () => {}));
-  if (bytes <= MAX_VALUE_BYTES) return value;
-  throw new TroupeError('TOO_LARGE', `${name} has ${bytes} bytes, and the limit is ${MAX_VALUE_BYTES}`);
 }
 
 /** The stored context costs less than a snapshot, which has to restore the machine. */

@@ -1,12 +1,12 @@
 // Runs a handler in a simulation, and notes whether it reads its key and whether it waits for outside work.
 import { isPromise } from 'node:util/types';
 import { type WorkNotes, watchingKey } from '../../../messaging/simulated-invocation.ts';
-import type { HandlerFunction, HandlerScope, Refusing } from './types.ts';
+import type { HandlerFunction, HandlerScope, Refusing, Timing } from './types.ts';
 
 /** It adds no `await`, because that could change the order of a recorded run. */
 export function runObserved(
   handlers: Readonly<Record<string, HandlerFunction<never>>>,
-  scope: HandlerScope<never> & Refusing,
+  scope: HandlerScope<never> & Refusing & Timing,
   { type: name, input }: { readonly type: string; readonly input?: unknown },
   notes: WorkNotes,
 ): unknown {

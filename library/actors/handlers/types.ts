@@ -1,4 +1,4 @@
-// The types of what handlers and queries get, and of the methods that call them.
+// The types of what queries, mutations and handlers get, and of the methods that call them.
 import type { LogTrim } from '../../../actors/machines/index.ts';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
@@ -81,11 +81,59 @@ export interface Refusing {
   readonly refuse: (reason: string) => never;
 }
 
-export type HandlerFunction<State, Entry = unknown> = (
-  context: HandlerScope<State, Entry> & Refusing,
+/** What every handler gets besides its scope, as in `HandlerScope<State> & Timing`. A query gets only `now`. */
+export interface Timing<Own = None> {
+  /** The time at which this run has started, in epoch milliseconds. It follows virtual time. */
+  readonly now: number;
+  readonly timers: Timers<Own>;
+}
+
+/** The actor's named timers. Changes are committed when the function returns, and dropped if it throws. */
+export interface Timers<Own = None> {
+  /**
+   * Methods that call a mutation or a handler of this actor at a date, or after a delay in milliseconds or such as
+   * `'30m'`. It replaces the timer of that name. `set<typeof Kind>` also checks the types of inputs without a schema.
+   */
+  set<Kind = never>(name: string, when: number | string | Date): [Kind] extends [never] ? Own : Sends<Kind>;
+  /** Its call does not start, even if it is due already. It does nothing if there is no such timer. */
+  cancel(name: string): void;
+}
+
+/** While TypeScript infers the functions of a kind, it knows only their names and their schemas. */
+export type OwnCalls<Names extends string, Inputs> = {
+  readonly [Name in Names]: Name extends keyof Inputs
+    ? (...input: Argument<TypeIn<Inputs[Name], 'input'>>) => void
+    : (input?: unknown) => void;
+};
+
+/** What a mutation gets before its input. */
+export interface MutationScope<State, Entry = unknown, Own = None>
+  extends Pick<HandlerScope<State>, 'state' | 'id' | 'send'>,
+    Refusing,
+    Timing<Own> {
+  /** The actor's log, if the kind has the option `log`. */
+  readonly log: Omit<HandlerLog<Entry>, 'read'>;
+}
+
+export type HandlerFunction<State, Entry = unknown, Own = None> = (
+  context: HandlerScope<State, Entry> & Refusing & Timing<Own>,
   input: never,
 ) => unknown;
-export type QueryFunction<State> = (context: QueryContext<State> & Refusing, input: never) => unknown;
+export type MutationFunction<State, Entry = unknown, Own = None> = (
+  context: MutationScope<State, Entry, Own>,
+  input: never,
+) => unknown;
+export type QueryScope<State> = QueryContext<State> & Refusing & Pick<Timing, 'now'>;
+export type QueryFunction<State> = (context: QueryScope<State>, input: never) => unknown;
+
+/** No function has the type that this gives to one with a promise as its result. */
+export type Synchronous<Functions> = {
+  readonly [Name in keyof Functions]: 0 extends 1 & ResultOf<Functions[Name]>
+    ? unknown
+    : [Extract<ResultOf<Functions[Name]>, PromiseLike<unknown>>] extends [never]
+      ? unknown
+      : 'a mutation cannot return a promise; remove async and await, or move it to handlers';
+};
 
 export type None = Record<never, never>;
 export type AnyKind = Pick<TypedKind<unknown, unknown>, 'kind'>;

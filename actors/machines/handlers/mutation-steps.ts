@@ -1,0 +1,59 @@
+// The step of a mutation: a call that starts and ends while its actor stays idle. It needs the machine only for sends
+// and timers. Pure, if the mutation is.
+
+import { type HandlersDefinition, IDLE, type MutationEnd } from '../record/stored-call.ts';
+import type { State } from '../record/stored-machine.ts';
+import { LOG } from '../xstate/protocol.ts';
+import type { Effect, Step, Steps } from '../xstate/step.ts';
+import { MUTATED } from './call-actions.ts';
+
+/** The first effect of the step, which passes its {@link MutationEnd} to the decision. It is never performed. */
+export const MUTATION_ENDED = 'troupe.mutationEnded';
+
+const NO_TIMERS = new Map<string, number>();
+
+export function withMutations(steps: Steps, machine: Steps, { mutations }: HandlersDefinition): Steps {
+  return {
+    start: steps.start.bind(steps),
+    handles: steps.handles.bind(steps),
+    resume: steps.resume.bind(steps),
+    step(state, event, nowMs, origin) {
+      const mutate = mutations.get(event.type);
+      if (!mutate || state.value !== IDLE || state.machine?.status || !origin?.actor)
+        return steps.step(state, event, nowMs, origin);
+      const { id, context } = state;
+      const end = mutate({
+        id: id!,
+        actor: origin.actor.id,
+        event,
+        nowMs: nowMs!,
+        context,
+        record: origin.before,
+      });
+      const effects: Effect[] = [{ type: MUTATION_ENDED, params: end satisfies MutationEnd }];
+      if (end.error) return stepTo(state, context, effects);
+      const { state: _state, output: _output, changes, ...others } = end.returned;
+      if (Object.values(others).some(Boolean)) {
+        const step = machine.step(state, { type: event.type, [MUTATED]: end.returned }, nowMs, origin);
+        return { ...step, effects: [...effects, ...step.effects] };
+      }
+      if (changes) effects.push({ type: LOG, params: { type: LOG, changes } });
+      return stepTo(state, { ...context, state: end.storedState }, effects);
+    },
+  };
+}
+
+function stepTo({ id, value, machine }: State, context: object, effects: Effect[]): Step {
+  return {
+    id,
+    value,
+    context,
+    machine,
+    effects,
+    changed: true,
+    done: false,
+    settled: true,
+    arm: NO_TIMERS,
+    disarm: [],
+  };
+}

@@ -1,0 +1,51 @@
+// The calls that named timers and schedules make. One that is due joins the actor's deferred events, so it waits for
+// its turn as a `send` does. Until it starts, a call that sets or cancels its timer removes it. Pure.
+
+import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { type ActorRecord, type DeferredEvent, isClockAhead } from '../../runtime/index.ts';
+import type { DurableOwner } from '../definition/definition.ts';
+import { scheduledEvent } from '../lifecycle/kernel-timers.ts';
+import { compact, withFields } from '../record/stored-machine.ts';
+import { fromJson } from '../xstate/json.ts';
+
+/** Followed by the name, it is the ID of a named timer. */
+export const NAMED_TIMER = 'timers.';
+
+/** The record with a deferred call in place of this deadline; undefined if that is not due, or makes no call. */
+export function withDueCall(
+  { actor, definition }: DurableOwner,
+  record: ActorRecord,
+  deadline: string,
+  nowMs: number,
+): ActorRecord | undefined {
+  const { machine, deferred = [], storedAt } = record.actor;
+  const { [deadline]: dueAt = Infinity, ...deadlines } = record.actor.deadlines;
+  if (dueAt > nowMs || isClockAhead(storedAt, nowMs)) return undefined;
+  const { [deadline]: stored, ...timers } = machine?.timers ?? {};
+  const event = stored?.id?.startsWith(NAMED_TIMER)
+    ? (fromJson(stored.event, () => {}) as DeferredEvent['event'])
+    : scheduledEvent(deadline, definition);
+  if (!event) return undefined;
+  const timer = stored?.id ?? deadline;
+  const call: DeferredEvent = {
+    id: `${timer} ${dueAt}`,
+    from: actor.key,
+    cause: 'reusable',
+    timer,
+    event: taggedJson(event),
+  };
+  return withFields(record, {
+    deadlines,
+    machine: machine && compact({ ...machine, timers }),
+    // A schedule whose last call still waits makes no second one, as after an outage.
+    deferred: deferred.some((one) => one.timer === timer) ? deferred : [...deferred, call],
+  });
+}
+
+/** Removes the waiting calls of the timers with these IDs. */
+export function withoutCallsOf(record: ActorRecord, timers: readonly string[] | undefined): ActorRecord {
+  if (!timers || !record.actor.deferred) return record;
+  const ids = new Set<string | undefined>(timers);
+  const deferred = record.actor.deferred.filter(({ timer }) => !ids.has(timer));
+  return withFields(record, { deferred: deferred.length > 0 ? deferred : undefined });
+}

@@ -1,0 +1,73 @@
+// Runs the `mutations` of `defineHandlers`. Each runs inside a step, on a copy of the stored state.
+import {
+  CallSends,
+  fromJson,
+  type Log,
+  type MutationEnd,
+  type MutationRun,
+  withNewFields,
+} from '../../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import { plainJson } from '../../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { sendWith } from './context.ts';
+import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
+import { handlerLog } from './log.ts';
+import { namedTimers } from './timers.ts';
+import type { HandlerFunction, MutationFunction } from './types.ts';
+
+/** What running the functions of a kind needs. */
+export interface KindCode {
+  readonly initial: object;
+  readonly handlers: Readonly<Record<string, HandlerFunction<never>>>;
+  readonly mutations: Readonly<Record<string, MutationFunction<never>>>;
+  readonly log: Log<unknown> | undefined;
+  /** The kind itself, once it is defined. */
+  kind(): ActorDefinition;
+}
+
+export const NO_PROMISE = 'remove async and await, or move it from mutations to handlers';
+
+/** It never throws. */
+export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
+  const { id, event, nowMs: now, context, record } = run;
+  let sends: CallSends | undefined;
+  let hasEnded = false;
+  const open = (): CallSends => {
+    if (hasEnded) throw new TroupeError('GONE', 'a mutation cannot send after it has returned');
+    sends ??= new CallSends(run.actor);
+    return sends;
+  };
+  try {
+    const copy = fromJson(context.state, () => {}) as object;
+    const whole = withNewFields({ ...context, state: copy }, code.initial);
+    const state = whole === copy ? copy : structuredClone(whole);
+    const logged = handlerLog(code.log, undefined);
+    const timed = namedTimers(code.kind(), now);
+    const scope = {
+      state: state as never,
+      id,
+      now,
+      refuse,
+      send: sendWith(open),
+      log: logged.log,
+      timers: timed.timers,
+    };
+    const result = code.mutations[event.type]!(Object.freeze(scope), event.input as never);
+    checkResult(result);
+    if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function') {
+      Promise.resolve(result).catch(() => {});
+      throw new TypeError(`the mutation "${event.type}" returned a promise; ${NO_PROMISE}`);
+    }
+    const timers = timed.end();
+    if (timers) open().checkTimers(record, timers);
+    const output = plainJson(result);
+    storedForm(output, 'the result');
+    const returned = { state, output, timers, changes: logged.end(), sends: sends?.end(record) };
+    return { returned, storedState: storedForm(state, 'state') };
+  } catch (thrown) {
+    return { error: errorOf(thrown), thrown };
+  } finally {
+    hasEnded = true;
+  }
+}

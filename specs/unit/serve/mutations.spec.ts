@@ -1,0 +1,202 @@
+// Mutations: their outcomes, their order behind handlers, and the commits that they share.
+import { defineHandlers, defineLog, serve } from 'troupe/actors';
+import { z } from 'zod';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import { startKinds } from '../../support/user-kinds.ts';
+
+let gate: Promise<unknown> = Promise.resolve();
+const Till = defineHandlers({
+  kind: 'Till',
+  state: { cents: 0, note: undefined as unknown },
+  log: defineLog<number>(),
+  inputs: { add: z.number().int() },
+  queries: { total: ({ state }) => state.cents },
+  mutations: {
+    add({ state, log, refuse }, cents) {
+      state.cents += cents;
+      log.append(cents);
+      if (cents < 0) refuse('no refunds');
+      if (cents === 13) throw Object.assign(new RangeError('unlucky'), { text: 'x'.repeat(3_000) });
+      return state.cents;
+    },
+    tip({ state, send, refuse, log }, cents: number): void {
+      send(Till, 'jar').add(cents);
+      send(Till, 'jar', { delay: '1h' }).add(100);
+      log.append(-cents);
+      state.cents -= cents;
+      if (state.cents < 0) refuse('empty');
+    },
+    misuse({ state, log }, how: string): unknown {
+      state.cents = -1;
+      state.note = { unstorable: new WeakMap(), large: 'x'.repeat(300_000) }[how];
+      if (how === 'read') return (log as any).read();
+      return how === 'promise' ? Promise.reject(new Error('unseen')) : undefined;
+    },
+  },
+  handlers: {
+    async double({ state }) {
+      await gate;
+      state.cents *= 2;
+    },
+  },
+});
+const seen = (call: Promise<unknown>) =>
+  call.catch(({ code, message, details }) => ({ code, message, details }));
+const REFUSED = { code: 'CONFLICT', message: 'no refunds', details: { refused: true } };
+const THREW = {
+  code: 'STEP_FAILED',
+  message: 'unlucky',
+  details: { name: 'RangeError', fields: { text: 'x'.repeat(3_000) } },
+};
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+test('only a mutation that returns commits its state, its entries and its sends', async () => {
+  const onError = jest.fn();
+  await using app = await serve({ kinds: [Till], time: 'virtual', logger, onError });
+  const till = Till.of(app, 'a');
+  await expect(till.add(-1)).rejects.toMatchObject(REFUSED);
+  await expect(app.actor(Till, 'a').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  expect((await till.add(5)) satisfies number).toBe(5);
+  await expect(till.add(13)).rejects.toMatchObject(THREW);
+  await expect(till.add(0.5)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+  await expect(till.tip(6)).rejects.toThrow('empty');
+  await till.tip(2);
+  await app.advance('59m');
+  expect([await till.total(), await Till.of(app, 'jar').total()]).toEqual([3, 2]);
+  await app.advance('2m');
+  expect(await app.actor(Till, 'jar').ask({ type: 'add', input: 0 })).toEqual({ output: 102 });
+  expect((await app.actor(Till, 'a').readLog()).entries).toMatchObject([{ value: 5 }, { value: -2 }]);
+  expect(onError.mock.calls).toMatchObject([[{ message: 'unlucky' }, { id: 'a', name: 'add' }]]);
+  expect((await app.resource('deadletters').list()).items).toEqual([]);
+});
+
+test.each([
+  ['promise', 'returned a promise; remove async and await, or move it from mutations to handlers'],
+  ['unstorable', 'state.note is a WeakMap'],
+  ['large', 'the limit is 262144'],
+  ['read', 'a mutation cannot read the log'],
+])('a misuse (%s) fails only its call, and a sent one becomes a dead letter', async (input, text) => {
+  await using app = await serve({ kinds: [Till], time: 'virtual', logger });
+  await expect(Till.of(app, 'a').misuse(input)).rejects.toThrow(text);
+  await app.actor(Till, 'a').send({ type: 'misuse', input });
+  expect(await Till.of(app, 'a').add(1)).toBe(1);
+  await app.advance('1s');
+  expect((await app.resource('deadletters').list()).items).toMatchObject([
+    { spec: { code: 'STEP_FAILED', message: expect.stringContaining(text) } },
+  ]);
+});
+
+test('a definition is refused with what to write', () => {
+  const base = { kind: 'Bad', state: { count: 0 } };
+  // @ts-expect-error: its result is a promise
+  const define = () => defineHandlers({ ...base, mutations: { a: async ({ state }) => state.count } });
+  expect(define).toThrow('cannot be async; remove async and await');
+  expect(() => defineHandlers({ ...base, mutations: {} })).toThrow('at least one function');
+  expect(() => defineHandlers({ ...base, mutations: { a() {} }, handlers: { a() {} } })).toThrow(
+    'names both a handler and a mutation',
+  );
+});
+
+test.each([1, 30])('calls of %d clients wait in order behind a handler, and share commits', async (count) => {
+  const { world, run, api } = await startKinds(Till);
+  const clients = Array.from({ length: count }, (_, at) => Till.of(world.client(`c${at}`), 'a'));
+  await run(Till.of(api, 'a').add(50));
+  gate = world.clock.sleep(3_000);
+  await run(api.actor(Till, 'a').send({ type: 'double' }));
+  const calls = [];
+  for (let at = 0; at < 30; at++) {
+    calls.push(clients[at % count]!.add(1));
+    await world.clock.advance(20);
+  }
+  let writes = 0;
+  world.network.faults = {
+    onWrite(_client, _bucket, key) {
+      if (key.startsWith('tills_')) writes += 1;
+      return 'ok';
+    },
+  };
+  expect(await run(Promise.all(calls))).toEqual(calls.map((_, at) => 101 + at));
+  expect(writes).toBeLessThanOrEqual(2);
+});
+
+test.each([false, true])(
+  '[long] each caller of a shared commit has its own outcome after a crash (request IDs: %s)',
+  async (hasIds) => {
+    const { world, run, serve, service, api } = await startKinds(Till);
+    await run(Till.of(api, 'a').add(0));
+    const callAll = () =>
+      Promise.all(
+        [1, 2, -1, 3, 4, 13, 5].map((cents, at) =>
+          seen(Till.of(api, 'a').add(cents, hasIds ? { requestId: `r${at}` } : {})),
+        ),
+      );
+    gate = world.clock.sleep(1_000);
+    await run(api.actor(Till, 'a').send({ type: 'double' }));
+    world.network.faults = {
+      onWrite: (_client, _bucket, key) => (key.startsWith('tills_') ? 'loseReply' : 'ok'),
+    };
+    const calls = callAll();
+    await world.clock.advance(600);
+    service.crash();
+    world.network.faults = {};
+    expect((await run(api.actor(Till, 'a').get())).status.state.cents).toBe(10);
+    await serve('s2');
+    const outcomes = [1, 3, REFUSED, 6, 10, THREW, 15];
+    expect(await run(calls)).toMatchObject(outcomes);
+    if (hasIds) expect(await run(callAll())).toMatchObject(outcomes);
+    expect(await run(Till.of(api, 'a').total())).toBe(15);
+  },
+);
+
+const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 3, 4, 5, 6];
+
+test.each(SEEDS)(
+  '[long] deploys that exchange handlers and mutations apply each call once and in order (seed %d)',
+  async (seed) => {
+    const random = seededRandom(seed);
+    const names = ['a', 'b', 'c'];
+    const book = ({ state, timers }: any, entry: string) => {
+      if (entry.endsWith('0')) timers.set(entry, '4s').b(`timer ${entry}.`);
+      return state.booked.push(entry);
+    };
+    const slowly = (scope: unknown, entry: string) => world.clock.sleep(700).then(() => book(scope, entry));
+    const release = (): any => {
+      const sorts: any = { mutations: {}, handlers: {} };
+      for (const name of names) {
+        if (random.below(2)) sorts.mutations[name] = book;
+        else sorts.handlers[name] = slowly;
+      }
+      return defineHandlers({ kind: 'Book', state: { booked: [] }, ...sorts });
+    };
+    const Book = release();
+    const { world, run, serve, service, api } = await startKinds(Book);
+    const clients = [api, world.client('c1'), world.client('c2')];
+    const sent: string[][] = [[], [], []];
+    const results = new Map<string, number>();
+    let running = service;
+    for (let round = 0; round < 4; round++) {
+      const calls = Array.from({ length: 9 }, async (_, at) => {
+        const from = random.below(3);
+        const type = names[random.below(3)]!;
+        const input = `${from} ${round} ${at}`;
+        const options = random.below(2) ? { requestId: `r${round}-${at}` } : {};
+        sent[from]!.push(input);
+        if (random.below(3)) results.set(input, await Book.of(clients[from], 'x')[type](input, options));
+        else await clients[from]!.actor(Book, 'x').send({ type, input } as never, options);
+      });
+      await world.clock.advance(random.below(900));
+      const crashes = random.below(2) === 0;
+      if (crashes) running.crash();
+      const next = await serve(`s${round + 2}`, [release()]);
+      if (!crashes) await run(running.stop());
+      running = next;
+      await run(Promise.all(calls));
+    }
+    await world.clock.advance(40_000);
+    const booked: string[] = ((await run(api.actor(Book, 'x').get())) as any).status.state.booked;
+    expect(sent.map((_, from) => booked.filter((entry) => entry.startsWith(`${from} `)))).toEqual(sent);
+    expect([...results.values()].map((count) => booked[count - 1])).toEqual([...results.keys()]);
+    expect(booked.filter((entry) => entry.startsWith('timer'))).toHaveLength(4);
+    expect((await run(api.list('deadletters'))).items).toEqual([]);
+  },
+);
