@@ -38,7 +38,7 @@ import type {
 } from './decisions/turn.ts';
 import { Deferrals } from './deferral/deferrals.ts';
 import type { DurableDefinition, MachineHost } from './definition/definition.ts';
-import type { CallActor, HandlerMessages, HandlerRun } from './definition/outbox-protocol.ts';
+import type { CallActor, HandlerMessages, HandlerRun, HeldCalls } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { callErrorHook, reportError } from './effects/user-code.ts';
@@ -105,7 +105,8 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       packing,
       isModifiedInPlace: true,
       share: (record, objectBytes) => sharedFormOf(record, objectBytes, kindRules.storesWholeContext),
-      largeInputs: (record) => record.actor.machine?.actors && largeInputsOf(record),
+      largeInputs: (record) =>
+        (record.actor.machine?.actors ?? record.actor.outgoing?.calls) && largeInputsOf(record),
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
     attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),
@@ -331,6 +332,10 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
     return callsOf(this, this.outbox ?? this.openOutbox(), record, effect, traceparent);
+  }
+
+  get heldCalls(): HeldCalls | undefined {
+    return this.outbox?.writer.held;
   }
 
   handlerMessages(run: HandlerRun): HandlerMessages {

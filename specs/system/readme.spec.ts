@@ -70,6 +70,8 @@ test("the examples of the actors' reference and guides compile", async () => {
       function userOf(request: Request): string | undefined;
     }`;
   writeFileSync(join(folder, 'given.mts'), given);
+  const fanOut = programsOf('docs/guides/actor-messages.md').find((text) => text.includes('allSettled'));
+  writeFileSync(join(folder, 'fan-out.mts'), fanOut!);
   for (const page of ['reference/actors', 'guides/machines', 'guides/production', 'guides/history']) {
     const programs = programsOf(`docs/${page}.md`);
     expect(programs).not.toEqual([]);

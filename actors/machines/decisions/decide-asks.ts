@@ -8,7 +8,7 @@ import { type ActorRecord, type Decision, type Ref, UPGRADE } from '../../runtim
 import type { DurableDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import { callName } from '../outbox/calls.ts';
-import { type Applied, applyProgress, maxRecordBytesOn } from '../outbox/progress.ts';
+import { type Applied, applyProgress, recordLimitsOn } from '../outbox/progress.ts';
 import { invocationOfRun, runOfInvocation } from '../outbox/runs.ts';
 import { eventMessage } from '../outbox/targets.ts';
 import { invocationsOf, outboxOf, withOutbox } from '../record/stored-machine.ts';
@@ -23,7 +23,7 @@ export function withAsks(decision: Decision, turn: DurableTurn): Decision {
   const { record, remove, effects } = decision;
   const { message, before, definition, host } = turn;
   if (!record?.actor.machine?.actors || remove || outboxOf(record)?.isDeleted) return decision;
-  if (definition.handlers) return decision;
+  if (definition.handlers || turn.memory.heldCalls) return decision;
   // An upgrade can give an invocation that has run before a new ref.
   if (message.event.type === UPGRADE) return decision;
   // An invocation with a limit waits for its permit, and the calls of an entry effect come first.
@@ -39,8 +39,7 @@ export function withAsks(decision: Decision, turn: DurableTurn): Decision {
     calls.push(call);
   }
   if (calls.length === 0) return decision;
-  const maxRecordBytes = maxRecordBytesOn(host.world.bus);
-  const { outbox } = applyProgress(record, { updates: [], calls, maxRecordBytes });
+  const { outbox } = applyProgress(record, { updates: [], calls, ...recordLimitsOn(host) });
   return outbox ? { ...decision, record: withOutbox(record, outbox) } : decision;
 }
 

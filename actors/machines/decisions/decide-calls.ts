@@ -29,8 +29,8 @@ import {
   runningCallOf,
   withNewFields,
 } from '../record/stored-call.ts';
+import { withoutFailedCalls } from '../record/stored-calls.ts';
 import { hasFailed, outboxOf, withFields } from '../record/stored-machine.ts';
-import { withoutFailedCalls } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { causeOf, failedRunIn } from '../xstate/causes.ts';
@@ -40,6 +40,7 @@ import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol
 import type { Effect } from '../xstate/step.ts';
 import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
+import { withHeldCalls } from './decide-outbox.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
@@ -182,7 +183,7 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
     event,
     error,
     stack,
-    run: failedRunOf(before!),
+    run: failedRunOf(withHeldCalls(before!, turn)),
   });
 }
 

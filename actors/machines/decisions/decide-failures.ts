@@ -20,6 +20,7 @@ import { compact, outboxOf, timerEventType, withFields } from '../record/stored-
 import { framesOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { localEffect, REPORT, type ReportEvent } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
+import { withHeldCalls } from './decide-outbox.ts';
 import { timedOutAttempt } from './decide-work.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
@@ -54,7 +55,7 @@ function failureOf({ record, effects }: Commit, turn: DurableTurn): FailedMachin
     stack: framesOf((effects as readonly Effect[]).find(({ thrown }) => thrown !== undefined)?.thrown),
     release: definition.announced().id,
     name: ref === undefined ? trigger : workNameOf(before, ref, definition).name,
-    before: { ...beforeFailure(before, record, nowMs), ref },
+    before: { ...beforeFailure(withHeldCalls(before, turn), record, nowMs), ref },
   });
 }
 

@@ -8,6 +8,7 @@ import { busyError, fromStatus, hasCode, type Status, TroupeError } from '../../
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
+  type ActorRecord,
   DELETE,
   type Decision,
   isPending,
@@ -20,9 +21,10 @@ import {
 } from '../../runtime/index.ts';
 import type { OutboxFailed } from '../definition/outbox-protocol.ts';
 import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
-import { applyProgress, type Progress } from '../outbox/progress.ts';
+import { applyProgress, type Progress, recordLimitsOn } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
+import { withCallsOf } from '../record/stored-calls.ts';
 import { RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import {
@@ -33,7 +35,6 @@ import {
   isLetter,
   OUTBOX_LIMITS,
   SendBudget,
-  withCallsOf,
   withMessages,
 } from '../record/stored-outbox.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
@@ -117,13 +118,39 @@ function headroomFor({ message: { origin, event }, definition }: DurableTurn): n
   return origin.type === 'report' || origin.type === 'outbox' || event.type === DELETE ? ACTOR_HEADROOM : 1;
 }
 
+/** The record with as many of the calls that wait in memory as its outbox has room for. */
+export function withHeldCalls(record: ActorRecord, { memory, host }: DurableTurn): ActorRecord {
+  const calls = memory.heldCalls?.of(record.object.metadata.uid ?? '');
+  if (!calls) return record;
+  return withOutbox(record, applyProgress(record, { updates: [], calls, ...recordLimitsOn(host) }).outbox);
+}
+
+/** True if the decision ends work whose calls wait in memory, or sends a message that must not overtake them. */
+function needsHeldCalls(
+  { record, remove, effects }: Decision,
+  { before, memory, message }: DurableTurn,
+): boolean {
+  const { heldCalls } = memory;
+  if (!heldCalls || !before) return false;
+  if (remove || effects.some(({ type }) => type === SEND)) return true;
+  const after = withOutbox(record!, {
+    sequence: 0,
+    slots: slotsAfter(outboxOf(before)?.slots, effects, message.id),
+  });
+  return [...heldCalls.runs].some((run) => !isRunActive(after, run));
+}
+
 function withSends(
   decision: Decision,
-  before: StoredOutbox | undefined,
+  given: StoredOutbox | undefined,
   headroom: number,
-  { message, actor, host, nowMs }: DurableTurn,
+  turn: DurableTurn,
   traceparent?: string,
 ): Decision {
+  const { message, actor, host, nowMs } = turn;
+  const before = needsHeldCalls(decision, turn)
+    ? outboxOf(withHeldCalls(withOutbox(turn.before!, given), turn))
+    : given;
   const record = decision.record!;
   const { epoch } = host.view;
   const sent = messagesIn(decision, actor.id).map((one, index) => {

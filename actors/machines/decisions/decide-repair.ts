@@ -18,6 +18,7 @@ import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 import { workRefOf } from '../invocations/work.ts';
 import { EDITED, isOutdated } from '../lifecycle/release.ts';
 import { RESUME_EFFECTS, upgradeStep } from '../lifecycle/upgrade-record.ts';
+import { withoutFailedCalls } from '../record/stored-calls.ts';
 import {
   compact,
   hasFailed,
@@ -27,7 +28,6 @@ import {
   withFields,
   withOutbox,
 } from '../record/stored-machine.ts';
-import { withoutFailedCalls } from '../record/stored-outbox.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { localEffect, REPORT, RESTORE_RUNS } from '../xstate/protocol.ts';

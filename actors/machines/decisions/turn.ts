@@ -17,6 +17,7 @@ import type {
   Ref,
 } from '../../runtime/index.ts';
 import type { CommonDefinition, DurableDefinition, MachineHost } from '../definition/definition.ts';
+import type { HeldCalls } from '../definition/outbox-protocol.ts';
 import type { StuckTracker } from '../failures/stuck.ts';
 import type { Callers } from '../handlers/callers.ts';
 import type { LogWriter } from '../log/log-writer.ts';
@@ -64,6 +65,7 @@ export interface DurableTurn extends Turn {
     readonly stuck: StuckTracker;
     readonly invocations: { hasResult(ref: Ref): boolean } | undefined;
     readonly logWriter: LogWriter | undefined;
+    readonly heldCalls?: HeldCalls;
     readonly callers: Callers | undefined;
     readonly deferrals: { checkTurn(message: ActorMessage): void } | undefined;
   };

@@ -28,7 +28,16 @@ export interface NewCall {
   readonly isResumed: boolean;
   /** For a handler: the names of the calls that this run of it has made (outbox/handler-calls.ts). */
   readonly made?: ReadonlySet<string>;
+  /** It was made within the limit of calls and results, and then held. Results that arrive meanwhile do not count. */
+  readonly wasWithinLimit?: boolean;
   readonly onStored?: () => void;
+}
+
+/** The calls that wait in memory (outbox/call-window.ts). */
+export interface HeldCalls {
+  readonly runs: ReadonlySet<string>;
+  /** All calls of this object that are not stored yet, in order for each receiver. */
+  of(uid: string): NewCall[];
 }
 
 export interface HandlerRun {

@@ -12,23 +12,20 @@ import { stableText } from '../../../schemas/json.ts';
 import type { EventMessage } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerRun, NewCall } from '../definition/outbox-protocol.ts';
+import { CALL_LIMITS } from '../record/stored-calls.ts';
 import { checkMessageFits, type Target } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
 import { callName } from './calls.ts';
 import type { Outbox } from './outbox.ts';
-import { MAX_CALL_BYTES } from './progress.ts';
-import { tooManyCalls, UNREPEATED } from './progress-writer.ts';
+import { UNREPEATED } from './progress-writer.ts';
 import { eventMessage } from './targets.ts';
 
 /** How long a call waits for the run to repeat the next of its earlier calls. */
 const REPEAT_WITHIN_MS = 30_000;
 
-/** What the outbox stores of a call besides its name. */
-const MIN_LOG_BYTES = '"":{"count":1},'.length;
-
 export class HandlerCalls {
-  /** Set once the names of this run's calls alone exceed what the outbox keeps of them. */
+  /** Set once this run has made as many calls as it may. */
   limit: TroupeError | undefined;
   private readonly owner: DurableOwner;
   private readonly outbox: Outbox;
@@ -37,7 +34,6 @@ export class HandlerCalls {
   private readonly made = new Set<string>();
   /** By a name without its number, how many calls have had it. */
   private readonly counts = new Map<string, number>();
-  private logBytes = 0;
   /** Each ends the wait of one call for the next to be made. */
   private readonly waits: AbortController[] = [];
   private readonly unstored = new Set<Promise<void>>();
@@ -60,8 +56,8 @@ export class HandlerCalls {
     checkMessageFits(message);
     this.counts.set(stem, number + 1);
     this.made.add(call.name);
-    this.logBytes += call.name.length + MIN_LOG_BYTES;
-    if (this.logBytes > MAX_CALL_BYTES) this.limit ??= tooManyCalls();
+    if (this.made.size >= CALL_LIMITS.count)
+      this.limit ??= new TroupeError('TOO_LARGE', `one handler may make at most ${CALL_LIMITS.count} calls`);
     for (const wait of this.waits.splice(0)) wait.abort();
     let settle!: () => void;
     const stored = new Promise<void>((resolve) => {
@@ -78,6 +74,7 @@ export class HandlerCalls {
 
   /** Resolves when the outbox has all calls, which it then delivers also if the handler has not awaited them. */
   async stored(): Promise<void> {
+    this.outbox.writer.release();
     await Promise.all(this.unstored);
   }
 

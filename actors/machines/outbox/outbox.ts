@@ -1,6 +1,9 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
 // outcome, and only then sends the next. The receiver gets an ack for the last one (runtime/ledger/deliveries.ts). All
 // state that matters is in the record, so the next owner continues after a crash.
+//
+// Each commit writes the whole outbox, so a long lane of events commits several deliveries at once. It sends ahead only
+// of events that were applied. So if an event is still in the outbox, and its receiver has a later one, it was applied.
 
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -25,7 +28,7 @@ import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { storeFailedCall } from '../failures/failed-calls.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
-import { callId, callOf, laneOf } from '../record/stored-outbox.ts';
+import { callId, callOf, isPlainEvent, laneOf } from '../record/stored-outbox.ts';
 import { STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
@@ -40,6 +43,8 @@ const MAX_RETRY_MS = 5_000;
 const CHECK_AFTER_FAILURES = 6;
 /** The lanes of a fan-out fail together, and share a warning. */
 const WARNING_INTERVAL_MS = 5_000;
+/** A larger outbox commits one delivery of a lane for each `share` of its messages. */
+const SEND_AHEAD = { minMessages: 100, share: 16 };
 
 /** What the outbox needs of its actor's machine. */
 export interface OutboxHooks {
@@ -76,14 +81,14 @@ export class Outbox {
   private readonly host: Runtime;
   private readonly hooks: OutboxHooks;
   private readonly transport: Transport;
-  private readonly writer: ProgressWriter;
-  private readonly lanes = new Map<string, Lane>();
+  readonly writer: ProgressWriter;
+  readonly lanes = new Map<string, Lane>();
   /** The latest start of each entry effect that is active. */
   private readonly runs = new Map<string, Run>();
   /** The oldest message of each lane. */
   private readonly heads = new Map<string, OutboxMessage>();
   private outbox: StoredOutbox | undefined;
-  private record: ActorRecord | undefined;
+  record: ActorRecord | undefined;
   private cycles: CallCycles | undefined;
   /** By the kind of the receivers, so that a service that is down delays no other. */
   private windows: Map<string, SendWindow> | undefined;
@@ -96,7 +101,7 @@ export class Outbox {
     this.actor = actor;
     this.host = host;
     this.transport = new Transport(host, actor);
-    this.writer = new ProgressWriter(actor, host, this.transport, () => this.outbox);
+    this.writer = new ProgressWriter(actor, host, this.transport, this);
   }
 
   observe(record: ActorRecord | undefined, revision: number): void {
@@ -106,6 +111,8 @@ export class Outbox {
     this.uid = record?.object.metadata.uid ?? '';
     this.revision = revision;
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
+    for (const run of this.writer.held?.runs ?? [])
+      if (!record || !isRunActive(record, run)) this.writer.release();
     this.heads.clear();
     if (!this.outbox?.messages) this.windows = undefined;
     if (!isPending(this.outbox)) return;
@@ -234,9 +241,27 @@ export class Outbox {
     const { uid, revision: queuedAt } = this;
     const { acks, view } = this.host;
     const { epoch } = view;
-    const { sequence } = message;
+    let { sequence } = message;
+    const following = this.eventsBehind(message);
+    const applied: number[] = [];
     const attempt = () => this.attempt(lane, message, uid, refuseIfBusy);
-    const receipt = await (this.windowOf(message)?.run(attempt) ?? attempt());
+    const attemptAll = async () => {
+      let last = await attempt();
+      for (const next of following) {
+        if (last.refusal || this.actor.closed || uid !== this.uid || epoch !== view.epoch) break;
+        // After any other outcome, the event is sent again as the head of its lane.
+        const sent = await this.transport.send(next, uid, queuedAt, this.outbox?.isDeleted).catch(() => {});
+        if (!sent || sent.refusal || (last.isHeld && !sent.isHeld)) break;
+        applied.push(sequence);
+        sequence = next.sequence;
+        last = sent;
+      }
+      return last;
+    };
+    const send = following.length > 0 ? attemptAll : attempt;
+    const receipt = await (this.windowOf(message)?.run(send) ?? send());
+    if (applied.length > 0) this.host.checkEpoch(epoch);
+    for (const delivered of applied) void this.writer.update(uid, { delivered, isHeld: false });
     const { refusal, response } = receipt;
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
@@ -245,11 +270,27 @@ export class Outbox {
     const update = { delivered: sequence, isHeld: receipt.isHeld && !mayLoseAck, result };
     await this.writer.update(uid, update, callOf(message), receipt);
     // The update also ends if the activation closes, so only a later record without the message proves its commit.
-    if (mayLoseAck && this.revision > queuedAt && this.head(lane)?.sequence !== sequence)
+    if (mayLoseAck && this.revision > queuedAt && (this.head(lane)?.sequence ?? Infinity) > sequence)
       acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
   }
 
-  /** A call has none, since its receiver can hold it for long. */
+  /** The events of its lane whose delivery may share the commit of this message. */
+  private eventsBehind(head: OutboxMessage): OutboxMessage[] {
+    const events: OutboxMessage[] = [];
+    const messages = this.outbox?.messages ?? [];
+    if (messages.length - this.heads.size < SEND_AHEAD.minMessages || !isPlainEvent(head)) return events;
+    // COMPAT(0.5.0): it would retry an event that its receiver has left behind.
+    if (this.host.peers.sharesShardsWith(5)) return events;
+    const lane = laneOf(head);
+    for (const message of messages) {
+      if (message.sequence <= head.sequence || !('to' in message) || message.to !== lane) continue;
+      if (!isPlainEvent(message) || events.length >= messages.length / SEND_AHEAD.share) break;
+      events.push(message);
+    }
+    return events;
+  }
+
+  /** Calls have their own (call-window.ts), since a receiver can hold one for long. */
   private windowOf(message: OutboxMessage): SendWindow | undefined {
     if (!('to' in message) || message.call) return undefined;
     const { plural } = idOfKey(message.to);

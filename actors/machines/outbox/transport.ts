@@ -7,6 +7,7 @@ import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
   type EventMessage,
+  isOvertaken,
   NAMED,
   type NewMessage,
   type OutboxMessage,
@@ -17,7 +18,7 @@ import {
   storedRefusal,
   UNSTORED,
 } from '../../runtime/index.ts';
-import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
+import { bytesOf, isPlainEvent, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { digestOfCause } from '../xstate/causes.ts';
 import { missingKind, unfitStream } from './destinations.ts';
 import { bodyOf, publishOnce } from './publisher.ts';
@@ -87,6 +88,8 @@ export class Transport {
       };
     } catch (thrown) {
       const error = asTroupeError(thrown);
+      // An earlier activation has sent ahead (outbox.ts). The later message leads to the ack.
+      if (isPlainEvent(message) && isOvertaken(error)) return { isHeld: false };
       // An earlier activation may have sent the message, so only an outcome that the receiver has stored is definite.
       const outcome = Attempts.resumed().outcomeOf(error);
       if (outcome === 'applied') return { isHeld: true };

@@ -9,6 +9,7 @@ import {
   type SharedForm,
   type Tags,
 } from '../../runtime/index.ts';
+import { packsToPage } from './stored-calls.ts';
 
 /** A smaller value saves too little to be worth a reference. */
 export const SHARING_LIMITS = { minBytes: 4 * 1024 };
@@ -28,7 +29,8 @@ export function sharedFormOf(
   objectBytes: number,
   keepsContext = false,
 ): SharedForm | undefined {
-  if (objectBytes < SHARING_LIMITS.minBytes && !actor.machine?.actors) return undefined;
+  if (objectBytes < SHARING_LIMITS.minBytes && !actor.machine?.actors && !actor.outgoing?.calls)
+    return undefined;
   const sharing = new Sharing();
   for (const part of ['status', 'spec'] as const) sharing.offer(object[part], ['object', part]);
   const context = keepsContext ? actor.context : sharing.without(actor.context, ['actor', 'context']);
@@ -53,7 +55,7 @@ export function sharedFormOf(
 /** The machine of `withRetry` keeps the input of its attempts in its context. */
 const INPUT_FIELDS = [['input'], ['context', 'input']];
 
-/** Undefined if no child has a large input. */
+/** Undefined if no child has a large input, and no calls are packed. */
 export function largeInputsOf(record: ActorRecord): LargeInput[] | undefined {
   const paths: Path[] = [];
   const children = record.actor.machine?.actors;
@@ -61,13 +63,15 @@ export function largeInputsOf(record: ActorRecord): LargeInput[] | undefined {
     for (const fields of INPUT_FIELDS)
       if (isLarge(valueAt(children[Number(ref)], fields)))
         paths.push(['actor', 'machine', 'actors', ref, ...fields]);
-  if (paths.length === 0) return undefined;
+  const packs = record.actor.outgoing?.calls ? packsToPage(record.actor.outgoing) : [];
+  if (paths.length === 0) return packs.length > 0 ? packs : undefined;
   const form = sharedFormOf(record, Infinity) ?? record;
-  return paths.map((path) => ({
+  const inputs = paths.map((path) => ({
     path,
     value: valueAt(record, path),
     isShared: !isLarge(valueAt(form, path)),
   }));
+  return [...inputs, ...packs];
 }
 
 function valueAt(value: unknown, path: Path): unknown {

@@ -1,9 +1,9 @@
 // The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
 // Pure.
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import { fromStatus, TroupeError } from '../../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Call, CallLog, NewMessage, StoredOutbox } from '../../runtime/index.ts';
+import type { Call, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
 
 /** A reply to another actor is stored in the records of both. */
 export const MAX_REPLY_BYTES = 16 * 1024;
@@ -39,6 +39,11 @@ export function isLetter(message: NewMessage): boolean {
   return 'to' in message && message.failure !== undefined;
 }
 
+/** True for an event to an actor that no caller waits for. */
+export function isPlainEvent(message: NewMessage): boolean {
+  return 'to' in message && !message.call && !message.failure;
+}
+
 export function callId({ run, name, index }: Call): string {
   return `${run} ${name} ${index}`;
 }
@@ -53,12 +58,36 @@ export function bytesOf(value: unknown): number {
   return Buffer.byteLength(JSON.stringify(value) ?? '');
 }
 
-/** True if the outbox is within this multiple of its limits. */
-export function fits({ messages = [], unreleased = {} }: StoredOutbox, multiple: number): boolean {
-  const count = messages.length + Object.keys(unreleased).length;
-  let bytes = bytesOf([messages, unreleased]);
-  for (const message of messages) if ('to' in message && message.cause) bytes -= CAUSE_BYTES;
-  return count <= multiple * MAX_MESSAGES && bytes <= multiple * MAX_OUTBOX_BYTES;
+/** Measures an outbox without its calls, as messages are added to it. */
+export class OutboxSize {
+  bytes: number;
+  private count: number;
+  private messages: number;
+  private causes = 0;
+
+  constructor({ messages = [], unreleased = {} }: Partial<StoredOutbox> = {}) {
+    this.messages = messages.length;
+    this.count = messages.length + Object.keys(unreleased).length;
+    this.bytes = bytesOf([messages, unreleased]);
+    for (const message of messages) if ('to' in message && message.cause) this.causes += 1;
+  }
+
+  add(message: OutboxMessage): void {
+    this.count += 1;
+    // The first message has no comma before it.
+    this.bytes += bytesOf(message) + Math.sign(this.messages++);
+    if ('to' in message && message.cause) this.causes += 1;
+  }
+
+  /** True if it is within this multiple of its limits. */
+  fits(multiple: number): boolean {
+    const bytes = this.bytes - this.causes * CAUSE_BYTES;
+    return this.count <= multiple * MAX_MESSAGES && bytes <= multiple * MAX_OUTBOX_BYTES;
+  }
+}
+
+export function fits(outbox: StoredOutbox, multiple: number): boolean {
+  return new OutboxSize(outbox).fits(multiple);
 }
 
 /** True if it has no room for a small message from a client's event. */
@@ -66,47 +95,19 @@ export function isFull(outbox: StoredOutbox): boolean {
   return !fits(withMessages(outbox, [{ subject: '', data: ' '.repeat(1_024) }]), 1);
 }
 
-/** Measures the messages of one step or handler as they come, in the way of {@link fits}. */
+/** Measures the messages of one step or handler as they come. */
 export class SendBudget {
-  private count = 0;
-  /** The first message has no comma before it. */
-  private bytes = '[[],{}]'.length - 1;
+  private readonly size = new OutboxSize();
+  private sequence = 0;
 
   /** Errors: `TOO_LARGE` once the messages would not fit in an empty outbox. */
   add(message: NewMessage): void {
-    this.count += 1;
-    this.bytes += bytesOf({ ...message, sequence: this.count }) + 1;
-    if ('to' in message && message.cause) this.bytes -= CAUSE_BYTES;
-    if (this.count > MAX_MESSAGES || this.bytes > MAX_OUTBOX_BYTES)
-      throw new TroupeError('TOO_LARGE', TOO_MANY_MESSAGES);
+    this.size.add({ ...message, sequence: ++this.sequence });
+    if (!this.size.fits(1)) throw new TroupeError('TOO_LARGE', TOO_MANY_MESSAGES);
   }
 }
 
 /** Errors: `TOO_LARGE` if the message would not fit in an empty outbox. */
 export function checkMessageFits(message: NewMessage): void {
   new SendBudget().add(message);
-}
-
-export function callLogOf(outbox: StoredOutbox | undefined, { run, name }: Call): CallLog | undefined {
-  return outbox?.calls?.[run]?.[name];
-}
-
-export function withCallLog(outbox: StoredOutbox, { run, name }: Call, log: CallLog): StoredOutbox {
-  return { ...outbox, calls: { ...outbox.calls, [run]: { ...outbox.calls?.[run], [name]: log } } };
-}
-
-/** Drops the calls of the effects that cannot run again. */
-export function withCallsOf(outbox: StoredOutbox, isActive: (run: string) => boolean): StoredOutbox {
-  if (!outbox.calls) return outbox;
-  const kept = Object.entries(outbox.calls).filter(([run]) => isActive(run));
-  return { ...outbox, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };
-}
-
-/** Drops the calls that have failed without a decision of their receiver, so that the next run makes them again. */
-export function withoutFailedCalls(logs: Readonly<Record<string, CallLog>>): Record<string, CallLog> {
-  const hasFailed = ({ count, skipped, results }: CallLog) => {
-    const error = results?.[0]?.refusal && fromStatus(results[0].refusal);
-    return count === 1 && (skipped || (error && !error.details.refused && !error.details.applied));
-  };
-  return Object.fromEntries(Object.entries(logs).filter(([, log]) => !hasFailed(log)));
 }

@@ -5,7 +5,6 @@
 import type { AnyActorLogic } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import { isPlainObject } from '../../../schemas/json.ts';
 import type {
   ActorMessage,
   ActorRecord,
@@ -15,6 +14,7 @@ import type {
   StoredCauses,
   StoredMachine,
 } from '../../runtime/index.ts';
+import { areCallLogs } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { CAUSE_LENGTH } from '../record/stored-outbox.ts';
 import type { Charts } from './charts.ts';
@@ -41,8 +41,7 @@ export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRec
 /** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */
 export function failedRunIn(text: string): FailedRun {
   const { ref, cause, calls } = orElse({}, () => JSON.parse(text) ?? {});
-  const isLog = (log: unknown) => isPlainObject(log) && typeof log.count === 'number' && !log.skipped;
-  const hasCalls = calls === undefined || (isPlainObject(calls) && Object.values(calls).every(isLog));
+  const hasCalls = calls === undefined || areCallLogs(calls);
   if (Number.isFinite(ref) && ref > 0 && typeof (cause ?? '') === 'string' && hasCalls)
     return { ref, cause, calls };
   throw new TroupeError('BAD_REQUEST', 'the `run` of the dead letter is not valid');

@@ -31,7 +31,13 @@ import {
   type LoadedRecord,
   objectRevisionOf,
 } from '../store/record.ts';
-import { type InputPage, inputPagesOf, withoutInputs } from '../store/shared-values.ts';
+import {
+  type InputPage,
+  inputPagesOf,
+  type LargeInput,
+  withoutInputs,
+  withValueAt,
+} from '../store/shared-values.ts';
 import {
   downgradeRecord,
   newestVersion,
@@ -232,7 +238,7 @@ export class CachedRecord {
     let stored = recordWith(this.outcomesWith(current));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
     const json = this.jsonOf(object);
-    const shared = this.encodeShared(stored, json, pages, maxBytes);
+    const shared = this.encodeShared(stored, json, pages, maxBytes, large);
     let value = shared ?? encodeRecord(stored, json);
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
@@ -276,9 +282,17 @@ export class CachedRecord {
     json: string,
     pages: readonly InputPage[] | undefined,
     maxBytes: number,
+    large: readonly LargeInput[] = [],
   ): Uint8Array | undefined {
     const form = this.codec.share?.(pages?.length ? withoutInputs(record, pages) : record, json.length);
-    return form && encodeShared(record, form, json, maxBytes);
+    if (!form) return undefined;
+    let rest = record;
+    let roomBytes = maxBytes;
+    for (const { path, summary } of large) {
+      if (summary) rest = withValueAt(rest, path, null);
+      roomBytes -= summary?.bytes ?? 0;
+    }
+    return encodeShared(rest, form, json, roomBytes);
   }
 
   /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */

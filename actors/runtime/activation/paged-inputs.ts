@@ -26,7 +26,9 @@ export class PagedInputs {
 
   /** Resolves to the pages that the commit on `base` can name. An input whose write fails stays in the record. */
   async write(inputs: readonly LargeInput[], base: number): Promise<InputPage[]> {
-    const byDigest = groupBy(inputs, ({ value }) => sha256(this.key + JSON.stringify(value)).slice(0, 32));
+    const byDigest = groupBy(inputs, ({ value, summary }) =>
+      sha256(this.key + (summary?.digest ?? JSON.stringify(value))).slice(0, 32),
+    );
     const [pages, added]: [InputPage[], InputPage[]] = [[], []];
     for (const [digest, copies] of byDigest) {
       const paths = copies.map(({ path }) => path);

@@ -31,6 +31,9 @@ export const ACKED = 'acked';
 /** In `Troupe-Delivery`, or in the details of a refusal: this read-only message has no entry, and needs no ack. */
 export const UNSTORED = 'unstored';
 
+/** Senders recognise this text, which every release answers. */
+const OVERTAKEN = 'has received a later message of this sender';
+
 /** By `revision`, the sender has committed the outcome of its message with this number. */
 export type Ack = readonly [sender: string, sequence: number, revision: number];
 
@@ -179,8 +182,7 @@ export function findDelivery(
   const entry = entryOf(table, session);
   const last = Math.abs(entry?.[0] ?? 0);
   if (sequence === last) return entry;
-  if (sequence < last)
-    throw new TroupeError('TIMEOUT', `"${key}" has received a later message of this sender`);
+  if (sequence < last) throw new TroupeError('TIMEOUT', `"${key}" ${OVERTAKEN}`);
   const horizon = Math.max(table?.released ?? 0, forgotten);
   // The horizon of a busy receiver keeps rising, so the sender gets a later revision for its next stamp.
   if (!entry && since < horizon) throw staleStamp(key, Math.max(horizon, revision));
@@ -190,6 +192,11 @@ export function findDelivery(
     return undefined;
   const text = `"${key}" holds outcomes for ${others.length} actors; try again later`;
   throw busyError(text);
+}
+
+/** True for the answer to a message whose number is lower than that of its sender's entry. */
+export function isOvertaken({ code, message }: TroupeError): boolean {
+  return code === 'TIMEOUT' && message.includes(OVERTAKEN);
 }
 
 function entryOf(table: Deliveries | undefined, sender: string): SenderEntry | undefined {

@@ -256,7 +256,7 @@ export interface StoredOutbox {
   readonly unreleased?: Readonly<Record<string, number>>;
   /** The entry effects of the active states. */
   readonly slots?: Readonly<Record<string, string>>;
-  /** By run and name: the calls of the effects that can run again. */
+  /** By run and name: the calls of the effects that can run again. Read them with machines/record/stored-calls.ts. */
   readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
   /** The object is deleted, and its record is removed as soon as the outbox is empty. */
   readonly isDeleted?: true;

@@ -23,6 +23,8 @@ export interface LargeInput {
   readonly value: unknown;
   /** It repeats other parts of the record, so a page would save nothing. */
   readonly isShared: boolean;
+  /** Stands for the value, so that a commit need not encode it. `bytes` is at least the size of its JSON. */
+  readonly summary?: { readonly digest: string; readonly bytes: number };
 }
 
 export interface InputPage {

@@ -26,6 +26,7 @@ export const emptyModel = () => ({
     bulkOperations: [] as string[],
     outcomes: {} as Record<string, unknown>,
     calls: 0,
+    answers: 0,
     lines: [] as string[],
     input: '',
     logged: [] as string[],
@@ -288,6 +289,26 @@ export const DATA: Record<string, Data> = {
       const status = { phase: 'idle', state: { count: model.records.calls } };
       await eventually(async () =>
         expect(await service.call('Till', 'busy', 'get')).toMatchObject({ status }),
+      );
+    },
+  },
+
+  'packed calls': {
+    // The last receiver is paused, so the earlier outcomes are in a page during the operation.
+    async write({ service, model: { records } }) {
+      await service.call('Survey', 'gate', 'answer');
+      await service.call('Survey', 'gate', 'pause');
+      await service.call('Survey', 'main', 'send', { type: 'run' });
+      records.answers += 12;
+      await eventually(async () =>
+        expect(await service.call('Survey', 'voter', 'read')).toMatchObject({ count: records.answers }),
+      );
+    },
+    async compare({ service, model: { records } }) {
+      await eventually(() => service.call('Survey', 'gate', 'resume'));
+      const answers = Array.from({ length: records.answers }, (_, at) => at + 1);
+      await eventually(async () =>
+        expect(await service.call('Survey', 'main', 'read')).toMatchObject({ answers }),
       );
     },
   },

@@ -149,7 +149,22 @@ const Courier = defineHandlers({
   queries: { fix: ({ id }) => void fixed.add(id), key: ({ state }) => state.key },
 });
 
-const kinds = { Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Till, Vault };
+// It has enough calls for a pack, and then waits for its gate.
+const Survey = defineHandlers({
+  kind: 'Survey',
+  state: { count: 0, answers: [] },
+  handlers: {
+    answer: async ({ state }) => `${++state.count}`.padEnd(1_000),
+    async run({ state, call }) {
+      const answers = await Promise.all(Array.from({ length: 12 }, () => call(Survey, 'voter').answer()));
+      await call(Survey, 'gate').answer();
+      state.answers.push(...answers.map(Number));
+    },
+  },
+  queries: { read: ({ state }) => state },
+});
+
+const kinds = { Survey, Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Till, Vault };
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),

@@ -66,6 +66,8 @@ const Tally = defineHandlers({
   state: { count: 0, text: '' },
   handlers: {
     add: async ({ state }) => (state.count += 1),
+    poll: async ({ call }: any, ids: string[]) =>
+      (await Promise.all(ids.map((id) => call(Peer, id).add()))).length,
     write: async ({ state }, text: string) => void Object.assign(state, { text }),
   },
   queries: { count: ({ state }) => state.count },

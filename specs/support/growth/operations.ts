@@ -98,6 +98,14 @@ export const OPERATIONS: Record<string, Operation> = {
     grows: RECORD,
     run: async (app) => expect(await app.tally.add()).toBe(app.sizes.age + 1),
   },
+  'call many actors': {
+    grows: { ...RECORD, senders: ALL },
+    run: async (app) => expect(await app.tally.poll(peersOf(app))).toBe(app.sizes.senders),
+  },
+  'call one actor many times': {
+    grows: { ...RECORD, senders: ALL },
+    run: async (app) => expect(await app.tally.poll(peersOf(app).fill('p0'))).toBe(app.sizes.senders),
+  },
   query: { grows: RECORD, run: async (app) => expect(await app.tally.count()).toBe(app.sizes.age + 1) },
   'check health': { run: ({ replicas }) => replicas[0]!.replica.confirm() },
   'collect metrics': {

@@ -21,6 +21,8 @@ export interface Design {
   readonly concurrency?: number;
   /** Each handler of a Room calls its peer, which is idle. */
   readonly callsPeer?: boolean;
+  /** Each handler of a Relay also makes this many calls at once. */
+  readonly fanOut?: number;
   /** Each operation sends a message of this size to its archive. */
   readonly archivedBytes?: number;
 }
@@ -55,7 +57,7 @@ const subscribes = (plural: string) => [
   { stream: STREAM.name, subject: `inputs.${plural}.*`, actor: ({ tokens }: any) => tokens[2] },
 ];
 
-export function kindsOf({ concurrency, callsPeer, archivedBytes }: Design, runner: Runner): Kinds {
+export function kindsOf({ concurrency, callsPeer, fanOut, archivedBytes }: Design, runner: Runner): Kinds {
   const archived = ({ operation }: Input) => ({ type: 'archive', text: operation.padEnd(archivedBytes!) });
 
   const Room: any = defineHandlers({
@@ -121,7 +123,11 @@ export function kindsOf({ concurrency, callsPeer, archivedBytes }: Design, runne
     state: {},
     concurrency,
     handlers: {
-      call: ({ call }: any, { to, input }: any) => call(Room, to).post(input),
+      call({ call }: any, { to, input }: any) {
+        if (!fanOut) return call(Room, to).post(input);
+        const others = Array.from({ length: fanOut }, () => call(Job, input.archive).where());
+        return Promise.all([...others, call(Room, to).post(input)]).then((all) => all.at(-1));
+      },
       send: async ({ send }: any, { to, input }: any) => void send(Room, to).post(input),
     },
   });

@@ -1,5 +1,7 @@
 // The limits of the recovery spec. Each is set so low that the traffic is within it, and a fault is not.
 import { DEFERRAL_LIMITS } from '../../../actors/machines/decisions/decide-deferred.ts';
+import { CallWindow, WINDOW_LIMITS } from '../../../actors/machines/outbox/call-window.ts';
+import { CALL_LIMITS } from '../../../actors/machines/record/stored-calls.ts';
 import { DEFAULT_LIMITS } from '../../../actors/runtime/limits.ts';
 import { injectLimits } from '../limits.ts';
 import type { Site, SiteOptions } from './site.ts';
@@ -31,6 +33,15 @@ export const LIMITS = {
     wasReached: refused(/mailbox/),
   },
   outboxes: { design: { archivedBytes: 60_000 }, hitsArchives: true, wasReached: refused(/outbox/) },
+  'held calls': {
+    design: { fanOut: 3 },
+    inject() {
+      injectLimits(WINDOW_LIMITS, { width: 1 });
+      injectLimits(CALL_LIMITS, { firstPackBytes: 1, packBytes: 1 });
+      jest.spyOn(CallWindow.prototype, 'hold');
+    },
+    wasReached: () => jest.mocked(CallWindow.prototype.hold).mock.calls.length > 0,
+  },
   'parked requests': { jitterMs: 10, burst: 3, wasReached: refused(/an earlier event of this client/) },
   'flow control': {
     level: { shares: 5, queueLength: 10 },

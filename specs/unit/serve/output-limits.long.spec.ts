@@ -2,10 +2,12 @@
 import { actorOf, defineHandlers, defineKind, defineLog, publish, serve } from 'troupe/actors';
 import { assign, createMachine, enqueueActions, fromCallback, raise, sendTo } from 'xstate';
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { CALL_LIMITS } from '../../../actors/machines/record/stored-calls.ts';
 import { fits, SendBudget, withMessages } from '../../../actors/machines/record/stored-outbox.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const MANY = 300_000;
 const KIB = 'x'.repeat(1_024);
@@ -60,13 +62,13 @@ describe('a handler', () => {
 
   test('has its calls beyond the limit refused without reading their inputs', async () => {
     await using app = await serve({ kinds: [Hub], time: 'virtual', logger });
+    injectLimits(CALL_LIMITS, { count: 150 });
     const read = new Set<number>();
     const input = (at: number) => ({ toJSON: () => read.add(at).size > 0 });
     script = ({ call }) =>
       Promise.all(Array.from({ length: 20_000 }, (_, at) => call(Hub, 'b').note(input(at))));
-    await expect(Hub.of(app, 'a').run()).rejects.toThrow('the calls and results of one handler exceed');
-    expect(read.size).toBeLessThan(3_300);
-    expect(read.size).toBeGreaterThan(1_400);
+    await expect(Hub.of(app, 'a').run()).rejects.toThrow('one handler may make at most 150 calls');
+    expect(read.size).toBe(150);
   });
 });
 
