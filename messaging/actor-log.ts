@@ -6,7 +6,7 @@ import { type ActorId, keyOf } from './identity.ts';
 
 export const MAX_RANGE_ENTRIES = 1_000;
 
-/** Selects entries of an actor's log. Their positions start at 1, and never change. */
+/** Selects entries of an actor's log. Their positions start at 1, and have no gaps. */
 export interface LogQuery {
   /** Only entries after this position. */
   readonly after?: number;

@@ -43,7 +43,7 @@ async function simulate(seed: number) {
     onMessage: (_from, _to, subject) =>
       /\.(api|mail)\./.test(subject) && random.next() < 0.03 ? 'drop' : 'deliver',
     onWrite: (_client, _bucket, key) => {
-      const draw = isLogKey(key) ? random.next() / 5 : /\.default\.[abc]$/.test(key) ? random.next() : 1;
+      const draw = isLogKey(key) ? random.next() / 5 : /\.default\.[ab]$/.test(key) ? random.next() : 1;
       return draw < 0.02 ? 'loseReply' : draw < 0.04 ? 'loseRequest' : { delayMs: draw < 0.05 ? 3_000 : 3 };
     },
   };
@@ -76,7 +76,7 @@ async function simulate(seed: number) {
       await clock.sleep(random.below(1_000));
     }
   };
-  const edit = async (actor: any, type: string) => {
+  const edit = async (actor: any, ...types: string[]) => {
     const model = new LogModel();
     const [live, resumed] = [new LogCopy(), new LogCopy()];
     const follow = async () => {
@@ -84,7 +84,7 @@ async function simulate(seed: number) {
     };
     const end = follow().catch(({ code }) => code);
     for (let at = 0; at < 40; at++) {
-      const event = { type, input: model.edit(random) };
+      const event = { type: types[random.below(types.length)], input: model.edit(random) };
       await insist(() => actor.ask(event, { requestId: `edit-${at}` }));
       if (random.below(5) === 0) {
         resumed.add((await actor.followLog(resumed.query).next()).value);
@@ -96,7 +96,7 @@ async function simulate(seed: number) {
   };
   const edited = Promise.all([
     edit(reader.actor(Room, 'b'), 'edit'),
-    edit(reader.actor(Journal, 'b'), 'edit'),
+    edit(reader.actor(Journal, 'b'), 'edit', 'change'),
   ]);
   const replace = async () => {
     for (let round = 0; round < 4; round++) {

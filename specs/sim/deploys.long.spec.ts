@@ -122,6 +122,10 @@ test.each(seeds)(
       ([id, outcome]) => !allowed[outcome].includes(ended.filter((one) => one === id).length),
     );
     expect(wrong).toEqual([]);
+    for (const { metadata, status } of items) {
+      const { entries } = await clock.until<any>(api.actor(Account, metadata.name).readLog());
+      expect(entries.slice(0, -1).map(({ value }: any) => value)).toEqual(status.context.applied);
+    }
     expect(items.map(({ status }: any) => status.phase)).toEqual(items.map(() => 'idle'));
     expect([...keys].filter(([, used]) => used.size > 1)).toEqual([]);
     expect(new Set([...keys.values()].flatMap((used) => [...used])).size).toBe(keys.size);

@@ -355,3 +355,17 @@ test('an invariant sees the log, with the entries that have left the record', as
   await checking(({ log, context }) => log.filter(Boolean).length === context.count);
   await expect(checking(({ log }) => log.length < 2)).rejects.toThrow('log += ');
 });
+
+test('an invariant sees the log without its dropped entries', async () => {
+  const note = ({ state, log }: any) => log.append(++state.count);
+  const undo = ({ state, log }: any) => {
+    log.trim({ newest: 1 });
+    state.undone ||= state.count > 0;
+    state.count = Math.max(0, state.count - 1);
+  };
+  const kinds = [till({ note, undo }, { log: defineLog() })];
+  const checking = (holds: (actor: any) => boolean) =>
+    explore({ kinds, always: ({ actors }) => actors('Till').every(holds) }, few);
+  await checking(({ log, context }) => log.length === context.count);
+  await expect(checking(({ context }) => !context.undone)).rejects.toThrow('log -= 1');
+});

@@ -54,6 +54,7 @@ export const Chat: any = defineHandlers({
       return text;
     },
     trim: ({ log }, keep: number) => log.trim({ keep }),
+    drop: ({ log }, newest: number) => log.trim({ newest }),
   },
 });
 
@@ -75,6 +76,7 @@ export async function leaveTraces(client: any, name: string, text: string, commi
   await person.send({ type: 'rest' });
   await chat.post({ text, count: 70 });
   await chat.trim(30);
+  await chat.drop(20);
   for (let at = 0; at < commits; at += 1) {
     await person.ask({ type: 'set', text }, { requestId: `set-${at}` });
     await chat.post({ text, count: 1 });

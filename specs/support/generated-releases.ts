@@ -1,6 +1,6 @@
 // Generates two releases of a service from a seed. An Account charges for each `pay`, and defers the others meanwhile.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { actorOf, defer, defineKind, invocationOf, renameStates, withRetry } from '../../index.ts';
+import { actorOf, defer, defineKind, defineLog, invocationOf, renameStates, withRetry } from '../../index.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 
 const CHOICES = {
@@ -83,13 +83,19 @@ export function kindsOf(shape: Shape, clock: Clock, onWork: (work: string, key: 
   };
   const append = (field: string, value: (args: any) => string) =>
     assign((args: any) => ({ [field]: [...args.context[field], value(args)] }));
-  const apply = append('applied', ({ event }) => event.id);
+  const log = defineLog<string>();
+  const apply = [
+    append('applied', ({ event }) => event.id),
+    log.trim({ newest: 1 }),
+    log.append(({ event }: any) => event.id),
+    log.append('end'),
+  ];
   const charging = shape.isRenamed ? 'billing' : 'charging';
   const later = { pay: { actions: defer() } };
   const states = {
     idle: {
       on: {
-        pay: { target: charging, actions: [apply, assign({ current: ({ event }: any) => event.id })] },
+        pay: { target: charging, actions: [...apply, assign({ current: ({ event }: any) => event.id })] },
         ...(shape.hasReview && { bonus: { target: 'review', actions: apply } }),
       },
     },
@@ -105,6 +111,7 @@ export function kindsOf(shape: Shape, clock: Clock, onWork: (work: string, key: 
   const renaming = { up: { charging: 'billing' }, down: { billing: 'charging' } };
   const Account = defineKind({
     kind: 'Account',
+    log,
     machine: createMachine(config as any, { actors: shape.isInChild ? { child } : actors }),
     subscribes: [{ stream: 'EVENTS', actor: ({ tokens }) => tokens[1] }],
     upgrades: shape.isRenamed ? [renameStates(renaming)] : undefined,

@@ -79,6 +79,7 @@ export const Journal = defineHandlers({
   kind: 'Journal',
   state: { posts: 0 },
   log: Lines,
+  mutations: { change: editLog },
   handlers: {
     post({ state, log }, lines: string[]) {
       log.append(...lines);

@@ -48,7 +48,7 @@ export interface HandlerScope<State, Entry = unknown> extends HandlerContext<Sta
 /** Its changes are committed when the handler returns, and dropped if it throws. */
 export interface HandlerLog<Entry> {
   append(...entries: Entry[]): void;
-  /** Removes the oldest entries. The others keep their positions. */
+  /** Removes the oldest or the newest entries. The others keep their positions. */
   trim(options: LogTrim): void;
   /** Reads the committed entries, without the changes of this call. */
   read(query?: LogQuery): Promise<LogRange<Plain<Entry>>>;

@@ -89,7 +89,7 @@ async function overHttp(round: Pick<Round, 'url'>, call: Call): Promise<Seen> {
 }
 
 /** Without `until` a page has no time limit to set, so its login expires after the first attempt instead. */
-function fromPage(round: Round, call: Call): Promise<Seen> {
+function fromPage(round: Round, call: Call, isMethod = false): Promise<Seen> {
   let attempts = 0;
   const page = remoteActor<any>(urlOf(round, call), {
     fetch(url, init) {
@@ -100,7 +100,10 @@ function fromPage(round: Round, call: Call): Promise<Seen> {
       });
     },
   });
-  return page.ask(call.event as never, call.until ? { until: call.until, withinMs: call.withinMs } : {}).then(
+  const answer: Promise<unknown> = isMethod
+    ? (page.call as any)[call.event.type](call.event.input).then((output: unknown) => ({ output }))
+    : page.ask(call.event as never, call.until ? { until: call.until, withinMs: call.withinMs } : {});
+  return answer.then(
     (result) => ({ result }),
     ({ code, message, applied }) => ({ code, text: message, applied }),
   );
@@ -169,6 +172,7 @@ export const CALLERS: Record<Cell['caller'], Caller> = {
   NATS: { call: overNats },
   HTTP: { call: overHttp, ...OVER_HTTP },
   remoteActor: { call: fromPage, ...OVER_HTTP },
+  'methods of a page': { call: (round, call) => fromPage(round, call, true), ...OVER_HTTP },
   CLI: {
     call: fromCli,
     translate: (outcome) =>

@@ -14,6 +14,7 @@ export const AXES = {
     'NATS',
     'HTTP',
     'remoteActor',
+    'methods of a page',
     'CLI',
     'stream',
   ],
@@ -45,9 +46,9 @@ export const GAPS: readonly Gap[] = [
     why: 'The same schema check precedes the steps of both sorts, and this machine has no schema.',
   },
   {
-    caller: ['methods'],
+    caller: ['methods', 'methods of a page'],
     sort: ['machine', 'machine with until', 'handlers with call'],
-    why: 'Only handlers have `of`, which builds the event itself.',
+    why: 'Only handlers have methods, which build the event themselves.',
   },
   {
     caller: IN_TROUPE,

@@ -222,10 +222,15 @@ export const DATA: Record<string, Data> = {
   },
 
   'logs and large states': {
-    async write({ service, cluster, model: { records }, number }) {
+    async write({ service, cluster, model: { records }, number, isIndexed }) {
       records.lines = Array.from({ length: 45 }, (_, at) => `${number}-${at}`.padEnd(200));
       if (!(await service.call('Diary', 'main', 'write', records.lines))) return;
       records.logged.push(...records.lines);
+      if (isIndexed) {
+        const corrected = records.logged.splice(-20).map((line) => `corrected ${line}`);
+        await service.call('Diary', 'main', 'correct', corrected);
+        records.logged.push(...corrected);
+      }
       await service.call('Diary', 'deleted', 'write', records.lines);
       await service.call('Diary', 'deleted', 'delete');
       await eventually(async () => expect(await storedLogs(cluster)).toBe(1));

@@ -87,6 +87,13 @@ const Diary = defineHandlers({
       log?.trim({ keep: 100 });
       return log !== undefined;
     },
+    correct({ log }, lines) {
+      log.trim({ newest: lines.length });
+      for (const line of lines) {
+        log.append(line, 'dropped');
+        log.trim({ newest: 1 });
+      }
+    },
     lines: ({ state }) => state.lines,
   },
 });

@@ -83,6 +83,12 @@ const storyKind = (pause: () => Promise<unknown>) =>
     handlers: {
       post: ({ log }, count: number) => log.append(...range(count).map(() => 'x'.repeat(200))),
       trim: ({ log }, through: number) => log.trim({ through }),
+      regenerate({ log }, count: number) {
+        for (const _ of range(count)) {
+          log.trim({ newest: 1 });
+          log.append('answer'.padEnd(200), 'draft'.padEnd(200));
+        }
+      },
       async tell({ progress, log }, text: string) {
         for (const letter of text) progress('text').append(letter);
         await pause();
@@ -147,6 +153,7 @@ export async function startApplication(sizes: Sizes) {
     ...service,
     api: new App({ ...parts, client: Object.assign(client, { dashboard() {} }) } as any),
     chat,
+    handler,
     sizes,
     start,
     note,

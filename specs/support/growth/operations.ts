@@ -1,4 +1,5 @@
 // The public operations of the growth spec. They run in this order on one application, and each checks its result.
+import { remoteActor } from '../../../browser/index.ts';
 import { Projections } from '../../../library/projection/projections.ts';
 import { storedActors } from '../../../library/projection/stored-actors.ts';
 import { type Application, Note, noteKind, Peer, range, type Sizes } from './application.ts';
@@ -125,6 +126,21 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   },
   'trim a log': { run: ({ chat }) => chat.trim(32) },
+  'drop the newest entries of a log, and resume a follower': {
+    async run({ chat }) {
+      const { uid, last: after } = await chat.actor.readLog({ last: 0 });
+      await chat.regenerate(20);
+      const { value } = await chat.actor.followLog({ uid, after }).next();
+      expect([value.droppedAfter, value.entries.length]).toEqual([after - 1, 21]);
+    },
+  },
+  "call a page's method": {
+    async run({ handler }) {
+      const fetch = (url: string, init: RequestInit) => handler(new Request(url, init));
+      const { call }: any = remoteActor('http://localhost/actors/stories/chat', { fetch });
+      expect(await call.post(1)).toBeUndefined();
+    },
+  },
   'send over HTTP': {
     grows: RECORD,
     async run({ http }) {

@@ -8,9 +8,14 @@ import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 let release: (() => void) | undefined;
 const Room = defineHandlers({
   kind: 'Room',
-  state: { posts: [] as string[], secret: 'private' },
+  state: { posts: [] as string[], secret: 'private', beats: 0 },
   publicState: ({ posts }) => ({ posts }),
   inputs: { remind: z.string().transform((text) => new Date(text)) },
+  mutations: {
+    beat: ({ state }) => ++state.beats,
+    undo: ({ state, refuse }, count: number = 1) =>
+      count > state.posts.length ? refuse('too many') : state.posts.splice(-count),
+  },
   handlers: {
     post: async ({ state, refuse }, text: string) =>
       text ? state.posts.push(text) : refuse('say something'),
@@ -71,6 +76,18 @@ test('calls are applied once and in order while responses are lost, and only a r
     { reason: { code: 'STEP_FAILED', message: expect.not.stringContaining('private') } },
     { value: 2 },
   ]);
+});
+
+test('mutations keep their order among handlers, and one without a public change sends no snapshot', async () => {
+  const room = roomOf('mixed');
+  const { post, undo, beat } = room.call;
+  const results: [number, string[], number] = await Promise.all([post('a'), undo(), post('b')]);
+  expect(results).toEqual([1, ['a'], 1]);
+  const seen = follow(room);
+  await eventually(() => expect(seen).toHaveLength(1));
+  await expect(undo(2)).rejects.toMatchObject({ refused: true, message: 'too many' });
+  await Promise.all([beat(), beat(), undo(1)]);
+  await eventually(() => expect(seen.map(({ context }) => context.posts)).toEqual([['b'], []]));
 });
 
 test('a query overtakes a slow handler, whose result arrives in the stream', async () => {

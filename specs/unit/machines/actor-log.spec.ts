@@ -163,6 +163,13 @@ test('a follower sees a drop at once, also if the log keeps its length, and ends
   expect(resumed).toEqual({ values: [], end: 'GONE' });
 });
 
+test('mutations that arrive together drop the entries of each other', async () => {
+  const { host } = await start();
+  const { change } = Journal.of(host.api, 'j');
+  await host.run(Promise.all(linesOf(30).map((line) => change([{ newest: 1 }, line, 'draft']))));
+  expect(valuesOf(await host.run(host.api.actor(Journal, 'j').readLog()))).toEqual([...linesOf(30), 'draft']);
+});
+
 test('the first drop waits until no process runs 0.5', async () => {
   const { host, room, read } = await start();
   const input = ['a', { newest: 1 }, 'b'];
