@@ -75,8 +75,8 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'followlog',
-    'With `uid`, waits up to 3 s for a drop or an entry after `after`. Without it, waits as long for the actor, and replies ' +
-      'with `Troupe-Result: pending` if that does not exist.',
+    'With `uid`, waits up to 3 s for a drop or an entry after `after`. Without it, waits as long for the ' +
+      'actor, and replies with `Troupe-Result: pending` if that does not exist.',
     '`{ after, last, uid }`',
     'as for `readlog`',
   ),

@@ -78,7 +78,7 @@ export function isSameLog(one: string, other: string): boolean {
   return one.replace(GENERATION, '') === other.replace(GENERATION, '');
 }
 
-/** A follower only goes forward. So if its `last` entries do not fit in one range, it starts with the oldest of them. */
+/** A follower only goes forward. So if its `last` entries do not fit in one range, it starts with the oldest. */
 export async function readForward<Range extends LogRange | undefined>(
   query: LogQuery,
   read: (query: LogQuery) => Promise<Range>,

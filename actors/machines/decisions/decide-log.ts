@@ -52,7 +52,7 @@ export function withLog(decision: Decision, { definition, host, memory, message 
   if (stored.log.positions && !log.positions && !host.peers.allRun(6, definition.kind.plural))
     throw new TroupeError(
       'UNAVAILABLE',
-      'a log drops its newest entries only once every process runs Troupe 0.6',
+      'a log drops its newest entries only once heartbeats show that every process runs Troupe 0.6',
     );
   return { ...decision, effects, record: withOutbox(record, stored) };
 }
