@@ -89,3 +89,8 @@ export function checkMarker(key: string, value: Uint8Array): void {
 export function filtersOf({ filter = '>', filters = [filter] }: WatchOptions): readonly string[] {
   return filters;
 }
+
+/** Fewer entries of a key do not pay for a purge. */
+export const MIN_PURGED = 3;
+/** The time of one entry can be rounded differently in a read and in a watch. */
+export const ROUNDING_MS = 1;

@@ -279,6 +279,14 @@ export interface Bucket {
    * must be among them, or be removed already.
    */
   trimAll?(entries: readonly ObsoleteRevision[]): Promise<void>;
+  /** @internal True while {@link purgeAll} removes many entries of a key at the cost of one. */
+  canPurge?(): boolean;
+  /**
+   * @internal Removes each entry and the older ones of its key, without reading them. The caller has read their
+   * successors from the same log as `witness`, which is no older than any of them. Resolves to false if the bucket
+   * lacks that write, or refuses purges.
+   */
+  purgeAll?(entries: readonly ObsoleteRevision[], witness: Entry): Promise<boolean>;
   /**
    * @internal Only in a store that can undo removals in a crash. Makes those up to `revision` permanent, and removes
    * any value that remains before a tombstone of `deletedKeys`. A later revision must exist. Resolves to the number of

@@ -22,7 +22,7 @@ import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } f
 import type { Link } from './link.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
-import { REVIVED, type RemovalInput, recordRemovals, trimAll } from './removal.ts';
+import { arePurgesCheap, purgeAll, REVIVED, type RemovalInput, recordRemovals, trimAll } from './removal.ts';
 import { RemovalList, type RemovalRecords } from './removal-list.ts';
 import {
   EXPECTED_HEADER,
@@ -140,6 +140,14 @@ export class NatsBucket implements Bucket {
 
   trimAll(entries: readonly ObsoleteRevision[]): Promise<void> {
     return this.#read(() => trimAll(this.#removalInput, entries));
+  }
+
+  canPurge(): boolean {
+    return arePurgesCheap(this.#input.link);
+  }
+
+  purgeAll(entries: readonly ObsoleteRevision[], witness: Entry): Promise<boolean> {
+    return this.#read(() => purgeAll(this.#removalInput, entries, witness));
   }
 
   async recordRemovals(revision: number, deletedKeys: ReadonlySet<string>): Promise<number> {

@@ -5,6 +5,7 @@
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import { MIN_PURGED, ROUNDING_MS } from '../buckets.ts';
 import { inParallel } from '../parallel.ts';
 import type { Bucket, Entry, ObsoleteRevision } from '../ports.ts';
 import { SYNCS_ONCE } from './atomic-batches.ts';
@@ -17,8 +18,6 @@ import { RemovalList, type RemovalRecords } from './removal-list.ts';
 const PARALLEL_KEYS = 16;
 /** The deletions in flight. Reads wait behind them in the server's queue of API requests. */
 const WINDOW = 128;
-/** Fewer entries of a key do not pay for a purge. */
-const MIN_PURGED = 3;
 /** Fewer entries do not pay for a consumer. */
 const MIN_BULK = 16;
 /** Reading this many headers costs about as much as trimming one key. */
@@ -64,6 +63,22 @@ export async function trimAll(input: RemovalInput, entries: readonly ObsoleteRev
   const rest = entries.filter((entry) => entry.obsoletedBy > readTo || unproven.has(entry));
   const newest = new Map(rest.map(({ key, revision }) => [key, revision]));
   await inParallel([...newest], PARALLEL_KEYS, ([key, revision]) => input.bucket.trim(key, revision));
+}
+
+/**
+ * See {@link Bucket.purgeAll}. A stream goes back only by losing its end. So if it has the witness, it has also stored
+ * each successor, and none of the entries is a current value.
+ */
+export async function purgeAll(
+  input: RemovalInput,
+  entries: readonly ObsoleteRevision[],
+  witness: Entry,
+): Promise<boolean> {
+  using deletions = new Deletions(input);
+  const stored = await input.bucket.getRevision(witness.key, witness.revision);
+  if (!stored || Math.abs(stored.createdAt - witness.createdAt) > ROUNDING_MS) return false;
+  deletions.heard();
+  return arePurgesCheap(input.link) && (await deletions.purgeUpTo(entries));
 }
 
 /** The revision to delete, given what the server stores at `obsoletedBy`. 0 if that proves nothing. */
@@ -198,10 +213,17 @@ class Deletions implements Disposable {
 
   /** Purges the keys for which that is cheaper, or the only way. Resolves to the others. */
   async #purge(byKey: readonly Revision[][]): Promise<readonly Revision[][]> {
-    const { api, link, stream, prefix, canDelete } = this.#input;
+    const { link, canDelete } = this.#input;
     if (canDelete && !arePurgesCheap(link)) return byKey;
     const min = canDelete ? MIN_PURGED : 1;
-    const newest = byKey.filter(({ length }) => length >= min).map((ofKey) => ofKey.slice(-1));
+    const newest = byKey.filter(({ length }) => length >= min).map((ofKey) => ofKey.at(-1)!);
+    return (await this.purgeUpTo(newest)) ? byKey.filter(({ length }) => length < min) : byKey;
+  }
+
+  /** Takes one revision for each key. Resolves to false if the server refuses purges, but allows deletions. */
+  async purgeUpTo(revisions: readonly Revision[]): Promise<boolean> {
+    const { api, link, stream, prefix, canDelete } = this.#input;
+    const newest = revisions.map((revision) => [revision]);
     const rangeOf = ({ key, revision }: Revision) => ({ subject: prefix + key, seq: revision });
     try {
       for (const window of windowsOf(newest, canDelete ? WINDOW : PARALLEL_KEYS))
@@ -210,9 +232,9 @@ class Deletions implements Disposable {
       const isRefused = hasCode(error, 'FORBIDDEN') || isJetStreamError(error, JS_ERROR.purgeFailed);
       if (!canDelete || !isRefused) throw error;
       refusedPurges.add(link);
-      return byKey;
+      return false;
     }
-    return byKey.filter(({ length }) => length < min);
+    return true;
   }
 
   async #request(send: () => Promise<unknown>): Promise<void> {
@@ -230,7 +252,7 @@ const refusedPurges = new WeakSet<Link>();
  * A server syncs once for a purge, and once for each deletion. Where it also syncs only once for a batch of writes,
  * deletions cannot keep up with them.
  */
-function arePurgesCheap(link: Link): boolean {
+export function arePurgesCheap(link: Link): boolean {
   return (
     !link.mayBeReplicated && compareVersions(link.serverVersion, SYNCS_ONCE) >= 0 && !refusedPurges.has(link)
   );

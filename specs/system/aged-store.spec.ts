@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openBuckets } from '../../actors/resources/host-buckets.ts';
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
+import { headersAfter, untilCurrent } from '../../actors/runtime/store/bucket-reads.ts';
 import { Compaction } from '../../actors/runtime/store/compaction.ts';
 import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
 import { encodeTombstone } from '../../actors/runtime/store/record.ts';
+import { EXCESS_LIMITS } from '../../actors/runtime/store/removal-batch.ts';
 import { type NatsServer, startNatsCluster, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkpointOf, writeCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { compareReplicas } from '../../daemon/store/comparison.ts';
@@ -81,6 +83,36 @@ async function indexed(): Promise<Compaction> {
   const compaction = new Compaction(bucket, { world, limits, secretPlural: 'secrets' }, false);
   await compaction.pass(await bucket.lastRevision(), undefined);
   return compaction;
+}
+
+/** Reads the headers as the indexer does. */
+async function following(): Promise<Compaction> {
+  const compaction = new Compaction(
+    bucket,
+    { world, limits: RUNTIME_LIMITS, secretPlural: 'secrets' },
+    false,
+  );
+  await untilCurrent(headersAfter(bucket, 0, {}), (entry) => compaction.observe(entry, true));
+  return compaction;
+}
+
+async function writeInTurns(keys: string[], rounds: number): Promise<void> {
+  const revisions = new Map<string, number>();
+  for (let round = 0; round < rounds; round += 1)
+    await inParallel(keys, 64, async (key) =>
+      revisions.set(key, await bucket.update(key, encode(round), revisions.get(key) ?? 0)),
+    );
+}
+
+async function denyPurges(): Promise<void> {
+  const requests = jest.spyOn(StreamApi.prototype, 'info');
+  await bucket.usage();
+  const [api, stream] = [requests.mock.contexts[0] as StreamApi, `KV_${bucket.name}`];
+  await api.call(`STREAM.UPDATE.${stream}`, {
+    ...(await api.info(stream)).config,
+    deny_purge: true,
+    allow_rollup_hdrs: false,
+  });
 }
 
 async function compact(compaction: Compaction): Promise<void> {
@@ -166,6 +198,77 @@ describe.each([
   });
 
   if (environment === newerServer) {
+    test('busy keys take one purge each and no read of headers, and keep the history after the mark', async () => {
+      const keys = keysOf(50);
+      await writeInTurns(keys, 45);
+      const compaction = await following();
+      const purges = jest.spyOn(StreamApi.prototype, 'purgeAll');
+      const calls = jest.spyOn(StreamApi.prototype, 'call');
+      while (await compaction.pass(0, { maxBytes: 40_000 }));
+      expect(purges.mock.calls.flatMap(([, ranges]) => ranges)).toHaveLength(50);
+      expect(calls.mock.calls.filter(([verb]) => verb.startsWith('CONSUMER.CREATE'))).toEqual([]);
+      await crash();
+      const { history, historyBytes } = compaction.index;
+      expect(historyBytes).toBeGreaterThan(29_000);
+      const stored = await Promise.all(keys.map((key) => bucket.history(key)));
+      expect(stored.map((entries) => entries.pop()!.value)).toEqual(keys.map(() => encode(44)));
+      expect(
+        stored
+          .flat()
+          .map(({ revision }) => revision)
+          .sort(),
+      ).toEqual(history.map(({ revision }) => revision).sort());
+    });
+
+    test.each([
+      ['time', { ms: 0 }, {}],
+      ['bytes', { bytes: 1_000 }, {}],
+      ['age', {}, { maxAgeMs: 0 }],
+    ])(
+      'a few values of busy keys wait for a purge, within the limit of %s',
+      async (_limit, limits, retention) => {
+        await writeInTurns(keysOf(10), 10);
+        const compaction = await following();
+        expect(await compaction.pass(0, { maxBytes: 4_000 })).toBe(false);
+        injectLimits(EXCESS_LIMITS, limits);
+        await compaction.pass(0, { maxBytes: 4_000, ...retention });
+        expect((await bucket.history(keyOf(0))).length).toBeLessThan(5);
+      },
+    );
+
+    test('the values of keys that are no longer written do not wait for a purge', async () => {
+      for (const key of keysOf(20)) await write(key, 5);
+      await (await following()).pass(0, { maxBytes: 4_000 });
+      expect(await bucket.history(keyOf(0))).toHaveLength(1);
+    });
+
+    test('busy keys are compacted where purges are denied', async () => {
+      await denyPurges();
+      await writeInTurns(keysOf(5), 40);
+      await (await following()).pass(0, { maxBytes: 0 });
+      await until(
+        'one value is left',
+        async () => (await bucket.history(keyOf(0))).length === 1 || undefined,
+      );
+      expect(await listed()).toEqual(keysOf(5));
+    });
+
+    test('a purge from before the store went back removes no current value', async () => {
+      bucket = await world.store.bucket('plain');
+      await write(LIVE, 4);
+      await write(GONE, 1);
+      const witness = (await bucket.get(GONE))!;
+      await world.store.destroy('plain');
+      await clock.sleep(5);
+      bucket = await world.store.bucket('plain');
+      await write(LIVE, 3);
+      const purge = () => bucket.purgeAll!([{ key: LIVE, revision: 3, obsoletedBy: 4 }], witness);
+      expect(await purge()).toBe(false);
+      expect(await write(GONE, 2)).toBe(witness.revision);
+      expect(await purge()).toBe(false);
+      expect(await bucket.history(LIVE)).toHaveLength(3);
+    });
+
     test('an object that came back before the first start is named in a warning', async () => {
       await ageWithoutList();
       await crash();
@@ -213,14 +316,8 @@ describe.each([
   });
 
   test('a bucket that denies purges is compacted', async () => {
-    const requests = jest.spyOn(StreamApi.prototype, 'info');
     const { keys } = await bucket.usage();
-    const [api, stream] = [requests.mock.contexts[0] as StreamApi, `KV_${bucket.name}`];
-    await api.call(`STREAM.UPDATE.${stream}`, {
-      ...(await api.info(stream)).config,
-      deny_purge: true,
-      allow_rollup_hdrs: false,
-    });
+    await denyPurges();
     for (const key of keysOf(20)) await bucket.delete(key, await write(key, 5));
     await compact(await indexed());
     await until('nothing is left', async () => (await bucket.usage()).keys === keys + 2 || undefined);

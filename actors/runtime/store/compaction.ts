@@ -20,10 +20,17 @@ import { HistoryIndex, logWrite, type ObsoleteEntry } from './history-index.ts';
 import type { Checkpoint, CompactionCursor } from './index-checkpoint.ts';
 import { ackInTombstone } from './lost-acks.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
+import {
+  BATCH_ENTRIES,
+  batchOf,
+  EXCESS_LIMITS,
+  isWorthWaiting,
+  PURGED_ENTRIES,
+  purgesOf,
+} from './removal-batch.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 import { pluralOf } from './view-entry.ts';
 
-const BATCH_ENTRIES = 1_000;
 const PARALLEL_KEYS = 16;
 /** A watch reads tombstones more cheaply than requests, if they are this many and at most this far apart on average. */
 const DENSE_TOMBSTONES = { count: 64, revisions: 32 };
@@ -60,6 +67,10 @@ export class Compaction {
   private isUnverified: boolean;
   /** The newest write whose obsolete entry it has removed, of the values and of the tombstones. */
   private readonly removed = { values: 0, tombstones: 0 };
+  /** The newest write that it has observed. */
+  private witness: Entry | undefined;
+  /** Since when the history has exceeded its size. */
+  private overSinceMs: number | undefined;
   private recentBytes = 0;
   private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
   private readonly recording = { isRunning: false, entries: 0, atMs: Number.NEGATIVE_INFINITY };
@@ -93,6 +104,7 @@ export class Compaction {
   /** Takes each header in order. Returns true if writes fill the quota so fast that the next pass should start now. */
   observe(entry: Entry, isLive: boolean): boolean {
     this.index.add(logWrite(entry, this.clock, isLive));
+    this.witness = entry;
     this.recentBytes += entry.sizeBytes ?? entry.value.length;
     return this.recentBytes > this.quota.bytes / 4;
   }
@@ -148,17 +160,15 @@ export class Compaction {
     retention: Retention | undefined,
     tombstoneLimit = Number.POSITIVE_INFINITY,
   ): Promise<boolean> {
-    const { index, limits } = this;
+    const { index } = this;
     this.recentBytes = 0;
     if (this.lacksSecrets) await this.findSecrets();
     if (index.revision < revision) await this.scan(index);
-    const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
-    if (urgent.length > 0) await this.trimEach(urgent);
-    index.urgent.splice(0, urgent.length);
+    const urgent = index.urgent.length > 0 ? await this.removeUrgent() : 0;
     const removed = retention
       ? (await this.removeValues(retention)) + (await this.removeTombstones(tombstoneLimit))
       : 0;
-    return urgent.length + removed > 0;
+    return urgent + removed > 0;
   }
 
   /** Runs beside the passes, since it takes long in a large store. The first run also removes revived entries. */
@@ -217,13 +227,20 @@ export class Compaction {
     const quotaBytes = await this.quotaBytes();
     const budget = Math.min(maxBytes, quotaBytes);
     const isOver = this.historyBytes > budget;
+    this.overSinceMs = isOver ? (this.overSinceMs ?? clock.monotonic()) : undefined;
     const { earlier } = this;
     const isNext = ({ obsoletedBy }: ObsoleteEntry) => !earlier || obsoletedBy <= earlier.rest.after;
     if (earlier && !(index.history[0] && isNext(index.history[0])))
       return Number(await this.readEarlier(earlier, isOver, maxAgeMs));
-    if (!isOver && !this.isOverdue(index.history, maxAgeMs)) return 0;
+    const isOverdue = this.isOverdue(index.history, maxAgeMs);
+    if (!isOver && !isOverdue) return 0;
     const keepBytes = (isOver ? budget * 0.75 : budget) - (earlier?.rest.bytes ?? 0);
-    const batch = index.expired(clock.monotonic() - maxAgeMs, keepBytes, BATCH_ENTRIES).filter(isNext);
+    const { canPurge } = this;
+    const maxCount = canPurge ? PURGED_ENTRIES : BATCH_ENTRIES;
+    const due = index.expired(clock.monotonic() - maxAgeMs, keepBytes, maxCount).filter(isNext);
+    if (canPurge && !isOverdue && this.mayExceed(maxBytes) && isWorthWaiting(index.history, due.length))
+      return 0;
+    const batch = batchOf(due);
     const values = batch.filter(({ obsoletedBy, revision }) => obsoletedBy !== revision);
     const last = batch.at(-1)!;
     const compactedAt = Math.ceil(clock.now() - (clock.monotonic() - last.sinceMs));
@@ -236,11 +253,51 @@ export class Compaction {
       await this.remove(values);
       await advanceMark(bucket, mark);
     }
-    await this.remove(values);
+    await (canPurge ? this.purge(values) : this.remove(values));
     index.compacted(batch.length);
+    if (batch === due) this.overSinceMs = undefined;
     this.removed.values = last.obsoletedBy;
     if (!bucket.recordRemovals) index.recorded(index.unrecorded.length, clock.monotonic());
     return batch.length;
+  }
+
+  private get canPurge(): boolean {
+    return this.witness?.revision === this.index.revision && this.bucket.canPurge?.() === true;
+  }
+
+  /** True while a history that is over its size may stay so. It never exceeds its share of a quota. */
+  private mayExceed(maxBytes: number): boolean {
+    return (
+      !this.earlier &&
+      this.historyBytes <= Math.min(maxBytes + EXCESS_LIMITS.bytes, this.quota.bytes) &&
+      this.clock.monotonic() - this.overSinceMs! < EXCESS_LIMITS.ms
+    );
+  }
+
+  /** Purges the keys that have many of these values, and removes the others one by one. */
+  private async purge(values: readonly ObsoleteEntry[]): Promise<void> {
+    const purged = new Set<string>();
+    await this.inBatches(purgesOf(values), async (batch) => {
+      if (await this.bucket.purgeAll!(batch, this.witness!)) for (const { key } of batch) purged.add(key);
+    });
+    const others = values.filter(({ key }) => !purged.has(key));
+    await this.inBatches(others, (batch) => this.remove(batch));
+  }
+
+  /** Urgent entries wait for at most one batch. */
+  private async inBatches<T>(all: readonly T[], remove: (batch: T[]) => Promise<void>): Promise<void> {
+    for (let at = 0; at < all.length; at += BATCH_ENTRIES) {
+      await this.removeUrgent();
+      this.stopping.signal.throwIfAborted();
+      await remove(all.slice(at, at + BATCH_ENTRIES));
+    }
+  }
+
+  private async removeUrgent(): Promise<number> {
+    const { urgent } = this.index;
+    const due = this.olderThan(urgent, this.limits.secretHistoryMs);
+    if (due.length > 0) await this.trimEach(due);
+    return urgent.splice(0, due.length).length;
   }
 
   private async removeTombstones(limit: number): Promise<number> {

@@ -4,13 +4,14 @@
 // remembers the newest write that it has seen. After a sign of trouble, every operation waits until that write is found
 // in the store. If it is gone, a new epoch is stored, whose offset lifts every entry above all earlier revisions. To
 // the rest of Troupe that looks like a restore: watches expire, and no earlier revision passes a compare-and-set.
-import { staleRevision } from '../../../messaging/buckets.ts';
+import { ROUNDING_MS, staleRevision } from '../../../messaging/buckets.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type {
   Bucket,
   BucketOptions,
   BucketUsage,
   Entry,
+  ObsoleteRevision,
   ReadOptions,
   Store,
   WatchEvent,
@@ -28,8 +29,6 @@ import { clusterId } from './retention.ts';
 
 /** A newly elected leader can lack a write for a moment, so a missing one is looked up again after this time. */
 const SECOND_LOOK_MS = 250;
-/** The time of one entry can be rounded differently in a read and in a watch. */
-const ROUNDING_MS = 1;
 const MAX_ATTEMPTS = 5;
 const REPORT_INTERVAL_MS = 3_600_000;
 
@@ -59,6 +58,8 @@ export class ObjectBucket implements Bucket {
   readonly raw: Bucket;
   readonly next: Bucket['next'];
   readonly trimAll: Bucket['trimAll'];
+  readonly canPurge: Bucket['canPurge'];
+  readonly purgeAll: Bucket['purgeAll'];
   readonly recordRemovals: Bucket['recordRemovals'];
   readonly lostBytes: Bucket['lostBytes'];
   epoch = FIRST_EPOCH;
@@ -93,15 +94,17 @@ export class ObjectBucket implements Bucket {
       raw.trimAll &&
       (async (entries) => {
         await this.checked();
-        const { revision: first, offset } = this.epoch;
-        const current = entries.filter(({ revision }) => revision >= first);
-        await raw.trimAll!(
-          current.map(({ key, revision, obsoletedBy }) => ({
-            key,
-            revision: revision - offset,
-            obsoletedBy: obsoletedBy - offset,
-          })),
-        );
+        await raw.trimAll!(this.inSequences(entries));
+      });
+    this.canPurge = raw.canPurge?.bind(raw);
+    this.purgeAll =
+      raw.purgeAll &&
+      (async (entries, witness) => {
+        await this.checked();
+        return raw.purgeAll!(this.inSequences(entries), {
+          ...witness,
+          revision: this.sequenceOf(witness.revision),
+        });
       });
     this.recordRemovals =
       raw.recordRemovals &&
@@ -297,6 +300,18 @@ export class ObjectBucket implements Bucket {
   /** 0, which no entry has, for a revision of an earlier epoch. */
   private sequenceOf(revision: number): number {
     return revision < this.epoch.revision ? 0 : revision - this.epoch.offset;
+  }
+
+  /** Leaves out those of an earlier epoch. */
+  private inSequences(entries: readonly ObsoleteRevision[]): ObsoleteRevision[] {
+    const { revision: first, offset } = this.epoch;
+    return entries
+      .filter(({ revision }) => revision >= first)
+      .map(({ key, revision, obsoletedBy }) => ({
+        key,
+        revision: revision - offset,
+        obsoletedBy: obsoletedBy - offset,
+      }));
   }
 
   private lifted(stored: Entry): Entry {

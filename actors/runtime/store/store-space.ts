@@ -67,6 +67,8 @@ class StoreSpace {
       trim: (...args) => raw.trim(...args),
       next: raw.next?.bind(raw),
       trimAll: raw.trimAll?.bind(raw),
+      canPurge: raw.canPurge?.bind(raw),
+      purgeAll: raw.purgeAll?.bind(raw),
       recordRemovals:
         raw.recordRemovals &&
         (async (...args) => {
