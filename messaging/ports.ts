@@ -172,6 +172,8 @@ export interface Entry {
   readonly replaced?: number;
   /** @internal In a watch with `filters`, if the store knows it: about how many matching entries follow. */
   readonly pending?: number;
+  /** @internal See {@link WatchOptions.takesOwnWrites}. It has its value, and `createdAt` is by this process's clock. */
+  readonly isOwn?: true;
 }
 
 /** A watch event: an entry, or a marker that all entries up to `revision` have been yielded. */
@@ -194,6 +196,11 @@ export interface WatchOptions {
   readonly onInterrupted?: () => void;
   /** @internal Entries have `replaced` and no values, and a `fromRevision` that is no longer retained is no error. */
   readonly headersOnly?: boolean;
+  /**
+   * @internal With `headersOnly` and no filter: after `current`, the writes of this process may come from their
+   * acknowledgements. Any entry can then be a fraction of a second late.
+   */
+  readonly takesOwnWrites?: boolean;
   readonly signal?: AbortSignal;
 }
 
