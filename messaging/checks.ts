@@ -116,7 +116,10 @@ export function checkSize(
   limitBytes: number,
   what: string,
 ): void {
-  if (data.length < limitBytes / 2 && !headers) return;
+  // A UTF-16 code unit takes at most three bytes, so most messages need no exact count.
+  let mostBytes = data.length + 12;
+  for (const name in headers) mostBytes += name.length + 3 * headers[name]!.length + 4;
+  if (mostBytes <= limitBytes) return;
   const size = sizeBytes(data, headers);
   if (size <= limitBytes) return;
   throw new TroupeError(

@@ -31,6 +31,7 @@ const MIN_FREE_BYTES = 256 * 2 ** 20;
 const MIN_SYNC_MS = 0.08;
 
 const BATCH_ID = 'Nats-Batch-Id';
+const BATCH_SEQUENCE = 'Nats-Batch-Sequence';
 const CONFLICTS: readonly unknown[] = [JS_ERROR.wrongLastSequence, JS_ERROR.wrongLastSequenceConstant];
 /** With the conflicts, these are the only errors that the server finds before it stores the first message. */
 const REFUSALS: readonly unknown[] = [
@@ -110,14 +111,20 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
   async #request(id: string, writes: readonly BucketWrite[]): Promise<Uint8Array> {
     const { link, prefix, writeTimeoutMs } = this.#input;
     for (let sequence = 1; ; sequence += 1) {
-      const { key, value, headers: own } = writes[sequence - 1]!;
-      const headers = Object.assign({ [BATCH_ID]: id, 'Nats-Batch-Sequence': `${sequence}` }, own);
+      const { key, value, headers } = writes[sequence - 1]!;
+      const subject = prefix + key;
       if (sequence === writes.length) {
-        const commit = { ...headers, 'Nats-Batch-Commit': '1' };
-        return (await link.rawRequest(prefix + key, value, commit, writeTimeoutMs)).data;
+        const commit = {
+          [BATCH_ID]: id,
+          [BATCH_SEQUENCE]: `${sequence}`,
+          ...headers,
+          'Nats-Batch-Commit': '1',
+        };
+        return (await link.rawRequest(subject, value, commit, writeTimeoutMs)).data;
       }
-      link.controlLine.check(prefix + key);
-      link.connection.publish(prefix + key, value, { headers: toWire(headers) });
+      link.controlLine.check(subject);
+      const position = `${BATCH_ID}: ${id}\r\n${BATCH_SEQUENCE}: ${sequence}\r\n`;
+      link.connection.publish(subject, value, { headers: toWire(headers, position) });
     }
   }
 

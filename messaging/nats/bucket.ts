@@ -387,8 +387,10 @@ export class NatsBucket implements Bucket {
 
 /** JetStream uses an expected sequence of 0 for {@link NO_ENTRY}. */
 function writeHeaders(revision: number, terms: string | undefined): Headers {
-  const expected = String(revision === NO_ENTRY ? 0 : revision);
-  return terms ? { [EXPECTED_HEADER]: expected, [TERMS_HEADER]: terms } : { [EXPECTED_HEADER]: expected };
+  const headers: Record<string, string> = {};
+  headers[EXPECTED_HEADER] = String(revision === NO_ENTRY ? 0 : revision);
+  if (terms) headers[TERMS_HEADER] = terms;
+  return headers;
 }
 
 /** If a read times out before the write is sent, the write is certainly not stored. */

@@ -183,6 +183,8 @@ class NatsMessage implements Message {
   readonly #link: Link;
   readonly #message: Msg;
   #headers: Headers | undefined;
+  #data: Uint8Array | undefined;
+  #reply: string | undefined;
 
   constructor(link: Link, message: Msg) {
     this.#link = link;
@@ -194,7 +196,8 @@ class NatsMessage implements Message {
   }
 
   get data(): Uint8Array {
-    return this.#message.data;
+    this.#data ??= this.#message.data;
+    return this.#data;
   }
 
   get headers(): Headers {
@@ -203,7 +206,8 @@ class NatsMessage implements Message {
   }
 
   get reply(): string | undefined {
-    return safeReplySubject(this.#message.reply);
+    this.#reply ??= safeReplySubject(this.#message.reply);
+    return this.#reply;
   }
 
   respond(data: Uint8Array, headers?: Headers): void {

@@ -5,15 +5,18 @@ import type { Headers } from '../ports.ts';
 import { isControlLineError, RAISE_CONTROL_LINE } from './control-line.ts';
 
 const NO_HEADERS: Headers = Object.freeze({});
-const HEADER_LINE = /([A-Za-z-]+):([^\r\n]*)\r\n/y;
+const ORDINARY_NAME = /^[A-Za-z-]{1,64}$/;
+const NAMES_PER_LENGTH = 8;
+/** By length, the recent names of headers. A new string is several times slower as the key of an object. */
+const knownNames: string[][] = [];
 const decoder = new TextDecoder();
 
 /**
  * Encodes headers for publishing. The NATS client only calls `encode` on them. Writing the text directly avoids a map
- * and a check per header, which are a third of the cost of a write.
+ * and a check per header, which are a third of the cost of a write. `lines` has further headers, as text.
  */
-export function toWire(headers: Headers): MsgHdrs {
-  let text = 'NATS/1.0\r\n';
+export function toWire(headers: Headers | undefined, lines = ''): MsgHdrs {
+  let text = `NATS/1.0\r\n${lines}`;
   for (const name in headers) text += `${name}: ${headers[name]}\r\n`;
   const bytes = Buffer.from(`${text}\r\n`);
   return { encode: () => bytes } as unknown as MsgHdrs;
@@ -40,14 +43,26 @@ export function fromWire(message: Msg): Headers {
 /** Undefined for anything unusual, which is left to the client's parser. That one compares every pair of headers. */
 function parseOrdinary(text: string): Headers | undefined {
   const headers: Record<string, string> = {};
-  let end = text.indexOf('\r\n') + 2;
-  HEADER_LINE.lastIndex = end;
-  for (let line = HEADER_LINE.exec(text); line; line = HEADER_LINE.exec(text)) {
-    if (line[1]! in headers) return undefined;
-    headers[line[1]!] = line[2]!.trim();
-    end = HEADER_LINE.lastIndex;
+  let start = text.indexOf('\r\n') + 2;
+  while (start < text.length - 2) {
+    const colon = text.indexOf(':', start);
+    const end = text.indexOf('\r', start);
+    if (colon < 0 || end < colon || text.indexOf('\n', start) !== end + 1) return undefined;
+    const name = ordinaryName(text.slice(start, colon));
+    if (!name || headers[name] !== undefined) return undefined;
+    headers[name] = text.slice(colon + 1, end).trim();
+    start = end + 2;
   }
-  return end === text.length - 2 && text.endsWith('\r\n') ? headers : undefined;
+  return start === text.length - 2 && text.endsWith('\r\n') ? headers : undefined;
+}
+
+function ordinaryName(name: string): string | undefined {
+  const known = knownNames[name.length] ?? [];
+  for (const one of known) if (one === name) return one;
+  if (!ORDINARY_NAME.test(name)) return undefined;
+  // The key is a copy, so it does not keep the text of all headers.
+  knownNames[name.length] = [...Object.keys({ [name]: true }), ...known].slice(0, NAMES_PER_LENGTH);
+  return name;
 }
 
 /** The status code of a control message from the server (503 no responders, 100 heartbeat, 404, 408, 409), or 0. */
