@@ -387,6 +387,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.runsKind(id) && this.shards.has(shardOf(id, this.limits.shards));
   }
 
+  /** @internal */
+  hasShard(shardGroup: string | undefined, shard: number): boolean {
+    return shardGroup === this.shardGroup && this.shards.has(shard);
+  }
+
   /** Returns a promise only if the actor's shard is paused. It resolves when the shard resumes or is lost. */
   untilResumed(id: ActorId): Promise<void> | undefined {
     if (!this.shards.hasPaused || !this.runsKind(id)) return undefined;

@@ -115,10 +115,10 @@ export async function changesAfter(
   const { view, world } = host;
   const { plurals, after } = parseFeedRequest(part);
   const isVisible = await authorizeFeed(host, caller, plurals);
-  const read = () => {
+  const read = (kinds = plurals) => {
     checkSynced(host);
     if (view.revision <= after) return [];
-    return plurals.flatMap((plural) => view.since(plural, after)).filter(({ key }) => isVisible(key));
+    return kinds.flatMap((plural) => view.since(plural, after)).filter(({ key }) => isVisible(key));
   };
   let changes = read();
   const { last } = part.head as FeedRequest;
@@ -131,16 +131,19 @@ export async function changesAfter(
   if (changes.length === 0 && !closing.aborted) {
     const woken = new AbortController();
     const wake = () => woken.abort(ABORTED);
-    const unsubscribe = view.onChange(
-      ({ key, revision }) => revision > after && isVisible(key) && wake(),
-      plurals,
-    );
+    const changed = new Set<string>();
+    const unsubscribe = view.onChange(({ key, revision }) => {
+      if (revision <= after || !isVisible(key)) return;
+      changed.add(pluralOf(key));
+      wake();
+    }, plurals);
     closing.addEventListener('abort', wake);
     await world.clock.sleep(POLL_MS, woken.signal);
     closing.removeEventListener('abort', wake);
     unsubscribe();
-    if (after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
-    changes = read();
+    if (changed.size === 0 && after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
+    // The listener has seen every change since the first read. A gap in the view fails the read of any kind.
+    changes = read(changed.size > 0 ? [...changed] : plurals);
   }
   return batchOf(host, caller, changes, Math.max(after, view.revision));
 }

@@ -34,6 +34,8 @@ export interface ActivationHost {
   owns(id: ActorId): boolean;
   /** False once the host has given up the actor's shard. */
   hasLease(id: ActorId): boolean;
+  /** @internal The same for a caller that knows the shard. */
+  hasShard(shardGroup: string | undefined, shard: number): boolean;
   /** Returns a promise only if the actor's shard is paused. It resolves when the shard resumes or is lost. */
   untilResumed(id: ActorId): Promise<void> | undefined;
   readonly ownership: { acquiredAt(id: ActorId): number };

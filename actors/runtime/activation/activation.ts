@@ -26,7 +26,7 @@
 // An exception from the behavior is a fault: the record is kept, and failed-steps.ts decides what follows.
 
 import { asTroupeError, HEADER, statusOf } from '../../../messaging/envelope.ts';
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { asFinal, isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -69,6 +69,8 @@ import { stamped } from './stamp.ts';
 export class Activation implements GroupingActor {
   readonly id: ActorId;
   readonly key: string;
+  /** @internal */
+  readonly shard: number;
   readonly kind: ActorKind;
   readonly decider: Decider;
   /** Monotonic time of the last message. */
@@ -92,6 +94,7 @@ export class Activation implements GroupingActor {
   constructor(id: ActorId, kind: ActorKind, host: ActivationHost) {
     this.id = id;
     this.key = keyOf(id);
+    this.shard = shardOf(id, host.limits.shards);
     this.kind = kind;
     this.behavior = kind.behavior;
     this.host = host;
@@ -267,7 +270,8 @@ export class Activation implements GroupingActor {
     const { cache, behavior } = this;
     // Not retry(): a message is decided again after a lost compare-and-set, and also without an error or a limit.
     for (let attempt = 1; ; attempt += 1) {
-      while (this.isPaused) await this.host.untilResumed(this.id);
+      // The first attempt starts in the turn in which the mailbox was found not to be paused.
+      while (attempt > 1 && this.isPaused) await this.host.untilResumed(this.id);
       this.checkOwnership();
       if (this.isExpired(message)) throw expiredError(this.key);
       const isPresumed =
@@ -293,7 +297,8 @@ export class Activation implements GroupingActor {
 
   /** Call it in the turn in which the shard was found not to be paused. */
   private checkOwnership(): void {
-    if (this.closed || !this.host.hasLease(this.id)) throw actorMovedError(this.key);
+    if (this.closed || !this.host.hasShard(this.behavior.shardGroup, this.shard))
+      throw actorMovedError(this.key);
   }
 
   isExpired({ untilMs }: ActorMessage): boolean {

@@ -222,11 +222,7 @@ export class CachedRecord {
   /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
   async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
     const { host, key, codec } = this;
-    const readable = host.newestCommonVersion(this.id.plural);
-    const version = Math.min(
-      Math.max(this.storedVersion, readable, oldestVersion(codec)),
-      codec.heldVersion?.() ?? newestVersion(codec),
-    );
+    const version = codec.upgrades?.length ? this.versionToStore() : 1;
     const { object, actor } = downgradeRecord(record, codec, version);
     const large = codec.largeInputs?.({ object, actor });
     if (large) this.inputs ??= new PagedInputs(host, key);
@@ -246,11 +242,14 @@ export class CachedRecord {
     }
     const isInView = host.view.follows(this.id.plural);
     if (isInView) host.view.expect(key, value, stored, codec.isModifiedInPlace);
-    const revision = await this.write(stored, value, (expected, terms) => {
+    const indexed = this.indexedOf(stored);
+    const terms = encodeTerms(indexed, this.indexed);
+    const revision = await this.write(value, (expected) => {
       const write = host.bucket.update(key, value, expected, terms);
       host.deadlines.backlog.track(write);
       return write;
     });
+    this.indexed = indexed;
     this.inputs?.committed((value === shared && pages) || []);
     if (!large) this.inputs = undefined;
     this.storedVersion = version;
@@ -260,6 +259,14 @@ export class CachedRecord {
     host.observeStored(key, stored, revision);
     if (++this.commits === COPY_AFTER_COMMITS) this.copyAwaitedVersions();
     return revision;
+  }
+
+  private versionToStore(): number {
+    const { host, codec } = this;
+    return Math.min(
+      Math.max(this.storedVersion, host.newestCommonVersion(this.id.plural), oldestVersion(codec)),
+      codec.heldVersion?.() ?? newestVersion(codec),
+    );
   }
 
   /** Reads the versions whose senders may still retry, unless this process has them. */
@@ -307,9 +314,12 @@ export class CachedRecord {
       );
       value = encodeTombstone({ applied, outcomes });
     }
-    const revision = await this.write(undefined, value, (expected, terms) =>
+    const indexed = this.indexedOf(undefined);
+    const terms = encodeTerms(indexed, this.indexed);
+    const revision = await this.write(value, (expected) =>
       this.host.bucket.delete(this.key, expected, user, value, terms),
     );
+    this.indexed = indexed;
     this.inputs?.committed([]);
     this.inputs = undefined;
     this.outcomes = outcomesAtRevision(outcomes, revision);
@@ -327,26 +337,18 @@ export class CachedRecord {
     return isUnboundedPlural(plural) ? indexedOf(this.host.index.rules, plural, record) : undefined;
   }
 
-  private async write(
-    record: ActorRecord | undefined,
-    value: Uint8Array,
-    send: (expected: number, terms: string | undefined) => Promise<number>,
-  ): Promise<number> {
+  private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {
     const { host, key, revision: base } = this;
     const isOwner = () => host.owns(this.id);
-    const indexed = this.indexedOf(record);
-    const terms = encodeTerms(indexed, this.indexed);
-    const revision = await commit({
+    return commit({
       bucket: host.bucket,
       key,
       value,
       base,
       attempts: host.limits.commitAttempts,
-      send: (expected) => send(expected, terms),
+      send,
       isOwner,
     });
-    this.indexed = indexed;
-    return revision;
   }
 
   /** Runs a synchronous function that may {@link stage} decisions, and then restores the cache. */

@@ -129,8 +129,7 @@ export class Catalog {
     activation.close();
   }
 
-  private activationsInShardOf({ id }: Activation): Set<Activation> {
-    const shard = shardOf(id, this.host.limits.shards);
+  private activationsInShardOf({ shard }: Activation): Set<Activation> {
     if (!this.byShard.has(shard)) this.byShard.set(shard, new Set());
     return this.byShard.get(shard)!;
   }

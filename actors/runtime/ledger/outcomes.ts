@@ -194,6 +194,7 @@ export function pruneOutcomes(
 ): Outcomes | undefined {
   if (!table?.sessions && !table?.keys && !table?.receipts) return table;
   const receipts = table.receipts && pruneReceipts(table.receipts, nowMs);
+  if (!table.keys && receipts === table.receipts && areLive(table.sessions, nowMs, maxSessions)) return table;
   const sessions = Object.entries(table.sessions ?? {});
   const keys = Object.entries(table.keys ?? {});
   const liveKeys = keys.filter(([until]) => Number(until) > nowMs);
@@ -212,6 +213,12 @@ export function pruneOutcomes(
     marks: table.marks,
     receipts,
   };
+}
+
+function areLive(sessions: Outcomes['sessions'], nowMs: number, maxSessions: number): boolean {
+  let count = 0;
+  for (const name in sessions) if (!(sessions[name]!.until > nowMs) || ++count > maxSessions) return false;
+  return true;
 }
 
 /** The least that keeps every request from being applied again, for a record or tombstone that is too large. */

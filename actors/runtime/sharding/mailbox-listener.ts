@@ -15,6 +15,13 @@ import {
   respond,
 } from '../message.ts';
 
+const CACHED_ADDRESSES = 1_024;
+
+interface Address {
+  readonly node: string | undefined;
+  readonly id: ActorId;
+}
+
 export interface NodeAuthorizer {
   /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
   authorizeEvent(
@@ -40,6 +47,8 @@ export class MailboxListener {
   private readonly options: MailboxListenerOptions;
   /** The IDs of the delivered messages that have no reply yet. */
   private readonly queued = new Set<string>();
+  /** By subject. */
+  private readonly addresses = new Map<string, Address>();
 
   constructor(options: MailboxListenerOptions) {
     this.options = options;
@@ -78,18 +87,28 @@ export class MailboxListener {
     };
     const refuse = (error: unknown) => answer({ ok: false, error: asTroupeError(error) });
     try {
-      const { node, plural, namespace, name } = parseMailboxSubject(message.subject);
-      const id = { plural, namespace, name };
+      const { node, id } = this.addresses.get(message.subject) ?? this.parse(message.subject);
       const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
-      const forward = () => deliver(id, node === undefined ? actorMessage : fromNode(actorMessage, node));
+      if (node === undefined) {
+        deliver(id, actorMessage);
+        return;
+      }
+      const forward = () => deliver(id, fromNode(actorMessage, node));
       const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
-      const authorizing =
-        node === undefined ? undefined : rules()!.authorizeEvent(node, id, actorMessage.event, epoch);
+      const authorizing = rules()!.authorizeEvent(node, id, actorMessage.event, epoch);
       if (authorizing) authorizing.then(forward).catch(refuse);
       else forward();
     } catch (error) {
       refuse(error);
     }
+  }
+
+  private parse(subject: string): Address {
+    const { node, plural, namespace, name } = parseMailboxSubject(subject);
+    const address = { node, id: { plural, namespace, name } };
+    if (this.addresses.size >= CACHED_ADDRESSES) this.addresses.clear();
+    this.addresses.set(subject, address);
+    return address;
   }
 }
 

@@ -41,8 +41,14 @@ export class CurrentValues {
 
   /** Records a write, and returns the value that it has replaced, if any. */
   replace(key: string, written: CurrentValue, isDeletion: boolean): CurrentValue | undefined {
+    const recent = this.recent.get(key);
+    if (recent && !isDeletion && written.sizeBytes <= SMALL_BYTES) {
+      this.recent.set(key, written);
+      this.repeats += 1;
+      return recent;
+    }
     const isUnbounded = isUnboundedPlural(pluralOf(key));
-    const before = this.exact.get(key) ?? this.recent.get(key) ?? this.older.get(key);
+    const before = this.exact.get(key) ?? recent ?? this.older.get(key);
     this.exact.delete(key);
     this.recent.delete(key);
     this.older.delete(key);

@@ -1,10 +1,10 @@
 // A cache of the most recent values by key, within a byte budget. Two generations avoid per-key eviction state.
 
-export class RecentCache<T> {
+export class RecentCache<T, Key = string> {
   private readonly generationBytes: number;
   private readonly onEvict: ((value: T) => void) | undefined;
-  private young = new Map<string, T>();
-  private old = new Map<string, T>();
+  private young = new Map<Key, T>();
+  private old = new Map<Key, T>();
   private bytes = 0;
 
   constructor(maxBytes: number, onEvict?: (value: T) => void) {
@@ -12,7 +12,7 @@ export class RecentCache<T> {
     this.onEvict = onEvict;
   }
 
-  set(key: string, value: T, sizeBytes: number): void {
+  set(key: Key, value: T, sizeBytes: number): void {
     this.old.delete(key);
     this.young.set(key, value);
     this.bytes += sizeBytes;
@@ -21,20 +21,20 @@ export class RecentCache<T> {
     [this.old, this.young, this.bytes] = [this.young, new Map(), 0];
   }
 
-  get(key: string): T | undefined {
+  get(key: Key): T | undefined {
     return this.young.get(key) ?? this.old.get(key);
   }
 
-  has(key: string): boolean {
+  has(key: Key): boolean {
     return this.young.has(key) || this.old.has(key);
   }
 
-  keys(): string[] {
+  keys(): Key[] {
     return [...this.old.keys(), ...this.young.keys()];
   }
 
   /** Removes the value of a key and returns it. */
-  take(key: string): T | undefined {
+  take(key: Key): T | undefined {
     const generation = this.young.has(key) ? this.young : this.old;
     const value = generation.get(key);
     generation.delete(key);

@@ -335,7 +335,8 @@ export class View {
       if (this.synced) this.waiters.wakeUpTo(this.latest);
       return;
     }
-    const isObject = entry.operation === 'put' && !isIndexEntry(key) && !isLogKey(key);
+    const isObject =
+      entry.operation === 'put' && (before !== undefined || !(isIndexEntry(key) || isLogKey(key)));
     const now = isObject ? this.readChange(plural, entry) : undefined;
     if (now?.idleTag && now.idleTag === before?.idleTag && this.synced) {
       this.applyQuiet(plural, now, before);

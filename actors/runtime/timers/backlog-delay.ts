@@ -26,14 +26,14 @@ export class BacklogDelay {
 
   /** Measures a commit that has just been sent. */
   track(commit: Promise<unknown>): void {
-    const since = this.clock.monotonic();
-    const isBehindMany = this.inFlight >= MIN_IN_FLIGHT;
+    const since = this.inFlight >= MIN_IN_FLIGHT ? this.clock.monotonic() : undefined;
     this.inFlight += 1;
     const finished = () => {
       this.inFlight -= 1;
+      if (since === undefined) return;
       const now = this.clock.monotonic();
       const delayMs = Math.min(ROUND_TRIPS * (now - since), MAX_DELAY_MS);
-      if (!isBehindMany || delayMs < this.ms) return;
+      if (delayMs < this.delayMs && now < this.untilMs) return;
       this.delayMs = delayMs;
       this.untilMs = now + delayMs;
     };

@@ -7,11 +7,11 @@ import { build } from 'esbuild';
 const ROOT = resolve(import.meta.dirname, '../../..');
 /** The index's checkpoint adds up to 0.01 writes. */
 const BUDGETS = {
-  event: { calls: 730, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
+  event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
   handler: { calls: 1_980, writes: 2, writtenBytes: 3_100, reads: 0, messages: 6 },
   busyHandler: { calls: 1_850, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 4.2 },
   saga: { calls: 6_450, writes: 5.1, reads: 1.1, messages: 18.5 },
-  configMap: { calls: 1_000, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
+  configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3.01, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
   patch: { calls: 1_900, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
   watchedPatch: { calls: 3_100, writes: 1.01, writtenBytes: 5_100, reads: 0.1, messages: 1 },
