@@ -18,6 +18,8 @@ import { RemovalList, type RemovalRecords } from './removal-list.ts';
 const PARALLEL_KEYS = 16;
 /** The deletions in flight. Reads wait behind them in the server's queue of API requests. */
 const WINDOW = 128;
+/** The same for purges, which take longer. */
+const PURGE_WINDOW = 32;
 /** Fewer entries do not pay for a consumer. */
 const MIN_BULK = 16;
 /** Reading this many headers costs about as much as trimming one key. */
@@ -232,7 +234,7 @@ class Deletions implements Disposable {
     const newest = revisions.map((revision) => [revision]);
     const rangeOf = ({ key, revision }: Revision) => ({ subject: prefix + key, seq: revision });
     try {
-      for (const window of windowsOf(newest, canDelete ? WINDOW : PARALLEL_KEYS))
+      for (const window of windowsOf(newest, canDelete ? PURGE_WINDOW : PARALLEL_KEYS))
         await this.#request(() => api.purgeAll(stream, window.map(rangeOf)));
     } catch (error) {
       const isRefused = hasCode(error, 'FORBIDDEN') || isJetStreamError(error, JS_ERROR.purgeFailed);
