@@ -172,7 +172,7 @@ export interface Entry {
   readonly replaced?: number;
   /** @internal In a watch with `filters`, if the store knows it: about how many matching entries follow. */
   readonly pending?: number;
-  /** @internal See {@link WatchOptions.takesOwnWrites}. It has its value, and `createdAt` is by this process's clock. */
+  /** @internal See {@link WatchOptions.takesOwnWrites}. It has its value, and the time of this process. */
   readonly isOwn?: true;
 }
 

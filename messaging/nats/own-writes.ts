@@ -52,6 +52,7 @@ export class OwnWrites {
   /** Waits for writes that continue the log. Some may precede `revision`. Undefined when the run has ended. */
   async after(revision: number, signal: AbortSignal): Promise<Entry[] | undefined> {
     const { minRun, pauseMs } = OWN_WRITE_LIMITS;
+    // Not retry(): it sleeps first, to collect writes, and nothing fails.
     for (let waitedMs = 0; waitedMs < pauseMs && this.#runLength >= minRun; waitedMs += COLLECT_MS) {
       await this.#clock.sleep(COLLECT_MS, signal);
       if (signal.aborted) break;

@@ -87,11 +87,8 @@ async function indexed(): Promise<Compaction> {
 
 /** Reads the headers as the indexer does. */
 async function following(): Promise<Compaction> {
-  const compaction = new Compaction(
-    bucket,
-    { world, limits: RUNTIME_LIMITS, secretPlural: 'secrets' },
-    false,
-  );
+  const limits = { ...RUNTIME_LIMITS, secretHistoryMs: 0 };
+  const compaction = new Compaction(bucket, { world, limits, secretPlural: 'secrets' }, false);
   await untilCurrent(headersAfter(bucket, 0, {}), (entry) => compaction.observe(entry, true));
   return compaction;
 }
@@ -235,6 +232,14 @@ describe.each([
         expect((await bucket.history(keyOf(0))).length).toBeLessThan(5);
       },
     );
+
+    test('an old secret is erased while other values wait for a purge', async () => {
+      await write('secrets.default.a', 2);
+      await writeInTurns(keysOf(10), 10);
+      await (await following()).pass(0, { maxBytes: 4_000 });
+      expect(await bucket.history('secrets.default.a')).toHaveLength(1);
+      expect(await bucket.history(keyOf(0))).toHaveLength(10);
+    });
 
     test('the values of keys that are no longer written do not wait for a purge', async () => {
       for (const key of keysOf(20)) await write(key, 5);

@@ -270,8 +270,8 @@ export class Activation implements GroupingActor {
     const { cache, behavior } = this;
     // Not retry(): a message is decided again after a lost compare-and-set, and also without an error or a limit.
     for (let attempt = 1; ; attempt += 1) {
-      // The first attempt starts in the turn in which the mailbox was found not to be paused.
-      while (attempt > 1 && this.isPaused) await this.host.untilResumed(this.id);
+      // The first attempt starts in the turn in which the shard was found not to be paused.
+      if (attempt > 1) while (this.isPaused) await this.host.untilResumed(this.id);
       this.checkOwnership();
       if (this.isExpired(message)) throw expiredError(this.key);
       const isPresumed =
