@@ -25,6 +25,7 @@ export {
   renameTimers,
   type StreamMessage,
   type StreamSubscription,
+  stepCaller,
   stepTime,
   withRetry,
 } from './actors/machines/index.ts';

@@ -1,6 +1,7 @@
 // Sends an event, and waits until its actor reaches a state. The event is answered at its commit, so the wait does not
 // hold up the client's later events to that actor. A handler that returns soon has its result in that answer.
 
+import { callerHeader } from '../messaging/caller.ts';
 import { asTroupeError, decodeReply, encode, HEADER, type Reply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../messaging/outcome.ts';
@@ -42,7 +43,13 @@ export async function askUntil(
     const request = { verb: 'ask', id, body: copy, options, isCall };
     const ticket = await sendEvent({ ...requester, signal: ending.signal }, request, withinMs);
     if (ticket.result) return { value: { kind: 'Reply', value: ticket.result } satisfies Reply, headers: {} };
-    return await waitFor(requester, id, { ticket, event: copy }, withinMs, ending.signal);
+    return await waitFor(
+      requester,
+      id,
+      { ticket, event: copy },
+      { withinMs, caller: options.caller },
+      ending.signal,
+    );
   } finally {
     ending.release();
   }
@@ -84,19 +91,20 @@ async function waitFor(
   requester: Requester,
   id: ActorId,
   wait: WaitRequest,
-  withinMs: number,
+  { withinMs, caller }: { withinMs: number; caller: string | undefined },
   signal: AbortSignal,
 ): Promise<Answer> {
   const { bus, clock, random, subjects } = requester;
   const data = encode(wait);
   const endsAt = clock.monotonic() + withinMs - (wait.ticket.heldMs ?? 0);
   let last = '';
-  let routes = requester.onBehalfOf ? undefined : requester.routes;
+  let routes = requester.onBehalfOf || caller ? undefined : requester.routes;
   // Not retry(): a request that the actor has held is repeated at once, and resets the back-off.
   for (let failures = 0; !signal.aborted && clock.monotonic() < endsAt; ) {
     const timeoutMs = Math.ceil(Math.min(HOLD_MS + CLIENT_LIMITS.attemptMs, endsAt - clock.monotonic()));
     try {
       const headers = requestHeaders(requester, undefined);
+      if (caller) headers[HEADER.caller] = callerHeader(caller);
       const via = routes && !headers[HEADER.traceparent] ? routes.busForWait(id, wait) : bus;
       routes = undefined;
       const sent = via.request(subjects.api('wait', id), data, { timeoutMs, headers });

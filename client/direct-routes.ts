@@ -8,6 +8,7 @@ import type { Bus, Clock, Message } from '../messaging/ports.ts';
 import { HOLD_MS, WAIT, type WaitRequest } from '../messaging/state-wait.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { RESERVED_EVENT, shardsInRoute } from '../messaging/user-event.ts';
+import { asciiJson } from '../messaging/user-header.ts';
 import { hasCode, type Status, TroupeError } from '../schemas/errors.ts';
 import { isTooDeep } from '../schemas/json.ts';
 
@@ -32,7 +33,7 @@ interface DirectEvent {
 export function isRoutable({ verb, body: event, options }: DirectEvent, data: Uint8Array): boolean {
   for (const [name, value] of Object.entries(options ?? {})) {
     const isState = name === 'until' && verb === 'ask' && typeof value === 'string' && value !== '';
-    if (!isState && name !== 'requestId' && value !== undefined) return false;
+    if (!isState && name !== 'requestId' && name !== 'caller' && value !== undefined) return false;
   }
   const { type } = (event ?? {}) as { type?: unknown };
   const isNamed = typeof type === 'string' && !RESERVED_EVENT.test(type);
@@ -55,8 +56,10 @@ export class DirectRoutes {
 
   /** Takes the place of the bus for the first copy of an event's API request. */
   busFor({ verb, id, isMinimal, options: asked }: DirectEvent): RequestBus {
-    const options = JSON.stringify({
-      until: (asked as { until?: string } | undefined)?.until,
+    const { until, caller } = (asked ?? {}) as { until?: string; caller?: string };
+    const options = (caller ? asciiJson : JSON.stringify)({
+      until,
+      caller,
       mustHandle: verb === 'ask',
       wants: isMinimal ? 'nothing' : undefined,
     });

@@ -21,7 +21,7 @@ import { type ActorDiagnosis, diagnoseActor } from './diagnosis.ts';
 import { type FollowLogOptions, followLog } from './follow-log.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
 import type { RawClient } from './raw-client.ts';
-import type { AskOptions, RequestIdOption } from './types.ts';
+import type { AskOptions, EventOptions, RequestIdOption } from './types.ts';
 
 /** A kind with the types of its objects, of the events that it accepts, of its `replies` option and of its states. */
 export interface TypedKind<Own, Event, Replies = unknown, State extends string = string> {
@@ -82,7 +82,7 @@ export class ActorRef<
   }
 
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
-  async send(event: Event, options?: RequestIdOption): Promise<boolean> {
+  async send(event: Event, options?: EventOptions): Promise<boolean> {
     const { headers } = await this.#rawClient.ask('send', this.id, { body: event, options, isMinimal: true });
     return headers[HEADER.result] !== 'unchanged';
   }

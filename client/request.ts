@@ -3,6 +3,7 @@
 // retried.
 
 import { ACCESS_VERB } from '../messaging/access.ts';
+import { callerHeader } from '../messaging/caller.ts';
 import { decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
 import { checkPoint } from '../messaging/history.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
@@ -123,11 +124,15 @@ async function sendRequest(
 ): Promise<ApiResponse> {
   const { bus, subjects, session } = requester;
   const { verb, id, body } = request;
-  const { requestId, ...options } = (request.options ?? {}) as { requestId?: unknown };
+  const { requestId, ...options } = (request.options ?? {}) as Record<string, unknown>;
+  // Any other verb refuses the option.
+  const caller = verb === 'send' || verb === 'ask' ? options.caller : undefined;
+  if (caller !== undefined) options.caller = undefined;
   const subject = subjects.api(verb, id);
   const headers = requestHeaders(requester, options, request.acceptsBatch);
   const uniqueId = headers[HEADER.id]!;
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
+  if (caller !== undefined) headers[HEADER.caller] = callerHeader(caller);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
   const isNewer = NEWER_VERBS.has(verb);

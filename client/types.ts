@@ -63,7 +63,15 @@ export interface RequestIdOption {
   readonly requestId?: string;
 }
 
-export interface AskOptions<State extends string = string> extends RequestIdOption {
+export interface EventOptions extends RequestIdOption {
+  /**
+   * Sends the event as this end user, as if `authorize` had named it. A limited credential must be allowed to host the
+   * kind. Default: no caller.
+   */
+  readonly caller?: string | undefined;
+}
+
+export interface AskOptions<State extends string = string> extends EventOptions {
   /** Resolves when the actor reaches this state, or one of these, in the event's step or later. */
   readonly until?: State | readonly State[];
   /** How long to wait for that state, from the commit of the event. Default 60,000. */

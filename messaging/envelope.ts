@@ -16,6 +16,8 @@ export const HEADER = {
   actorId: 'Troupe-Actor-Id',
   /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */
   user: 'Troupe-User',
+  /** The end user who sends an event, as a JSON string (caller.ts). */
+  caller: 'Troupe-Caller',
   /** Between hosts: the access check, as URL-encoded JSON, that a limited user's open watch must keep passing. */
   recheck: 'Troupe-Recheck',
   /** Between hosts: the flow and priority level of a limited user's request, as URL-encoded JSON. */

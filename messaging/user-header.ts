@@ -5,9 +5,13 @@ import { TroupeError } from '../schemas/errors.ts';
 import { HEADER } from './envelope.ts';
 import type { Headers } from './ports.ts';
 
-/** JSON in ASCII, because NATS clients disagree on the encoding of headers. */
 export function userHeader(user: UserInfo): string {
-  return JSON.stringify(user).replace(
+  return asciiJson(user);
+}
+
+/** JSON in ASCII, because NATS clients disagree on the encoding of headers. */
+export function asciiJson(value: unknown): string {
+  return JSON.stringify(value).replace(
     /[^ -~]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

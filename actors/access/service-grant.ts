@@ -63,6 +63,13 @@ export function checkKind(grant: ServiceGrant, access: KindAccess, plural: strin
   if (!allowsKind(grant, access, plural)) throw missingPermission(grant, access, plural.replaceAll('_', '.'));
 }
 
+/** A service that hosts a kind controls its records anyway. Errors: `FORBIDDEN`. */
+export function checkMayNameCaller(grant: ServiceGrant | undefined, plural: string, namespace: string): void {
+  if (grant && allowsKind(grant, 'kinds', plural) && allowsNamespace(grant, namespace)) return;
+  const text = `only an administrator, or a service that may host ${plural.replaceAll('_', '.')}, may name a caller`;
+  throw new TroupeError('FORBIDDEN', text);
+}
+
 export function allowsNamespace(grant: ServiceGrant, namespace: string): boolean {
   return grant.namespace === undefined || grant.namespace === namespace;
 }

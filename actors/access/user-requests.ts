@@ -7,6 +7,7 @@ import { parseApi } from '../../messaging/subjects.ts';
 import { userHeader } from '../../messaging/user-header.ts';
 import { parseUserSubject } from '../../messaging/user-subjects.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
+import { isAdministrator } from '../../schemas/access/user.ts';
 import { DISCOVERY } from '../../schemas/discovery.ts';
 import { tenantOf } from '../flow-control/flow-control.ts';
 import {
@@ -22,6 +23,7 @@ import { ensureDefaultRoles } from './bootstrap.ts';
 import { activeCredential, requestScopeOf, userOf } from './credentials.ts';
 import { classify } from './flow-control.ts';
 import { permissionsFor } from './nats-verbs.ts';
+import { checkMayNameCaller } from './service-grant.ts';
 
 /** The user's other headers are dropped. */
 const PASSED_HEADERS = [
@@ -67,6 +69,10 @@ export async function authorizedRequest(
     const permissions = permissionsFor(kind, address, apiOptionsOf(verb, message), message.data);
     for (const permission of permissions) await authorize(host, user, permission);
     attributes = permissions[0]!;
+    if (HEADER.caller in message.headers) {
+      if (!isAdministrator(user)) checkMayNameCaller(found.service, kind.plural, address.namespace);
+      headers[HEADER.caller] = message.headers[HEADER.caller]!;
+    }
     // URI-encoded, because a name in a field selector is arbitrary user input.
     if (verb === 'watch')
       headers[HEADER.recheck] = encodeURIComponent(JSON.stringify({ credential, attributes }));

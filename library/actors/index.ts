@@ -19,6 +19,7 @@ export {
   renameTimers,
   type StreamMessage,
   type StreamSubscription,
+  stepCaller,
   stepTime,
   withRetry,
 } from '../../actors/machines/index.ts';

@@ -1,4 +1,7 @@
 // Calls `authorize`, and interprets its result. Whatever does not clearly allow a request refuses it.
+
+import { MAX_CALLER_LENGTH } from '../../messaging/caller.ts';
+import { sha256 } from '../../messaging/system/digest.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Access, Settings } from './options.ts';
 import { type AnyResponse, errorResponse } from './responses.ts';
@@ -26,4 +29,9 @@ export async function authorizationOf(
     return { refusal: errorResponse(new TroupeError('FORBIDDEN', 'the request is not authorized')) };
   if (typeof caller !== 'string') throw new TypeError('authorize: the caller must be a string');
   return { caller };
+}
+
+/** The name that actors get. */
+export function boundedCaller(name: string | undefined): string | undefined {
+  return name && name.length > MAX_CALLER_LENGTH ? `sha256:${sha256(name)}` : name;
 }

@@ -22,6 +22,8 @@ export interface Call {
   readonly event: UncheckedEvent;
   /** On the monotonic clock. */
   readonly arrivedAt: number;
+  /** It is not among the options, because a replica of 0.5.0 that has the page's stream would refuse it there. */
+  readonly caller?: string | undefined;
   readonly options: { requestId?: string; until?: string[]; withinMs?: number };
   /** The caller has asked not to wait for the state. */
   readonly isAsync: boolean;
@@ -35,7 +37,8 @@ export async function outcomeOf(
   signal: AbortSignal,
 ): Promise<JsonResponse> {
   try {
-    return await services.counted(() => (call.verb === 'ask' ? ask : send)(services, target, call, signal));
+    const named = { ...call, options: { ...call.options, caller: call.caller } };
+    return await services.counted(() => (call.verb === 'ask' ? ask : send)(services, target, named, signal));
   } catch (error) {
     services.logFailure(error);
     return errorResponse(error, {}, wasFinal(error) && call.options.requestId !== undefined);

@@ -4,7 +4,7 @@ import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { authorizationOf } from './authorization.ts';
+import { authorizationOf, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
 import { readPublicLog } from './log-channel.ts';
@@ -110,6 +110,7 @@ class Routes {
       verb: verb as Call['verb'],
       event,
       arrivedAt,
+      caller: boundedCaller(caller),
       options: { requestId: requestIdIn(request, event, caller), ...wait },
       isAsync: wait.until !== undefined && /\brespond-async\b/i.test(request.headers.get('prefer') ?? ''),
     };

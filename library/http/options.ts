@@ -29,8 +29,9 @@ type Verdict = boolean | { readonly caller: string } | Response | undefined;
 
 export interface HandlerOptions {
   /**
-   * `true` allows the request. So does `{ caller }`, with a name such as a user's ID, and the request's idempotency key
-   * is then private to that caller. A `Response`, such as a 401, is sent as it is, and any other result is a 403.
+   * `true` allows the request. So does `{ caller }`, with a name such as a user's ID. The actor gets that name, and the
+   * request's idempotency key is private to it. A `Response`, such as a 401, is sent as it is, and any other result is
+   * a 403.
    */
   readonly authorize: (request: Request, access: Access) => Verdict | Promise<Verdict>;
   /** The path at which callers reach the handler. Default `/actors`. */

@@ -101,7 +101,8 @@ async function withParts(
     const entry = await host.bucket.get(keyOf({ ...id, name }), { confirmed: true });
     const part = ((entry && recordIn(entry)?.object) as DeadLetter | undefined)?.spec;
     // A limited service can create dead letters only for its own kinds.
-    if (part?.partOf === id.name && part.kind === spec!.kind) packedEvent += part.packedEvent ?? '';
+    if (part?.partOf === id.name && part.kind === spec!.kind && part.caller === spec!.caller)
+      packedEvent += part.packedEvent ?? '';
     else if (host.world.clock.now() - Date.parse(metadata.creationTimestamp!) < PARTS_WITHIN_MS)
       throw new TroupeError('UNAVAILABLE', `dead letter "${id.name}" is still being stored`);
     else throw cannotRedeliver(id, `its part "${name}" does not exist`);
@@ -141,10 +142,11 @@ async function routed(
 async function sendEvent(
   host: VerbHost,
   id: ActorId,
-  { receiver, event: plain, packedEvent, run, truncated, storedAt }: DeadLetterSpec & { storedAt?: number },
+  spec: DeadLetterSpec & { storedAt?: number },
   messageId: string,
   user: UserInfo | undefined,
 ): Promise<TroupeError | undefined> {
+  const { receiver, event: plain, packedEvent, run, caller, truncated, storedAt } = spec;
   const text = packedEvent === undefined ? plain : orElse('', () => unpackEvent(packedEvent));
   if (text === undefined)
     throw cannotRedeliver(id, truncated ? 'its event was too large to keep' : 'it has no event');
@@ -165,7 +167,7 @@ async function sendEvent(
       id: messageId,
       identity: 'key',
       user,
-      options: { mustHandle: true, wants: 'nothing', run, storedAt },
+      options: { mustHandle: true, wants: 'nothing', run, caller, storedAt },
       hasShardGroup: true,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     });

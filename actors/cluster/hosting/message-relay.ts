@@ -18,7 +18,7 @@ import {
   HOSTED,
 } from '../../../schemas/custom/definition.ts';
 import { parseUpgradeProgress, UPGRADE_PROGRESS } from '../../../schemas/custom/upgrade.ts';
-import { DEAD_LETTER_RETENTION, deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { DEAD_LETTER_RETENTION, type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
@@ -32,7 +32,7 @@ import {
   type Host,
   unknownKind,
 } from '../../resources/index.ts';
-import { FORGET, parseOptionsHeader } from '../../runtime/index.ts';
+import { CREATE, FORGET, parseOptionsHeader } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { Part, RelayedMessage } from './protocol.ts';
 import { ownDeadLetter } from './relayed-dead-letters.ts';
@@ -140,8 +140,9 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
     const body = type === 'object.apply' ? ownDefinition(name, event.body) : ownProgress(type, event.body);
     return { subject: to(), data: encode({ type, body }), headers: headersOf(caller, given, 'host') };
   }
-  // A service that owns dead letters writes them like any other child.
-  if (plural === deadLetterKind.plural && !allowsKind(grant, 'owns', plural)) {
+  // A service that owns dead letters writes them like any other child, except those with a caller.
+  const hasCaller = type === CREATE && (event.body as DeadLetter | undefined)?.spec?.caller !== undefined;
+  if (plural === deadLetterKind.plural && (hasCaller || !allowsKind(grant, 'owns', plural))) {
     const own = ownDeadLetter(grant, id, event);
     checkKindSize(deadLetterKind, id, given.data.length);
     const subject = host.subjects.mail(shardOf(own.id, host.limits.shards), own.id);

@@ -9,6 +9,7 @@ import {
   allowsKind,
   allowsNamespace,
   checkKind,
+  checkMayNameCaller,
   checkPublish,
   type ServiceGrant,
 } from '../../access/service-grant.ts';
@@ -25,6 +26,8 @@ export function ownDeadLetter(
   if (event.type !== CREATE || typeof spec?.kind !== 'string' || labelErrors(given.namespace).length > 0)
     throw new TroupeError('FORBIDDEN', 'a service may only create dead letters');
   checkKind(grant, 'kinds', storagePlural(spec.kind));
+  if (spec.caller !== undefined && spec.receiver)
+    checkMayNameCaller(grant, storagePlural(spec.receiver.kind), spec.receiver.namespace ?? '');
   const id = { ...given, namespace: grant.namespace ?? given.namespace };
   const { apiVersion, kind } = deadLetterKind;
   const annotations = grant.serviceAccount && { [FROM_POD]: grant.serviceAccount };

@@ -38,6 +38,7 @@ import { describes } from '../xstate/charts.ts';
 import { readStored, textIfJson } from '../xstate/json.ts';
 import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
+import { callerOf } from '../xstate/step-caller.ts';
 import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
 import { withHeldCalls } from './decide-outbox.ts';
@@ -88,7 +89,8 @@ function sentCall({ message, before }: DurableTurn, record: ActorRecord) {
   const { id, from = 'api', event } = recalled ?? message;
   const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
   const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
-  return { from, event, sendId, run: recalled ? recalled.run : causeOf(message).run };
+  const caller = recalled ? recalled.caller : callerOf(message);
+  return { from, caller, event, sendId, run: recalled ? recalled.run : causeOf(message).run };
 }
 
 /** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
@@ -114,26 +116,29 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
     const outcome = resultOf({ type, call }, end, message.origin.type === 'outbox');
     return { ...given, record, effects, object: undefined, outcome };
   }
-  const { from, event, sendId, run } = sent;
+  const { from, caller, event, sendId, run } = sent;
   const decision = { ...given, record, effects, completes: completionsOfSend({ type, call, sendId }, end) };
   if (!result.error) return decision;
   const error = failureOf({ ...result.error, fields: undefined });
   const stack = result.error.isRefusal ? undefined : framesOf(result.thrown);
   // A sender can use its request ID again later, and each failure needs its own dead letter.
   const id = `${message.id} ${outboxOf(turn.before)?.sequence ?? 0}`;
-  return withFailure(decision, turn, { id, from, event, error, stack, run });
+  return withFailure(decision, turn, { id, from, caller, event, error, stack, run });
 }
 
 function started(decision: Commit, turn: DurableTurn): Commit {
   const { message, definition, actor } = turn;
   const { record } = decision;
   const context = handlersContextOf(record);
-  const withCaller = (caller: Partial<RunningCall>) =>
-    withContext(decision, { ...context, running: { ...context.running!, ...caller } });
+  const withCaller = (caller: string | undefined, fields: Partial<RunningCall>) =>
+    withContext(decision, {
+      ...context,
+      running: { ...context.running!, ...fields, ...(caller && { caller }) },
+    });
   if (!awaitsHandler(definition, message)) {
-    const { from, event, sendId, run } = sentCall(turn, record);
+    const { from, caller, event, sendId, run } = sentCall(turn, record);
     const sent = definition.eventCodec ? textIfJson(event) : undefined;
-    const unawaited = withCaller({
+    const unawaited = withCaller(caller, {
       from,
       ...(sendId && { sendId }),
       ...(sent && sent !== textIfJson(runningEvent(record)) && { sent }),
@@ -141,7 +146,7 @@ function started(decision: Commit, turn: DurableTurn): Commit {
     return run === undefined ? unawaited : withEarlierCalls(unawaited, failedRunIn(run));
   }
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
-  const pending = withCaller({ request: actor.pendingRequest(message), ticket });
+  const pending = withCaller(callerOf(message), { request: actor.pendingRequest(message), ticket });
   return { ...pending, object: undefined, isPending: true };
 }
 
@@ -180,6 +185,7 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   return withFailure(decision, turn, {
     id: message.id,
     from,
+    caller: running.caller,
     event,
     error,
     stack,
@@ -215,7 +221,7 @@ export function withUnhandledSend(decision: Decision, turn: DurableTurn): Decisi
   if (!handlers && !stepper.charts.root.machine.events.some((known) => describes(known, event.type)))
     return decision;
   const text = handlers ? `${kind.kind} has no handler with this name` : 'an error has stopped the machine';
-  const failed = { id, from, event, error: new TroupeError('CONFLICT', text) };
+  const failed = { id, from, caller: callerOf(message), event, error: new TroupeError('CONFLICT', text) };
   return withFailure({ ...decision, record: recommitted(before, nowMs) }, turn, failed);
 }
 

@@ -13,6 +13,7 @@ import { bytesOf } from '../record/stored-outbox.ts';
 import { causeOf } from '../xstate/causes.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import type { Step } from '../xstate/step.ts';
+import { callerOf } from '../xstate/step-caller.ts';
 import {
   accepted,
   decisionFromStep,
@@ -42,13 +43,13 @@ export function decideDeferral(turn: DurableTurn, before: ActorRecord, deferral:
   const { type: cause, run } = causeOf(message);
   const deferred = [
     ...(before.actor.deferred ?? []),
-    { id, from, cause, run, event, traceparent: traceOfStep(turn) },
+    { id, from, caller: callerOf(message), cause, run, event, traceparent: traceOfStep(turn) },
   ];
   const { events, bytes } = DEFERRAL_LIMITS;
   if (
     deferred.length > events ||
     (deferred.length > 1 &&
-      bytesOf(deferred.map(({ cause: _, traceparent: _trace, ...sent }) => sent)) > bytes)
+      bytesOf(deferred.map(({ cause: _, caller: _caller, traceparent: _trace, ...sent }) => sent)) > bytes)
   ) {
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw busyError(text);
@@ -64,7 +65,7 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const cause = { id: entry.id, type: entry.cause, run: entry.run };
+      const cause = { id: entry.id, type: entry.cause, run: entry.run, caller: entry.caller };
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;

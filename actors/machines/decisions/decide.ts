@@ -20,6 +20,7 @@ import {
 } from '../../runtime/index.ts';
 import { withFields } from '../record/stored-machine.ts';
 import type { Step } from '../xstate/step.ts';
+import { asCaller } from '../xstate/step-caller.ts';
 import type { Commit, ObjectWrite, Turn } from './turn.ts';
 
 /** Asks an actor to compare itself with the objects that it depends on. One with nothing to do ignores it. */
@@ -75,8 +76,11 @@ export function decodedEvent({ message: { event }, definition }: Turn): AnyEvent
 }
 
 export function stepOn(turn: Turn, record: ActorRecord, event: AnyEventObject): Step {
-  const { rules, nowMs } = turn;
-  return rules.stepper.step(rules.layout.stateOf(record), event, nowMs, turn);
+  const { rules, nowMs, cause, message } = turn;
+  const state = rules.layout.stateOf(record);
+  const caller = (cause ?? message.options)?.caller;
+  if (caller === undefined) return rules.stepper.step(state, event, nowMs, turn);
+  return asCaller(caller, () => rules.stepper.step(state, event, nowMs, turn));
 }
 
 export function decideWrite(turn: Turn, { object, event, headers }: ObjectWrite): Decision {

@@ -18,6 +18,7 @@ import type { DurableDefinition, MachineDefinition } from '../definition/definit
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { describes } from '../xstate/charts.ts';
+import { asCaller } from '../xstate/step-caller.ts';
 import { atStepTime } from '../xstate/step-time.ts';
 import type { DurableTurn } from './turn.ts';
 
@@ -83,11 +84,12 @@ export function replyToWait(
   definition: DurableDefinition,
   wait: WaitRequest,
   record: ActorRecord,
+  caller: string | undefined,
 ): Reply | undefined {
   const { body, event } = wait.ticket;
   if (body && !event && declaresReply(definition, wait.event) && body !== digestOfJson(wait.event))
     throw new TroupeError('INVALID', 'this request ID was used with another body; repeat it with the first');
-  return replyTo(definition, { event: event ?? wait.event, options: { mustHandle: true } }, record);
+  return replyTo(definition, { event: event ?? wait.event, options: { mustHandle: true, caller } }, record);
 }
 
 /** The reply to an event that led to `record`; undefined if the sender gets the object. Errors: `TOO_LARGE`. */
@@ -110,7 +112,9 @@ export function replyTo(
   };
   // Only another actor gets the types of values back.
   const toJson = options?.wants ? taggedJson : plainJson;
-  const given = { kind: 'Reply', value: definition.replies![event.type]!(state) } as const;
+  const compute = definition.replies![event.type]!;
+  const value = options?.caller ? asCaller(options.caller, () => compute(state)) : compute(state);
+  const given = { kind: 'Reply', value } as const;
   const reply: Reply = isOrdinary(given) ? JSON.parse(JSON.stringify(given)) : toJson(given);
   if (!options?.wants || bytesOf(reply.value) <= MAX_REPLY_BYTES) return reply;
   throw new TroupeError('TOO_LARGE', `the reply to "${event.type}" exceeds ${MAX_REPLY_BYTES} bytes`);

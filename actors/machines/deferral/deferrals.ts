@@ -71,7 +71,7 @@ export class Deferrals {
   }
 
   /** Publishes the event, and returns its dead letter. */
-  private dropped({ id, from, event, run }: DeferredEvent, error: TroupeError): FailedMessage {
+  private dropped({ id, from, caller, event, run }: DeferredEvent, error: TroupeError): FailedMessage {
     const { actor, definition } = this.owner;
     actor.deadLetter(actor.id, { event, id, from }, error);
     const to = actor.id;
@@ -84,6 +84,7 @@ export class Deferrals {
       event,
       error,
       run,
+      caller,
       release,
     };
   }

@@ -18,6 +18,7 @@ import { bytesOf } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
+import { callerOf } from '../xstate/step-caller.ts';
 
 /** For the content of a dead letter that only repeats a caller's error. */
 const MAX_COPY_BYTES = 256 * 1024;
@@ -39,7 +40,7 @@ export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 export interface FailedMessage
   extends Pick<
     DeadLetterSpec,
-    'origin' | 'sender' | 'streamMessage' | 'final' | 'run' | 'stack' | 'release'
+    'origin' | 'sender' | 'caller' | 'streamMessage' | 'final' | 'run' | 'stack' | 'release'
   > {
   readonly id: string;
   /** The actor that gives up on the message. The dead letter is in its namespace, and counts for its kind. */
@@ -86,11 +87,18 @@ export async function storeUntilStopped(
  */
 export function storeIfDropped(
   { host, actor, definition }: DurableOwner,
-  { id, from, event }: ActorMessage,
+  message: ActorMessage,
   error: TroupeError,
 ): Promise<void> | undefined {
+  const { id, from, event } = message;
   const { id: owner, key } = actor;
-  const common = () => ({ id: `${key} ${id}`, owner, error, release: definition.announced().id });
+  const common = () => ({
+    id: `${key} ${id}`,
+    owner,
+    error,
+    caller: callerOf(message),
+    release: definition.announced().id,
+  });
   if (from === 'api' && error.code === 'STEP_FAILED' && !RESERVED_EVENT.test(event.type))
     return void storeCopy(host, { ...common(), origin: 'client', final: 'Answered', to: owner, event });
   const report = (event as ReportEvent)[REPORT];
@@ -154,10 +162,10 @@ async function createInParts(
 ): Promise<TroupeError | undefined> {
   const { name } = deadLetterIdOf(failed);
   const spec = specOf(failed);
-  const { kind, origin, code } = spec;
+  const { kind, origin, code, caller } = spec;
   let error = await create(host, failed, name, { ...spec, packedEvent: '', parts: parts.length });
   // An erasure finds a part by its sender. Without a receiver, no `retry` does.
-  const common = { kind, origin, code, sender: keyOf(failed.to ?? failed.owner), partOf: name };
+  const common = { kind, origin, code, caller, sender: keyOf(failed.to ?? failed.owner), partOf: name };
   for (const [index, part] of partNames(name, parts.length).entries())
     error ??= await create(host, failed, part, { ...common, packedEvent: parts[index] });
   return error;
@@ -217,6 +225,7 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
     stack: failed.stack ?? told(error.details.stack) ?? framesOf(error.cause),
     release: told(error.details.release) ?? failed.release,
     sender,
+    caller: failed.caller,
     receiver: to && { kind: fromToken(to.plural), namespace: to.namespace || undefined, name: to.name },
     type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
     run,

@@ -23,6 +23,7 @@ export const MUTATION_THREW = 'troupe.mutationThrew';
 export interface FailedCall {
   readonly id: string;
   readonly from: string | undefined;
+  readonly caller: string | undefined;
   readonly event: AnyEventObject;
   readonly error: TroupeError;
   readonly stack?: string;
@@ -73,8 +74,8 @@ export function storeFailedCall(
   { id: to, key }: ActorHandle,
   { event, failure }: EventMessage,
 ): Promise<void> {
-  const { id, from, code = 'STEP_FAILED', message, isRefusal, stack, release, run } = failure!;
+  const { id, from, caller, code = 'STEP_FAILED', message, isRefusal, stack, release, run } = failure!;
   const error = isRefusal ? new Refusal(message) : new TroupeError(code, message);
-  const content = { origin: originOfSender(from), event: event.call, error, stack, release, run };
+  const content = { origin: originOfSender(from), caller, event: event.call, error, stack, release, run };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });
 }

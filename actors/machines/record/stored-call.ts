@@ -101,6 +101,8 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
   readonly request?: PendingRequest;
   /** Set if that caller has asked with `until`. */
   readonly ticket?: WaitTicket;
+  /** The end user who has made the call. */
+  readonly caller?: string;
   /** The sender of a call that nobody waits for. */
   readonly from?: string;
   /** The event of such a call as JSON, if a schema has changed it. A dead letter needs it as it was sent. */

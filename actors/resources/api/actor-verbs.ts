@@ -1,12 +1,13 @@
 // Serves the verbs that only the actors of users' kinds have, apart from those that carry an event.
 
 import { OPERATIONS, type Operation } from '../../../messaging/actor-operations.ts';
+import { callerIn } from '../../../messaging/caller.ts';
 import { decode, HEADER, isReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { checkedWait, WAIT } from '../../../messaging/state-wait.ts';
 import { isMutation } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { asServed, type Kind } from '../../../schemas/kind.ts';
+import { asServed } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { erase } from '../operations/erase.ts';
@@ -29,7 +30,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
   const body = decode(message.data);
   checkDepth(body);
   const id = { plural, namespace, name };
-  if (verb === 'wait') return wait(host, kind, id, body);
+  if (verb === 'wait') return wait(host, request, id, body);
   if (verb === 'readlog') return handleReadLog(host, id, body);
   if (verb === 'followlog') return handleFollowLog(host, kind, id, body);
   checkNotStalled(host);
@@ -52,12 +53,18 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
   return verb === 'erase' ? erase(host, operation, request.events) : operate(host, operation);
 }
 
-async function wait(host: ResourceHost, kind: Kind, id: ActorId, body: unknown): Promise<ApiReply> {
+async function wait(
+  host: ResourceHost,
+  { kind, message }: AddressedRequest,
+  id: ActorId,
+  body: unknown,
+): Promise<ApiReply> {
   const { value, headers } = await host.router.ask(
     id,
     { type: WAIT, wait: checkedWait(body) },
     {
       from: `host/${host.name}`,
+      options: HEADER.caller in message.headers ? { caller: callerIn(message.headers) } : undefined,
       withinMs: host.limits.attemptTimeoutMs,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     },

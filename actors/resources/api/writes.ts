@@ -1,6 +1,7 @@
 // Serves the writes of the NATS API: checks each request and sends it to its actor's mailbox.
 
 import type { AnyEventObject } from 'xstate';
+import { callerIn } from '../../../messaging/caller.ts';
 import { asTroupeError, decode, HEADER, isReply, MINIMAL_REPLY } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Message } from '../../../messaging/ports.ts';
@@ -54,6 +55,7 @@ export async function handleWrite(
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   const isEvent = EVENT_VERBS.includes(verb);
   const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
+  const named = isEvent && HEADER.caller in message.headers && { caller: callerIn(message.headers) };
   const target = { plural, namespace, name };
   const payload = options.patchType ? { patch: body } : { body };
   const event = isEvent
@@ -67,7 +69,7 @@ export async function handleWrite(
     identity: isMutation(verb, given, options) ? requestIdentityOf(message.headers) : undefined,
     user,
     traceparent,
-    options: { ...options, ...deletion, ...custom, ...(isMinimal && { wants: 'nothing' }) },
+    options: { ...options, ...deletion, ...custom, ...named, ...(isMinimal && { wants: 'nothing' }) },
     withinMs: actorTimeoutMs(host, message),
     onNoResponders: isEvent ? checkHasHost : undefined,
   };

@@ -6,6 +6,7 @@ import type { Entry } from '../../../messaging/ports.ts';
 import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
+  callerOf,
   checkUntil,
   type DurableOwner,
   isOutdated,
@@ -95,15 +96,15 @@ export class Waiters {
     if (this.owner.definition.handlers && (reached || isGone || sendId || wait.ticket.result)) {
       const rebuild = async () =>
         reached || !isGone
-          ? this.replyAt((await this.visit(wait)) ?? current!, wait)
-          : this.afterDeletion(wait);
+          ? this.replyAt((await this.visit(wait)) ?? current!, waiter)
+          : this.afterDeletion(waiter);
       this.answer(waiter, () => replyToCallWait(this.owner.actor, wait, rebuild));
     } else if (revision && revision !== current.revision)
-      this.answerLate(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, wait));
-    else if (revision || isNow) this.answer(waiter, () => this.replyAt(current!, wait));
+      this.answerLate(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, waiter));
+    else if (revision || isNow) this.answer(waiter, () => this.replyAt(current!, waiter));
     else if (reached)
-      this.answerLate(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, wait));
-    else if (isGone) this.answerLate(waiter, () => this.afterDeletion(wait));
+      this.answerLate(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, waiter));
+    else if (isGone) this.answerLate(waiter, () => this.afterDeletion(waiter));
     else if (!this.mayReach(current, wait)) {
       const { value, machine } = current.record.actor;
       const until = Object.keys(wait.ticket.visits);
@@ -120,7 +121,12 @@ export class Waiters {
   private answerLate(waiter: Waiter, rebuild: () => Promise<ActorReply>): void {
     const { wait } = waiter.event;
     const remembered = async () => {
-      const reply = await this.owner.actor.outcomeOf(...nameOf(wait));
+      const { actor } = this.owner;
+      const caller = callerOf(waiter);
+      // COMPAT(0.5.0): it has remembered replies without their callers.
+      const reply =
+        (await actor.outcomeOf(...nameOf(wait, caller))) ??
+        (caller ? await actor.outcomeOf(...nameOf(wait)) : undefined);
       return reply?.ok ? reply : rebuild();
     };
     this.answer(waiter, wait.ticket.body ? remembered : rebuild);
@@ -172,18 +178,21 @@ export class Waiters {
   }
 
   /** A former owner may have missed the creation of the actor, so a quorum must confirm that it is gone. */
-  private async afterDeletion(wait: WaitRequest): Promise<ActorReply> {
+  private async afterDeletion(waiter: Waiter): Promise<ActorReply> {
+    const { wait } = waiter.event;
     const entry = await this.owner.host.bucket.get(this.owner.actor.key, { confirmed: true });
     if (entry && recordIn(entry)?.object.metadata.uid === wait.ticket.uid)
       throw actorMovedError(this.owner.actor.key);
     const visit = await this.visit(wait);
-    return visit ? this.replyAt(visit, wait) : this.unreachable(wait, 'it was deleted');
+    return visit ? this.replyAt(visit, waiter) : this.unreachable(wait, 'it was deleted');
   }
 
-  private replyAt({ record, revision }: LoadedRecord, wait: WaitRequest): ActorReply {
-    const declared = replyToWait(this.owner.definition, wait, record);
+  private replyAt({ record, revision }: LoadedRecord, waiter: Waiter): ActorReply {
+    const { wait } = waiter.event;
+    const declared = replyToWait(this.owner.definition, wait, record, callerOf(waiter));
     const value = declared ?? presentRecord(record, revision);
-    if (wait.ticket.body) this.owner.actor.remember(...nameOf(wait), value, declared ? undefined : revision);
+    if (wait.ticket.body)
+      this.owner.actor.remember(...nameOf(wait, callerOf(waiter)), value, declared ? undefined : revision);
     return { ok: true, value, headers: declared ? undefined : { [HEADER.revision]: `${revision}` } };
   }
 
@@ -201,8 +210,8 @@ export class Waiters {
 }
 
 /** It covers all that the reply is computed from, so a made-up ticket cannot replace the reply to another. */
-function nameOf({ ticket, event }: WaitRequest): [name: string, type: string] {
-  return [`\nwait ${digestOfJson(ticket)}`, (ticket.event ?? event).type];
+function nameOf({ ticket, event }: WaitRequest, caller?: string): [name: string, type: string] {
+  return [`\nwait ${digestOfJson(caller ? [ticket, caller] : ticket)}`, (ticket.event ?? event).type];
 }
 
 function hasLaterVisit({ record }: LoadedRecord, { ticket }: WaitRequest): boolean {

@@ -21,7 +21,7 @@ import {
   stampHeader,
 } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import { type UserInfo, userHeader } from '../../../messaging/user-header.ts';
+import { asciiJson, type UserInfo, userHeader } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -255,7 +255,8 @@ function headersOf(sender: Sender, id: string): Headers {
   if (sender.epoch !== undefined) headers[HEADER.epoch] = String(sender.epoch);
   if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;
   if (sender.user) headers[HEADER.user] = userHeader(sender.user);
-  if (sender.options) headers[HEADER.options] = JSON.stringify(sender.options);
+  if (sender.options)
+    headers[HEADER.options] = (sender.options.caller ? asciiJson : JSON.stringify)(sender.options);
   return headers;
 }
 

@@ -184,6 +184,8 @@ export interface Cause {
   readonly id: string;
   /** For a handler's call that is redelivered: its {@link FailedRun} as JSON. */
   readonly run?: string;
+  /** For a deferred event: its caller. */
+  readonly caller?: string;
 }
 
 /** Tells apart the uses of a `reusable` cause (machines/xstate/causes.ts). */
@@ -262,6 +264,8 @@ export interface StoredOutbox {
   readonly isDeleted?: true;
   /** It is part of the outbox because earlier releases keep the outbox's unknown fields, and drop the actor's. */
   readonly log?: StoredLog;
+  /** The callers of whom the machine knows that they follow the actor. It is here for the same reason as `log`. */
+  readonly members?: readonly string[];
 }
 
 export type NewMessage = EventMessage | Publication;
@@ -285,6 +289,7 @@ export interface EventMessage {
 export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'release'> {
   readonly id: string;
   readonly from?: string;
+  readonly caller?: string;
   /** Default: `STEP_FAILED`. */
   readonly code?: ErrorCode;
   readonly isRefusal?: true;
@@ -348,6 +353,7 @@ export interface DeferredEvent {
   /** The ID of its message. */
   readonly id: string;
   readonly from?: string;
+  readonly caller?: string;
   readonly cause?: Cause['type'];
   readonly run?: Cause['run'];
   readonly traceparent?: string;
