@@ -1,6 +1,6 @@
 // The one stream that a page has to a handler. The first channel's request opens it, and later ones join it
 // (schemas/custom/page-protocol.ts). A channel that cannot join opens a stream of its own.
-import { PAGE } from '../schemas/custom/page-protocol.ts';
+import { PAGE, PATCH } from '../schemas/custom/page-protocol.ts';
 import { KEEP_ALIVE_MS } from '../schemas/custom/public-snapshot.ts';
 import { backOff } from './errors.ts';
 import type { RemoteActorOptions } from './options.ts';
@@ -74,7 +74,7 @@ export async function runChannel(
 const isStream = ({ ok, headers }: Response) => ok && headers.get('content-type')?.startsWith(EVENTS_TYPE);
 
 function request({ id, endpoint, path, init }: Channel, signal: AbortSignal, change = ''): Promise<Response> {
-  const accept = `${EVENTS_TYPE}, ${PAGE};channel=${id}${change}`;
+  const accept = `${EVENTS_TYPE}, ${PATCH}, ${PAGE};channel=${id}${change}`;
   const headers = { ...init.headers, accept, ...(change && { 'content-type': JSON_TYPE }) };
   return endpoint.fetch(path, { ...init, headers, signal });
 }

@@ -1,6 +1,6 @@
 // A handle on an actor behind `app.handler()`, with the `send`, `subscribe` and `getSnapshot` of an xstate actor.
 
-import type { ProgressUpdate } from '../schemas/custom/page-protocol.ts';
+import type { ProgressUpdate, TextPatch } from '../schemas/custom/page-protocol.ts';
 import type { Plain } from '../schemas/custom/tagged-values.ts';
 import { type Endpoint, endpointOf } from './connection.ts';
 import { RemoteError } from './errors.ts';
@@ -110,6 +110,7 @@ function snapshots<Kind extends RemoteKind>(
   endpoint: Endpoint,
 ): Pick<RemoteActor<Kind>, 'getSnapshot' | 'subscribe'> {
   let data = LOADING;
+  let json = '';
   let progress: RemoteSnapshot['progress'] = {};
   /** True once the current channel has sent progress. */
   let hasProgress = false;
@@ -139,8 +140,10 @@ function snapshots<Kind extends RemoteKind>(
         hasProgress = true;
         return hasSnapshot ? undefined : hasChanged();
       }
-      if (message.event) return undefined;
-      const next: SnapshotData = JSON.parse(message.data!);
+      if (message.event && message.event !== 'patch') return undefined;
+      const parts: TextPatch = message.event ? JSON.parse(message.data!) : [message.data];
+      json = parts.map((part) => (typeof part === 'string' ? part : json.slice(...part))).join('');
+      const next: SnapshotData = JSON.parse(json);
       // A selector of the context then ignores a change of the state value alone.
       data = isSame(next.context, data.context) ? { ...next, context: data.context } : next;
       // A replica whose release has no progress would never end the texts of another.

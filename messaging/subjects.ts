@@ -53,6 +53,9 @@ function liveSubjects(root: string) {
     /** Tells every process to drop what it remembers of an actor. */
     erased: ofActor('erased'),
     erasures: (plural: string) => `${live(plural)}.erased.*.*`,
+    /** A web process reports who follows the kind's actors, and a replica asks it for the whole list. */
+    presence: (plural: string, reporter: string) => `${live(plural)}.presence.${reporter}`,
+    presenceRequest: (plural: string, reporter: string) => `${live(plural)}.followers.${reporter}`,
     pageStreams: (plural: string, handler: string) => `${live(plural)}.page.${handler}`,
   };
 }

@@ -69,6 +69,7 @@ import { largeInputsOf, sharedFormOf } from './record/repeated-values.ts';
 import { IDLE, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { hasFailed, needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
+import { membersOf } from './record/stored-members.ts';
 import { framesOf } from './record/stored-stuck.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
@@ -347,6 +348,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   get isRunning(): boolean {
+    if (this.definition.presence && membersOf(this.observed[0])) return true;
     return this.deferrals?.asks.isEmpty === false || this.invocations?.isRunning === true;
   }
 

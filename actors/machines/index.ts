@@ -63,6 +63,7 @@ export { messagesOfInvocation } from './outbox/handler-messages.ts';
 export { republish } from './outbox/publisher.ts';
 export { targetOf } from './outbox/targets.ts';
 export { READ } from './outbox/transport.ts';
+export { startPresence } from './presence/presence.ts';
 export {
   type CallEnd,
   type CallEvent,
@@ -103,6 +104,7 @@ export {
   wantedInvocations,
   withFields,
 } from './record/stored-machine.ts';
+export { isPresenceEvent, membersOf, type PresenceEvents } from './record/stored-members.ts';
 export { bytesOf } from './record/stored-outbox.ts';
 export { withCondition } from './record/stored-stuck.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
@@ -116,7 +118,7 @@ export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { counted, storedWaits } from './waits/stored-waits.ts';
 export { uidFrom } from './xstate/causes.ts';
-export { type Charts, type Microstep, nodesOf } from './xstate/charts.ts';
+export { type Charts, describes, type Microstep, nodesOf } from './xstate/charts.ts';
 export { UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';

@@ -1,5 +1,7 @@
 // Opens the channels of one handler, within its limits.
 import type { LogQuery } from '../../messaging/actor-log.ts';
+import { keyOf } from '../../messaging/identity.ts';
+import { PresenceReporter } from '../../messaging/presence.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ProgressReader } from '../progress/reader.ts';
 import { type Call, outcomeOf } from './calls.ts';
@@ -12,7 +14,12 @@ import type { Target } from './snapshots.ts';
 
 /** What an authorized request wants in a channel. It is JSON, since another replica may have the stream. */
 export type Topic =
-  | { readonly type: 'snapshots'; readonly after: number | undefined }
+  | {
+      readonly type: 'snapshots';
+      readonly after: number | undefined;
+      readonly member?: string | undefined;
+      readonly takesPatches?: boolean | undefined;
+    }
   | { readonly type: 'log'; readonly query: LogQuery }
   | { readonly type: 'call'; readonly call: Call };
 
@@ -20,6 +27,8 @@ export class Channels {
   readonly #services: Services;
   readonly #progress: SharedSources<ProgressReader>;
   readonly #tails: SharedSources<LogTail>;
+  /** By plural. */
+  readonly #reporters = new Map<string, PresenceReporter>();
   readonly #followers = new Set<Outlet>();
 
   constructor(services: Services) {
@@ -51,9 +60,29 @@ export class Channels {
       const progress = target.definition.publicProgress
         ? this.#progress.use(target, outlet.signal, outlet.wake)
         : undefined;
-      const channel = new SnapshotChannel({ target, outlet, clock, progress, isAllowed, onError });
+      const { member, takesPatches } = topic;
+      const join = member
+        ? (uid?: string) => this.#reporterOf(target).add(keyOf(target.id), uid, member)
+        : undefined;
+      const channel = new SnapshotChannel({
+        target,
+        outlet,
+        clock,
+        progress,
+        isAllowed,
+        onError,
+        join,
+        takesPatches,
+      });
       return inTime(channel.open(records(), topic.after));
     });
+  }
+
+  #reporterOf({ id: { plural } }: Target): PresenceReporter {
+    const { client, clock } = this.#services;
+    if (!this.#reporters.has(plural))
+      this.#reporters.set(plural, new PresenceReporter({ ...client.raw.requester, clock }, plural));
+    return this.#reporters.get(plural)!;
   }
 
   #admit(outlet: Outlet): void {

@@ -3,6 +3,7 @@
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
+import { PATCH } from '../../schemas/custom/page-protocol.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { authorizationOf, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
@@ -105,7 +106,12 @@ class Routes {
       return new JsonResponse(await counted(() => readPublicLog(this.#services, target, query)));
     }
     if (!event)
-      return this.#stream(request, target, access, { type: 'snapshots', after: lastEventIdIn(request) });
+      return this.#stream(request, target, access, {
+        type: 'snapshots',
+        after: lastEventIdIn(request),
+        member: definition.presence && boundedCaller(caller),
+        takesPatches: request.headers.get('accept')?.includes(PATCH),
+      });
     const call: Call = {
       verb: verb as Call['verb'],
       event,

@@ -8,21 +8,38 @@ import type { ProgressReader, ProgressText } from '../progress/reader.ts';
 import type { Channel, Outlet } from './event-stream.ts';
 import type { Follower, Records } from './records.ts';
 import { publicSnapshot, type Target, uidOf, type Version } from './snapshots.ts';
+import { textPatch } from './text-patch.ts';
 
 /** The messages that may wait for a slow reader. Beyond it the oldest are dropped, since each is a whole snapshot. */
 const MAX_QUEUED_BYTES = 64 * 1024;
 /** The changes that may arrive while a snapshot is read, or while the reader is authorized. */
 const MAX_EARLY = 16;
+/** A smaller snapshot is sent whole. */
+const MIN_PATCHED_BYTES = 512;
 
 interface Message {
   readonly text: string;
   readonly bytes: number;
   /** The snapshot without its revision. */
   readonly content: string;
+  readonly revision: number;
+  readonly json: string;
+  /** The last result of {@link shortestText}. Readers that keep up have the same snapshot, so they share it. */
+  patched?: { readonly before: string; readonly text: string };
 }
 
 /** The channels of one actor share each version, so its message is built once. */
 const messages = new WeakMap<Version, Message>();
+
+/** `before` is the JSON of the snapshot that the reader has. */
+function shortestText(message: Message, before: string): string {
+  if (message.bytes < MIN_PATCHED_BYTES) return message.text;
+  if (message.patched?.before !== before) {
+    const text = `id: ${message.revision}\nevent: patch\ndata: ${JSON.stringify(textPatch(before, message.json))}\n\n`;
+    message.patched = { before, text: text.length < message.text.length ? text : message.text };
+  }
+  return message.patched.text;
+}
 
 export interface SnapshotOptions {
   readonly target: Target;
@@ -32,6 +49,9 @@ export interface SnapshotOptions {
   /** Called before the channel shows another actor that has got the same ID. */
   readonly isAllowed: () => Promise<boolean>;
   readonly onError: (error: unknown) => void;
+  /** Reports the reader as a follower of the actor with this uid, until the returned function is called. */
+  readonly join?: ((uid: string | undefined) => () => void) | undefined;
+  readonly takesPatches?: boolean | undefined;
 }
 
 export class SnapshotChannel implements Channel, Follower {
@@ -45,11 +65,15 @@ export class SnapshotChannel implements Channel, Follower {
   /** The actor that the reader is authorized for. Undefined until there is one. */
   #uid: string | undefined;
   #content: string | undefined;
+  /** The JSON of the last snapshot that the reader has taken, if it takes patches. */
+  #taken: string | undefined;
+  #membership: { readonly uid: string | undefined; readonly leave: () => void } | undefined;
   /** How much the reader has of each text. Progress is not queued: a slow reader gets the difference. */
   #lengths: Map<ProgressText, number> | undefined;
 
   constructor(options: SnapshotOptions) {
     this.#options = options;
+    if (options.join) options.outlet.signal.addEventListener('abort', () => this.#membership?.leave());
   }
 
   /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
@@ -81,6 +105,7 @@ export class SnapshotChannel implements Channel, Follower {
     if (this.#options.outlet.signal.aborted || version.revision <= this.#version.revision) return;
     this.#uid ??= uidOf(version);
     try {
+      this.#join();
       if (version.record && uidOf(version) !== this.#uid) this.#authorize(version);
       else if (lacksInputs(version.record, this.#options.target.definition)) this.#readInputs(version);
       else this.#write(version);
@@ -96,7 +121,8 @@ export class SnapshotChannel implements Channel, Follower {
   take(): readonly string[] {
     const snapshot = this.#queue.shift();
     this.#queuedBytes -= snapshot?.bytes ?? 0;
-    const taken = snapshot ? [snapshot.text] : [];
+    const taken = snapshot ? [this.#taken ? shortestText(snapshot, this.#taken) : snapshot.text] : [];
+    if (snapshot && this.#options.takesPatches) this.#taken = snapshot.json;
     const texts = this.#queue.length === 0 && this.#newProgress();
     if (!texts) return taken;
     const update: ProgressUpdate = { texts, hasSnapshot: snapshot && true };
@@ -124,6 +150,15 @@ export class SnapshotChannel implements Channel, Follower {
     );
   }
 
+  /** The reader is a member only of the actor that it is authorized for, so it does not revive a deleted one. */
+  #join(): void {
+    const { join, outlet } = this.#options;
+    const former = this.#membership;
+    if (!join || outlet.signal.aborted || (former && former.uid === this.#uid)) return;
+    this.#membership = { uid: this.#uid, leave: join(this.#uid) };
+    former?.leave();
+  }
+
   #fail(error: unknown): void {
     this.#options.onError(error);
     this.end();
@@ -149,6 +184,7 @@ export class SnapshotChannel implements Channel, Follower {
     const versions = [allowed, ...this.#early!];
     this.#early = undefined;
     this.#uid = uidOf(allowed);
+    this.#join();
     for (const version of versions) this.next(version);
   }
 
@@ -165,8 +201,11 @@ export class SnapshotChannel implements Channel, Follower {
     const known = messages.get(version);
     if (known) return known;
     const snapshot = publicSnapshot(this.#options.target, version, this.#options.clock.now());
-    const text = `id: ${snapshot.revision}\ndata: ${JSON.stringify(snapshot)}\n\n`;
+    const json = JSON.stringify(snapshot);
+    const text = `id: ${snapshot.revision}\ndata: ${json}\n\n`;
     const message = {
+      revision: snapshot.revision,
+      json,
       text,
       bytes: Buffer.byteLength(text),
       content: JSON.stringify({ ...snapshot, revision: 0 }),

@@ -13,6 +13,12 @@
 
 export const PAGE = 'application/vnd.troupe.page';
 
+/** A reader that accepts this type can get a `patch` event in place of any snapshot but its channel's first. */
+export const PATCH = 'application/vnd.troupe.patch';
+
+/** The data of a `patch` event. Its parts, joined, are a snapshot's JSON. A range is one of the last snapshot's. */
+export type TextPatch = readonly (string | readonly [start: number, end: number])[];
+
 /** The data of a `progress` event. A name that it lacks has ended. */
 export interface ProgressUpdate {
   /** By name, `text` replaces what follows the first `at` UTF-16 code units. */

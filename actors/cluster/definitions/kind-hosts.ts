@@ -11,7 +11,13 @@ import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { checkSubscriptions, followRollbacks, startSubscriptions } from '../../machines/index.ts';
+import {
+  asDurable,
+  checkSubscriptions,
+  followRollbacks,
+  startPresence,
+  startSubscriptions,
+} from '../../machines/index.ts';
 import {
   type ActorDefinition,
   checkRelease,
@@ -102,6 +108,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       const host = await Host.start({ ...shared, ...own, view }, paced);
       hosts.unshift(host);
       startStreams(host, consumers, definition, service?.podNamespace);
+      if (definition.presence) startPresence(host, asDurable(definition));
       host.peers.ofCluster =
         service?.oldestRelease ?? (kernel && (() => kernel.peers.oldest(definition.kind.plural)));
       followRollbacks(host, definition);

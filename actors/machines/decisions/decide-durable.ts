@@ -20,6 +20,7 @@ import type { DurableOwner } from '../definition/definition.ts';
 import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent } from '../lifecycle/kernel-timers.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { hasOption, IS_OLDEST, RECALL } from '../record/stored-deferred.ts';
+import { memberChangeOf } from '../record/stored-members.ts';
 import { checkUnhandled } from '../releases/mixed-steps.ts';
 import { visitsAfter } from '../visits/visits.ts';
 import { isFinalState } from '../xstate/declarations.ts';
@@ -66,7 +67,7 @@ export function decideEvent(turn: DurableTurn, before: ActorRecord, event: AnyEv
   const { message, definition } = turn;
   const step = stepOn(turn, before, event);
   if (step.changed) return changedBy(turn, step);
-  if (message.options?.mustHandle && !isQuery(definition, message.event)) {
+  if (message.options?.mustHandle && !isQuery(definition, message.event) && !memberChangeOf(message)) {
     const { kind, metadata } = before.object;
     const what = `"${message.event.type}" in state ${JSON.stringify(step.value)}`;
     throw new TroupeError('CONFLICT', `${kind} "${metadata.name}" does not handle ${what}`);

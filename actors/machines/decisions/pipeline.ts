@@ -34,6 +34,7 @@ import { READ } from '../outbox/transport.ts';
 import { RUNNING } from '../record/stored-call.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
+import { memberChangeOf } from '../record/stored-members.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
 import { checkTimer, checkUnhandled } from '../releases/mixed-steps.ts';
 import { withMoves } from '../releases/rollback.ts';
@@ -62,6 +63,7 @@ import {
 } from './decide-durable.ts';
 import { withFailedWork } from './decide-failures.ts';
 import { checkLogChanges, withLog } from './decide-log.ts';
+import { isKnownMemberChange, withMembers } from './decide-members.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
 import { CANCEL, decideCancel, decideRetry, RETRY } from './decide-repair.ts';
 import { withFailure, withTraces } from './decide-work.ts';
@@ -102,7 +104,8 @@ export function decideStep(turn: DurableTurn): Decision {
 }
 
 export function completeDecision(decision: Decision, turn: DurableTurn): Decision {
-  return runStages(COMMIT_STAGES, decision, turn);
+  const complete = runStages(COMMIT_STAGES, decision, turn);
+  return turn.definition.presence ? withMembers(complete, turn) : complete;
 }
 
 /** Decides on the kernel's own messages, and on those that must wait. Undefined if the message is for the machine. */
@@ -125,6 +128,7 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
     if (isUserEvent(message)) throw deletedError(turn);
     return noChange();
   }
+  if (definition.presence && isUserEvent(message) && isKnownMemberChange(turn)) return noChange();
   if (before && event.type === CANCEL) return decideCancel(turn, before, stepMachine);
   if (options?.until) checkUntil(definition, options, isQuery(definition, event));
   return undefined;
@@ -137,6 +141,9 @@ function stepMachine(given: DurableTurn): Decision {
   const { before, definition, nowMs } = turn;
   let decision = turn.write ? decideWrite(turn, turn.write) : decideByOrigin(turn);
   if (!decision.record && timedCall) decision = accepted(storing(before!));
+  // A member joins or leaves even if the state ignores that.
+  if (!decision.record && definition.presence && memberChangeOf(turn.message))
+    decision = { ...decision, record: recommitted(before!, nowMs) };
   if (!decision.record) decision = withUnhandledSend(decision, turn);
   // A message that changes nothing still restarts the idle timer.
   if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))

@@ -19,6 +19,7 @@ import type {
 } from '../../runtime/index.ts';
 import type { HandlersDefinition } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
+import type { PresenceEvents } from '../record/stored-members.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
@@ -139,6 +140,8 @@ interface DurableFields {
   readonly publicProgress?: boolean;
   /** @internal */
   readonly publicLog?: (entry: unknown) => unknown;
+  /** @internal */
+  readonly presence?: PresenceEvents;
   /** @internal Set for a kind from `defineHandlers`. */
   readonly handlers?: HandlersDefinition;
   /** @internal The `log` option of a user's kind. */

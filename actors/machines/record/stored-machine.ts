@@ -122,6 +122,7 @@ export function isUnlistedFailure(record: ActorRecord): boolean {
 /** True if a user's actor must be in memory. */
 export function needsActivation(record: ActorRecord | undefined): boolean {
   if (record?.actor.machine?.status && isUnlistedFailure(record)) return true;
+  if (record?.actor.outgoing?.members) return true;
   return wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined;
 }
 
@@ -146,7 +147,7 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
       !(actor.machine?.status && hasFailed(record)) &&
       // Its owner must notice the resume.
       !actor.isPaused &&
-      (!actor.outgoing || !isPending(actor.outgoing)) &&
+      (!actor.outgoing || !(isPending(actor.outgoing) || actor.outgoing.members)) &&
       (!actor.machine || invocationsOf(actor.machine).length === 0) &&
       metadata.deletionTimestamp === undefined &&
       !metadata.ownerReferences?.length;

@@ -20,7 +20,7 @@ import {
   tolerated,
   when,
 } from '../../../schemas/options.ts';
-import type { StreamSubscription } from '../../machines/index.ts';
+import type { PresenceEvents, StreamSubscription } from '../../machines/index.ts';
 import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
 import type { RequestIdOptions } from './request-ids.ts';
 import { OPERATIONS, type UserAdmission, type UserScale } from './user-admission.ts';
@@ -93,6 +93,7 @@ export const KIND_OPTIONS = fields<Options>({
   publicContext: callback,
   publicLog: ofType('function'),
   publicProgress: ofType('boolean'),
+  presence: fields<PresenceEvents>({ joined: mandatory(string), left: mandatory(string) }),
   selectableFields: nullable(arrayOf(string, 'an array of strings')),
   expireAfter: nullable(orEmptyArray(fields({ idle: perActor, final: perActor }))),
   schedules: byName(fields({ cron: perActor, timeZone: perActor, event: checkedLater('an event') })),

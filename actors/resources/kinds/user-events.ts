@@ -7,7 +7,7 @@ import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
-import type { KindRules } from '../../machines/index.ts';
+import { isPresenceEvent, type KindRules } from '../../machines/index.ts';
 import type { Options } from './user-options.ts';
 
 type Decode = (value: unknown) => AnyEventObject;
@@ -18,6 +18,9 @@ export function eventDecoderFor(options: Options, rules: KindRules): Decode {
     return (json) => (isOrdinary(json) ? json : rules.received(json)) as AnyEventObject;
   const decode = codecOf(options);
   return (json) => {
+    // The decision refuses it unless Troupe has sent it.
+    if (options.presence && isPresenceEvent(options, (json as AnyEventObject)?.type))
+      return json as AnyEventObject;
     const [given, event] = decodeValues(json, rules, decode);
     return rules.stampsEvents && event.at !== undefined && !declaresTime(given, decode)
       ? withoutTime(event)

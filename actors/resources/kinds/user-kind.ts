@@ -2,6 +2,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation.ts';
+import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -15,6 +16,7 @@ import {
   checkedSubscriptions,
   DELETE_SELF,
   dataUseOf,
+  describes,
   type HandlersDefinition,
   invocationLimitsOf,
   type KindRules,
@@ -98,6 +100,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, rules),
     ...publicPartsOf(options, refuse),
+    presence: presenceOf(options, refuse),
     handlers,
     log: options.log,
     eventCodec: events,
@@ -120,6 +123,16 @@ function relatedKindOf(related: RelatedKind, refuse: (text: string) => Error): K
   const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
   if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
   return found;
+}
+
+function presenceOf({ presence, machine }: Options, refuse: (text: string) => Error): Options['presence'] {
+  if (presence && presence.joined === presence.left) throw refuse('presence: joined and left must differ');
+  for (const [name, type] of Object.entries(presence ?? {})) {
+    if (RESERVED_EVENT.test(type)) throw refuse(`presence.${name}: the event type "${type}" is reserved`);
+    if (!machine.events.some((known) => describes(known, type)))
+      throw refuse(`presence.${name}: the machine has no transition for "${type}"`);
+  }
+  return presence;
 }
 
 /** What the HTTP handler may show. */

@@ -13,7 +13,13 @@ import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts'
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
-import type { InvocationOptions, LifecycleOptions, Log, StreamSubscription } from '../../machines/index.ts';
+import type {
+  InvocationOptions,
+  LifecycleOptions,
+  Log,
+  PresenceEvents,
+  StreamSubscription,
+} from '../../machines/index.ts';
 import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
 import type { WriteSubresource } from '../definition/definition.ts';
 import type { KindRef, ObjectName } from '../definition/watch.ts';
@@ -173,6 +179,8 @@ export interface UserKindOptions<
   readonly publicContext?: (state: NoInfer<UserState<Spec, M>>) => Public;
   /** Whether callers of `app.handler()` who follow an actor see its progress. Default: false. */
   readonly publicProgress?: boolean;
+  /** The events, each `{ type, caller }`, that tell an actor who follows it. No sender may send them. Default: none. */
+  readonly presence?: NoInfer<PresenceEvents<EventFromLogic<M>['type']>>;
   /** Paths in the spec or status that field selectors accept, besides `state` and `status.phase`. */
   readonly selectableFields?: readonly string[];
   readonly expireAfter?: NoInfer<LifecycleOptions<UserState<Spec, M>>['expireAfter']>;
