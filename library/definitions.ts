@@ -47,6 +47,7 @@ const SHARED = {
     'dataUse',
     'publicLog',
     'publicProgress',
+    'presence',
     'eventCodec',
     'handlers',
     'log',

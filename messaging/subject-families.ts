@@ -67,7 +67,7 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.beat.<node>',
     about:
       'Heartbeats of nodes; those of hosts go to `troupe.<cluster>.beat.host.<host>`. ' +
-      'Below `beat.kind.<plural>.live`, replicas exchange progress, erasures and the requests of pages.',
+      'Below `beat.kind.<plural>.live`, replicas exchange progress, followers, erasures and the requests of pages.',
   },
   dead: {
     form: 'troupe.<cluster>.dead.<plural>.<namespace>.<name>',

@@ -127,6 +127,6 @@ export { fromJson, NotJsonError, readStored, refOf, showStored, toJson } from '.
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
-export { callerOf, stepCaller } from './xstate/step-caller.ts';
+export { asCaller, callerOf, stepCaller } from './xstate/step-caller.ts';
 export { stepTime } from './xstate/step-time.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

@@ -1,5 +1,5 @@
 // Sends the events of one run as a client, and records their outcomes and the errors of their steps.
-import { asDurable, messageOf, readStored } from '../../actors/machines/index.ts';
+import { asCaller, asDurable, isPresenceEvent, messageOf, readStored } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { ActorRef, TypedKind } from '../../client/handle.ts';
 import type { ErrorHook } from '../../messaging/error-hook.ts';
@@ -9,6 +9,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { Actors } from './actors.ts';
 import { watchingFields } from './bare-events.ts';
 import { assignerCode } from './code.ts';
+import { callersOf, Followers } from './followers.ts';
 import type { ExploredCall, SampleEvent } from './options.ts';
 import { PLACEHOLDER } from './samples-file.ts';
 import { isMistake, isUnstorable, type RunScope, show } from './scope.ts';
@@ -24,10 +25,12 @@ export class Clients {
   accepted = 0;
   readonly #run: RunScope;
   readonly #actors: Actors;
+  readonly #followers: Followers;
 
   constructor(run: RunScope, actors: Actors) {
     this.#run = run;
     this.#actors = actors;
+    this.#followers = new Followers(run, actors);
   }
 
   create(definition: ActorDefinition, id: string, spec: object): void {
@@ -46,7 +49,7 @@ export class Clients {
 
   send(definition: ActorDefinition, step: SendStep): void {
     const { app, knowledge, tell, bare } = this.#run;
-    const { kind, id } = step;
+    const { kind, id, caller = callersOf(app)[0] } = step;
     const event: SampleEvent = readStored(step.event);
     const { type, ...fields } = event;
     const [label, subject] = [`${kind} ${id}`, `${kind}.${type}`];
@@ -54,29 +57,45 @@ export class Clients {
     if (this.#actors.deleted.some((one) => one.label === label)) return;
     const hasSpec = app.specs?.[kind] || knowledge.sources.hasInput(definition);
     if (hasSpec && !this.created.has(label) && !this.#actors.find(label)) return;
+    if (isPresenceEvent(definition, type)) return void this.#follow(definition, step, caller);
     // A replay draws nothing, so only its steps show that a handler gets its input.
     if (fields.input !== undefined) knowledge.described.add(subject);
-    if (step.fields === 'none' && !app.events?.[kind]) this.#findFields(definition, step);
+    if (step.fields === 'none' && !app.events?.[kind])
+      asCaller(caller, () => this.#findFields(definition, step));
     if (!knowledge.maySend(app, kind, type)) return;
     if (step.fields === 'none' && !app.events?.[kind]) bare.noteSent(subject);
     this.#actors.sent.add(`${label} ${type}`);
+    const who = caller ?? 'a client';
     tell(() =>
       definition.handlers
-        ? `a client calls ${type}(${fields.input === undefined ? '' : show(fields.input)}) on ${label}`
-        : `a client sends ${type}${Object.keys(fields).length > 0 ? ` ${show(fields)}` : ''} to ${label}`,
+        ? `${who} calls ${type}(${fields.input === undefined ? '' : show(fields.input)}) on ${label}`
+        : `${who} sends ${type}${Object.keys(fields).length > 0 ? ` ${show(fields)}` : ''} to ${label}`,
     );
-    const at = this.calls.push({ kind, id, event, outcome: 'unknown' }) - 1;
-    const request = this.#request(definition, id, event).catch((error) => {
+    const call = { kind, id, event, ...(caller && { caller }) };
+    const at = this.calls.push({ ...call, outcome: 'unknown' }) - 1;
+    const request = this.#request(definition, call).catch((error) => {
       const cause =
         hasCode(error, 'STEP_FAILED') &&
-        this.#probe(definition, id, () => definition.decodeEvent(step.event));
+        asCaller(caller, () => this.#probe(definition, id, () => definition.decodeEvent(step.event)));
       if (isMistake(cause)) this.#failStep(kind, id, type, cause);
       else if (hasCode(error, 'TOO_LARGE') && !error.details.applied) this.#failStep(kind, id, type, error);
       throw error;
     });
     void this.#track(`${type} for ${label}`, subject, request).then((outcome) => {
-      this.calls[at] = { kind, id, event, ...outcome };
+      this.calls[at] = { ...call, ...outcome };
     });
+  }
+
+  async #follow(
+    definition: ActorDefinition,
+    { kind, id, event: { type } }: SendStep,
+    caller?: string,
+  ): Promise<void> {
+    if (!caller) return;
+    this.#run.knowledge.described.add(`${kind}.${type}`);
+    this.#actors.sent.add(`${kind} ${id} ${type}`);
+    if (await this.#followers.set(definition, id, caller, type === definition.presence!.joined))
+      this.accepted += 1;
   }
 
   readonly onError: ErrorHook = (cause, { type, kind, id, name }) => {
@@ -84,6 +103,9 @@ export class Clients {
     const { app, knowledge } = this.#run;
     const [label, subject] = [`${kind} ${id}`, `${kind}.${name}`];
     this.#actors.noteError(label, { cause, code: this.#assignerOf(subject, cause) });
+    // No sender gets this error.
+    if (app.kinds.some((one) => one.kind.kind === kind && isPresenceEvent(one, name)))
+      return this.#failStep(kind, id, name, cause);
     const isStart = this.created.has(label) && !this.#actors.find(label);
     if (isStart && (isMistake(cause) || isUnstorable(cause)))
       return this.#failStep(kind, id, 'its creation', cause);
@@ -132,11 +154,14 @@ export class Clients {
     return field && assignerCode(this.#actors.selected.get(subject) ?? [], field);
   }
 
-  async #request(definition: ActorDefinition, id: string, event: SampleEvent): Promise<Outcome> {
+  async #request(
+    definition: ActorDefinition,
+    { id, event, caller }: Omit<ExploredCall, 'outcome'>,
+  ): Promise<Outcome> {
     const actor = this.#handle(definition, id);
     if (!definition.replies?.[event.type])
-      return { outcome: (await actor.send(event)) ? 'accepted' : 'refused' };
-    const reply: unknown = await actor.ask(event);
+      return { outcome: (await actor.send(event, { caller })) ? 'accepted' : 'refused' };
+    const reply: unknown = await actor.ask(event, { caller });
     const isHandler = definition.handlers?.names.has(event.type);
     return { outcome: 'accepted', reply: isHandler ? (reply as { output?: unknown }).output : reply };
   }

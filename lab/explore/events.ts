@@ -1,5 +1,5 @@
 // What a client can send to a kind: the user's samples, or the types of its chart with fields from its schema.
-import { toJson } from '../../actors/machines/index.ts';
+import { isPresenceEvent, toJson } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { eventSchemaOf } from '../../library/http/openapi.ts';
 import type { Random } from '../../messaging/ports.ts';
@@ -46,7 +46,9 @@ export class KindEvents {
       const names = variantsOf(variant.properties?.type ?? {}).flatMap((one) => one.enum ?? one.const ?? []);
       for (const name of names.map(String)) this.types.set(name, [...(this.types.get(name) ?? []), variant]);
     }
-    if (this.types.size > 0) return;
+    const hasTypes = this.types.size > 0;
+    for (const type of Object.values(definition.presence ?? {})) this.types.set(type, []);
+    if (hasTypes) return;
     for (const type of [...machine.events, ...Object.keys(replies)] as string[])
       if (
         type &&
@@ -129,6 +131,10 @@ export class KindEvents {
   #draw(run: Run, type: string, dice: Dice): ReturnType<Candidate['draw']> {
     const name = `${this.#definition.kind.kind}.${type}`;
     const { described, needsSample, sources } = run.knowledge;
+    if (isPresenceEvent(this.#definition, type)) {
+      described.add(name);
+      return { event: { type } };
+    }
     const samples = sources.samples.get(name);
     if (samples) {
       described.add(name);

@@ -4,6 +4,7 @@ import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { activeNodes, initialNodes } from './chart.ts';
 import { type AppEvents, DEFAULT_IDS } from './events.ts';
+import { callersOf } from './followers.ts';
 import type { ExploreFault } from './options.ts';
 import type { Run, RunOptions } from './run.ts';
 import { type Choice, faultOf, type Step } from './steps.ts';
@@ -184,7 +185,9 @@ export class Generator {
       const make = (): Step | undefined => {
         this.#tries.set(pair, (this.#tries.get(pair) ?? 0) + 1);
         const drawn = draw(dice);
-        return drawn && { type: 'send', kind, id, ...drawn };
+        const callers = callersOf(run.app);
+        const named = callers.length > 0 && { caller: pick(this.#random, callers) };
+        return drawn && { type: 'send', kind, id, ...drawn, ...named };
       };
       const samples = candidates.filter((one) => one.type === type).length;
       return [make, (base * novelty * mix.weights.get(name)!) / Math.sqrt(samples)];

@@ -1,5 +1,6 @@
 // What a user gives to `explore`, and its validation. The comments of the options are the reference.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { isCaller } from '../../messaging/caller.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
   arrayOf,
@@ -59,6 +60,7 @@ export interface ExploredCall {
   readonly kind: string;
   readonly id: string;
   readonly event: SampleEvent;
+  readonly caller?: string;
   /** `refused` includes an unhandled event and an exception. An `unknown` call may be applied, or not. */
   readonly outcome: 'accepted' | 'refused' | 'unknown';
   /** The declared reply, or the result of the handler. */
@@ -96,6 +98,8 @@ export interface ExploredApp {
   >;
   /** By kind, the IDs that clients use. Default: `a` and `b`. */
   readonly ids?: Readonly<Record<string, readonly string[]>>;
+  /** The end users who send the events, and who join and leave. Default: none, or `ada` and `bob` with `presence`. */
+  readonly callers?: readonly string[];
   /** The subjects of each JetStream stream that the kinds publish to. */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
   /** The invocations, effects and handlers that may run twice, as `name` or `Kind.name`. */
@@ -164,6 +168,7 @@ export const APP_OPTIONS = fields<ExploredApp>({
     arrayOf(must('an object or a function', (one) => typeof one === 'function' || isPlainObject(one))),
   ),
   ids: mapOf(arrayOf(text)),
+  callers: arrayOf(must('a name of 1 to 256 characters', isCaller)),
   streams: mapOf(arrayOf(text)),
   safeToRepeat: arrayOf(text),
   always: ofType('function'),

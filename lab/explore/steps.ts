@@ -26,6 +26,8 @@ export type SendStep = {
   readonly id: string;
   /** In its stored form, which is JSON. */
   readonly event: SampleEvent;
+  /** Default: the first of the application's callers, if it has any. */
+  readonly caller?: string;
   /** Where its fields come from, unless it is a user's sample. */
   readonly fields?: 'schema' | 'none';
 };

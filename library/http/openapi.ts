@@ -1,5 +1,6 @@
 // Describes the handler's routes as an OpenAPI 3.1 document, from the kinds' event schemas and statecharts.
 import type * as t from 'io-ts';
+import { isPresenceEvent } from '../../actors/machines/index.ts';
 import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
 import { MAX_RANGE_ENTRIES } from '../../messaging/actor-log.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
@@ -114,11 +115,12 @@ function pathsOf(definition: ActorDefinition): object {
   ];
   const accepted = { 202: { description: 'The event is applied', ...content(object({ applied: BOOLEAN })) } };
   const answer = content(object({ reply: {}, snapshot }, []));
+  const asMember = definition.presence ? ', as a member of the actor' : '';
   const stream = content(STRING, 'text/event-stream');
   return {
     [path]: { get: operation('get', 'Reads the snapshot', content(snapshot), []) },
     [`${path}/watch`]: {
-      get: operation('watch', 'Follows the snapshot as server-sent events', stream, [resume]),
+      get: operation('watch', `Follows the snapshot as server-sent events${asMember}`, stream, [resume]),
     },
     ...(definition.publicLog && {
       [`${path}/log`]: {
@@ -160,7 +162,7 @@ export function eventSchemaOf(definition: ActorDefinition): Schema {
     isStandardSchema(eventCodec) && embeddedJsonSchema(eventCodec, `#/components/schemas/${kind.kind}Event`);
   if (given) return given;
   const types = [...new Set<string>([...machine.events, ...Object.keys(replies)])].filter(
-    (type) => type !== '' && !RESERVED_EVENT.test(type),
+    (type) => type !== '' && !RESERVED_EVENT.test(type) && !isPresenceEvent(definition, type),
   );
   const isOpen = types.length === 0 || types.some((type) => type.endsWith('*'));
   return object({ type: isOpen ? STRING : { enum: types } });

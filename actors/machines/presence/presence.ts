@@ -177,6 +177,7 @@ class Presence {
         if (!isRefused) fault = error;
       }
     };
+    // Not retry(): each is sent once.
     for (let at = 0; at < attempts.length && !isBusy; at += size)
       await Promise.all(attempts.slice(at, at + size).map(sendOne));
     if (fault) {

@@ -22,6 +22,7 @@ import {
   type KindRules,
   type Layout,
   lifecycleOf,
+  nodesOf,
   type PerformEffect,
   PLAIN_LAYOUT,
   prepareMachine,
@@ -129,7 +130,11 @@ function presenceOf({ presence, machine }: Options, refuse: (text: string) => Er
   if (presence && presence.joined === presence.left) throw refuse('presence: joined and left must differ');
   for (const [name, type] of Object.entries(presence ?? {})) {
     if (RESERVED_EVENT.test(type)) throw refuse(`presence.${name}: the event type "${type}" is reserved`);
-    if (!machine.events.some((known) => describes(known, type)))
+    if (
+      !nodesOf(machine.root).some(({ transitions }) =>
+        [...transitions.keys()].some((known) => describes(known, type)),
+      )
+    )
       throw refuse(`presence.${name}: the machine has no transition for "${type}"`);
   }
   return presence;

@@ -4,6 +4,7 @@ import {
   type CallEvent,
   type CallResult,
   type HandlersContext,
+  isPresenceEvent,
   type MutationRun,
   RETURNED,
   toJson,
@@ -40,6 +41,14 @@ export type Methods<Handlers> = {
       ? [input?: InputOf<Handlers[Name]>[0 & keyof InputOf<Handlers[Name]>], options?: CallOptions]
       : [input: InputOf<Handlers[Name]>[0], options?: CallOptions]
   ) => Promise<OutputOf<Handlers[Name]>>;
+};
+
+/** An overload of each query, so that one can still be a callback that gets further arguments. */
+type QueryMethods<Queries> = {
+  readonly [Name in keyof Queries]: (
+    input: InputOf<Queries[Name]>[0],
+    options: Pick<CallOptions, 'caller'>,
+  ) => Promise<OutputOf<Queries[Name]>>;
 };
 
 type Phase = 'idle' | 'running';
@@ -79,7 +88,10 @@ export type HandlersKind<
      * `STEP_FAILED` with the message of an exception, whose name is in `details.name` and whose own fields are in
      * `details.fields`; and those of `ask` with `until`.
      */
-    of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers> & HandlerCalls<Queries>;
+    of(
+      app: Pick<Client, 'actor'>,
+      id: ActorAddress,
+    ): Methods<Handlers> & QueryMethods<Queries> & HandlerCalls<Queries>;
   };
 
 /**
@@ -106,6 +118,7 @@ export function defineHandlers<
   Mutations extends object = None,
   Names extends string = never,
   MutationNames extends string = never,
+  Members extends string = never,
 >(
   options:
     | HandlersOptions<
@@ -118,15 +131,27 @@ export function defineHandlers<
         PublicEntry,
         Mutations,
         Names,
-        MutationNames
+        MutationNames,
+        Members
       >
-    | (CommonOptions<State, Public, Queries, Inputs, Entry, PublicEntry, Mutations, Names, MutationNames> & {
+    | (CommonOptions<
+        State,
+        Public,
+        Queries,
+        Inputs,
+        Entry,
+        PublicEntry,
+        Mutations,
+        Names,
+        MutationNames,
+        Members
+      > & {
         readonly handlers?: undefined;
         readonly mutations: unknown;
       }),
 ): HandlersKind<
   State,
-  WithInputs<keyof Mutations extends never ? Handlers : Handlers & Mutations, Inputs>,
+  WithInputs<keyof Mutations extends never ? Handlers : Handlers & Omit<Mutations, Members>, Inputs>,
   Public,
   WithInputs<Queries, Inputs>,
   Entry,
@@ -167,7 +192,12 @@ export function defineHandlers<
     schedules: options.schedules as never,
     machine: handlersMachine(code, retry),
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
-    events: inputs && eventsSchemaOf(names, inputs),
+    events:
+      inputs &&
+      eventsSchemaOf(
+        names.filter((name) => !isPresenceEvent(options, name)),
+        inputs,
+      ),
     replies: { ...byName(() => resultOf), ...queryReplies(queries, stateOf) },
     publicContext: ({ context }) => publicState?.(stateOf(context)) ?? {},
   }) as ActorDefinition;
@@ -191,7 +221,8 @@ export function defineHandlers<
         waitForActor(() => callHandler(type, input, callOptions), made.kind.plural),
     );
     for (const type of Object.keys(queries))
-      methods[type] = (input) => actor.ask({ type, input }).catch(throwWithOwnFields);
+      methods[type] = (input, given) =>
+        actor.ask({ type, input }, { caller: given?.caller }).catch(throwWithOwnFields);
     return methods as never;
   };
   return { ...definition, of };

@@ -50,7 +50,8 @@ function handlerLogic(code: KindCode) {
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
     if (!Object.hasOwn(handlers, event.type))
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
-    const state = structuredClone(withNewFields(contextOf(actor, self), initial));
+    const stored = contextOf(actor, self);
+    const state = structuredClone(withNewFields(stored, initial));
     const others = new OtherActors(() => messagesOfInvocation(self, signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
@@ -60,6 +61,7 @@ function handlerLogic(code: KindCode) {
     const context = Object.freeze({
       state,
       id: actor.id,
+      caller: stored.running?.caller,
       signal,
       call,
       send,

@@ -5,6 +5,7 @@ import {
   type Log,
   type MutationEnd,
   type MutationRun,
+  stepCaller,
   withNewFields,
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
@@ -48,6 +49,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       state: state as never,
       id,
       now,
+      caller: stepCaller(),
       refuse,
       send: sendWith(open),
       log: logged.log,

@@ -5,6 +5,7 @@ import {
   type CallEvent,
   type LifecycleOptions,
   type Log,
+  type PresenceEvents,
   type RetryPolicy,
   toJson,
 } from '../../../actors/machines/index.ts';
@@ -27,8 +28,8 @@ import { NO_PROMISE } from './mutations.ts';
 import type {
   HandlerFunction,
   HandlerScope,
-  MutationFunction,
   MutationScope,
+  MutationsOf,
   None,
   OwnCalls,
   QueryContext,
@@ -75,6 +76,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   log: KIND_OPTIONS.fields.log,
   publicLog: KIND_OPTIONS.fields.publicLog,
   schedules: KIND_OPTIONS.fields.schedules,
+  presence: KIND_OPTIONS.fields.presence,
   createOnMessage: ofType('boolean'),
   retry: checkedLater('the options of withRetry'),
   publicState: ofType('function'),
@@ -97,20 +99,17 @@ export interface CommonOptions<
   Mutations,
   Names extends string,
   MutationNames extends string,
+  Members extends string,
 > extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
   /** Synchronous functions that change the state, and have no outside effects. Waiting calls share a commit. */
   readonly mutations?: Mutations &
     Named<MutationNames> &
-    Readonly<
-      Record<
-        string,
-        MutationFunction<NoInfer<State>, NoInfer<Entry>, NoInfer<OwnCalls<Names | MutationNames, Inputs>>>
-      >
-    > &
-    Validated<
+    MutationsOf<
       MutationScope<NoInfer<State>, NoInfer<Entry>, NoInfer<OwnCalls<Names | MutationNames, Inputs>>>,
+      MutationNames,
+      NoInfer<Members>,
       NoInfer<Inputs>
     > &
     NoInfer<Synchronous<Mutations>>;
@@ -129,6 +128,8 @@ export interface CommonOptions<
     QueryContext<NoInfer<State>>,
     NoInfer<CallEvent<Names | MutationNames>>
   >['schedules'];
+  /** The mutations that tell an actor who follows it. No sender may call them. Default: none. */
+  readonly presence?: PresenceEvents<Members>;
   /** Whether a mutation or a handler creates an actor that does not exist. Default: true. */
   readonly createOnMessage?: boolean;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
@@ -152,7 +153,19 @@ export interface HandlersOptions<
   Mutations = None,
   Names extends string = never,
   MutationNames extends string = never,
-> extends CommonOptions<State, Public, Queries, Inputs, Entry, PublicEntry, Mutations, Names, MutationNames> {
+  Members extends string = never,
+> extends CommonOptions<
+    State,
+    Public,
+    Queries,
+    Inputs,
+    Entry,
+    PublicEntry,
+    Mutations,
+    Names,
+    MutationNames,
+    Members
+  > {
   /** Async functions that can also call and do I/O. An actor runs one at a time. A kind with mutations needs none. */
   readonly handlers: Handlers &
     Named<Names> &
@@ -178,6 +191,7 @@ export function checkOptions(options: {
   mutations?: object;
   queries?: object;
   inputs?: object;
+  presence?: PresenceEvents;
 }): void {
   checkDefinition(HANDLERS_OPTIONS, options, options?.kind ?? 'defineHandlers');
   const refuse = (text: string) => new TroupeError('INVALID', `${options.kind}: ${text}`);
@@ -202,6 +216,10 @@ export function checkOptions(options: {
       const advice = what === 'query' ? 'work that waits belongs in a handler' : NO_PROMISE;
       throw refuse(`the ${what} "${name}" cannot be async; ${advice}`);
     }
+  for (const [option, name] of Object.entries(options.presence ?? {})) {
+    if (sorts.get(name) !== 'mutation') throw refuse(`presence.${option}: "${name}" is not a mutation`);
+    if (Object.hasOwn(inputs, name)) throw refuse(`inputs has a schema for "${name}", which gets no input`);
+  }
   for (const name of Object.keys(inputs))
     if (!sorts.has(name))
       throw refuse(

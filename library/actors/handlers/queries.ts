@@ -1,5 +1,5 @@
 // The `queries` of `defineHandlers`. Each is the reply to an event that has no transition, so it takes no turn.
-import { failureOf, stepTime } from '../../../actors/machines/index.ts';
+import { failureOf, stepCaller, stepTime } from '../../../actors/machines/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { checkResult, errorOf, refuse } from './errors.ts';
 import type { QueryFunction } from './types.ts';
@@ -20,7 +20,7 @@ export function queryReplies<Context, State>(
       try {
         // A copy, because even `state.items.sort()` would change what the next commit stores.
         const result = queries[name]!(
-          { id, state: structuredClone(stateOf(context)), refuse, now: stepTime() },
+          { id, state: structuredClone(stateOf(context)), refuse, now: stepTime(), caller: stepCaller() },
           event.input as never,
         );
         checkResult(result);

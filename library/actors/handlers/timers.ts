@@ -1,6 +1,12 @@
 // `timers` in the scope of a handler or a mutation. It belongs to one run, and its changes are committed with the result.
 import { isDate } from 'node:util/types';
-import { fromJson, NAMED_TIMER, type TimerChange, toJson } from '../../../actors/machines/index.ts';
+import {
+  fromJson,
+  isPresenceEvent,
+  NAMED_TIMER,
+  type TimerChange,
+  toJson,
+} from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -52,7 +58,10 @@ export function namedTimers(
 }
 
 /** Throws unless a timer or a schedule can make this call. Errors: `BAD_REQUEST`. */
-export function checkOwnCall({ kind, decodeEvent }: ActorDefinition, event: { readonly type: string }): void {
+export function checkOwnCall(definition: ActorDefinition, event: { readonly type: string }): void {
+  const { kind, decodeEvent } = definition;
+  if (isPresenceEvent(definition, event.type))
+    throw new TroupeError('BAD_REQUEST', `"${event.type}" reports presence, so only Troupe may call it`);
   if (kind.functions?.get(event.type) !== 'handler')
     throw new TroupeError(
       'BAD_REQUEST',

@@ -13,6 +13,8 @@ export interface HandlerContext<State> {
   readonly state: State;
   /** The ID of the actor. */
   readonly id: string;
+  /** The end user who has made the call, as `authorize` has named it. A timer, a stream or an actor has none. */
+  readonly caller?: string | undefined;
   /** The idempotency key of this call. It is the same when the handler runs again. */
   readonly key: string;
   /** Starts at 1, and counts the attempts of `retry`. A run after a crash continues the same attempt. */
@@ -108,7 +110,7 @@ export type OwnCalls<Names extends string, Inputs> = {
 
 /** What a mutation gets before its input. */
 export interface MutationScope<State, Entry = unknown, Own = None>
-  extends Pick<HandlerScope<State>, 'state' | 'id' | 'send'>,
+  extends Pick<HandlerScope<State>, 'state' | 'id' | 'caller' | 'send'>,
     Refusing,
     Timing<Own> {
   /** The actor's log, if the kind has the option `log`. */
@@ -123,7 +125,24 @@ export type MutationFunction<State, Entry = unknown, Own = None> = (
   context: MutationScope<State, Entry, Own>,
   input: never,
 ) => unknown;
-export type QueryScope<State> = QueryContext<State> & Refusing & Pick<Timing, 'now'>;
+
+/** The mutations that `presence` names always have a caller. */
+type ScopeOf<Name, Scope, Members> = Scope & (Name extends Members ? { readonly caller: string } : unknown);
+
+/** A mutation that has a schema gets the schema's output. */
+export type MutationsOf<Scope, Names extends string, Members, Inputs> = {
+  readonly [Name in Names]?: (context: ScopeOf<Name, Scope, Members>, input: never) => unknown;
+} & {
+  readonly [Name in keyof Inputs]?: (
+    context: ScopeOf<Name, Scope, Members>,
+    input: TypeIn<Inputs[Name], 'output'>,
+  ) => unknown;
+};
+
+export type QueryScope<State> = QueryContext<State> &
+  Refusing &
+  Pick<Timing, 'now'> &
+  Pick<HandlerContext<State>, 'caller'>;
 export type QueryFunction<State> = (context: QueryScope<State>, input: never) => unknown;
 
 /** No function has the type that this gives to one with a promise as its result. */

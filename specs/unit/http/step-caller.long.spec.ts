@@ -1,5 +1,5 @@
 // The caller that `authorize` names reaches the user's code on every path, and nothing else sets it.
-import { actorOf, defer, defineKind, stepCaller } from 'troupe/actors';
+import { actorOf, defer, defineHandlers, defineKind, stepCaller } from 'troupe/actors';
 import { assign, createMachine, sendTo } from 'xstate';
 import { decodeReply, encode } from '../../../messaging/envelope.ts';
 import { meteredService } from '../../support/growth/service.ts';
@@ -21,7 +21,9 @@ const Book: any = defineKind({
       open: {
         on: {
           sign: { actions: sign },
-          pass: { actions: sendTo(() => actorOf(Book, 'other') as any, { type: 'sign', caller: 'eve' }) },
+          pass: {
+            actions: sendTo(() => actorOf(Book, 'other') as any, { type: 'sign', caller: 'eve' } as any),
+          },
           close: 'closed',
           nap: 'napping',
         },
@@ -33,7 +35,31 @@ const Book: any = defineKind({
   replies: { who: () => stepCaller() ?? null, nap: () => stepCaller() } as any,
 });
 
-const KINDS = [Book];
+function signed({ state, caller }: { state: { by: unknown[] }; caller?: string }) {
+  if (isBroken) throw new Error('a bug');
+  state.by.push(caller ?? null);
+}
+const Desk: any = defineHandlers({
+  kind: 'Desk',
+  state: { by: [] as unknown[] },
+  retry: { attempts: 2 },
+  mutations: { stamp: signed },
+  handlers: {
+    async sign(scope) {
+      await service.clock.sleep(10_000);
+      if (scope.attempt === 1) throw new Error('try again');
+      signed(scope);
+    },
+    async pass({ call, send, timers }: any) {
+      await call(Desk, 'other').stamp({ caller: 'eve' });
+      send(Desk, 'other').stamp();
+      timers.set('later', 1).stamp();
+    },
+  },
+  queries: { who: ({ caller }) => caller ?? null, by: ({ state }) => state.by },
+});
+
+const KINDS = [Book, Desk];
 const service = meteredService();
 const { client, run } = service;
 const web = webProcess(service, 'web', KINDS);
@@ -99,6 +125,35 @@ test("no field, HTTP header, option of the API or other actor's message names a 
   const reply = await run(bus.request(subjects.api('send', book('other').id), encode(SIGN), options));
   expect(() => decodeReply(reply)).toThrow('unknown option "caller"');
   expect((await contextOf('other')).by).toEqual([null, 'bob', null]);
+});
+
+test.each([false, true])(
+  'calls keep their callers through a crash and a retry (dead letters: %s)',
+  async (fails) => {
+    const id = `calls-${fails}`;
+    await post(`desks/${id}/send`, ADA, SIGN);
+    await run(
+      web
+        .post(`desks/${id}/send`, 'bob', { type: 'stamp' })
+        .then(() => web.post(`desks/${id}/send`, 'cy', SIGN)),
+    );
+    isBroken = fails;
+    await crash();
+    await service.clock.advance(60_000);
+    await post(`desks/${id}/send`, 'di', { type: 'stamp' });
+    isBroken = false;
+    expect(await run(client.actor(Desk, id).retry())).toMatchObject({ messages: fails ? 4 : 0 });
+    await service.clock.advance(60_000);
+    expect(await run(Desk.of(client, id).by())).toEqual([ADA, 'bob', 'cy', 'di']);
+  },
+);
+
+test('a query gets the caller, and what a handler starts does not', async () => {
+  const desk = Desk.of(client, 'a');
+  expect(await post('desks/a/ask', ADA, { type: 'who' })).toEqual({ reply: ADA });
+  expect(await run(desk.who(undefined, { caller: 'bob' }))).toBe('bob');
+  await run(desk.pass(undefined, { caller: 'bob' }));
+  expect(await run(Promise.all([desk.by(), Desk.of(client, 'other').by()]))).toEqual([[null], [null, null]]);
 });
 
 test('a long name from authorize becomes its digest, and an invalid option is refused', async () => {
