@@ -14,6 +14,12 @@ export function cpuSeconds(pid: number, withChildren = false): number {
   return ticks / TICKS_PER_SECOND;
 }
 
+/** The seconds for which the main thread has run, and for which it has waited for a core. */
+export function mainThreadSeconds(pid: number): { running: number; runnable: number } {
+  const [running, runnable] = readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ');
+  return { running: Number(running) / 1e9, runnable: Number(runnable) / 1e9 };
+}
+
 /** `VmRSS` is the current size, and `VmHWM` its peak. */
 export function residentMebibytes(pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');

@@ -7,11 +7,12 @@ import { Cart } from './cart-machine.ts';
 import { Chat } from './restate/chat-machine.ts';
 import { Tally } from './restate/counter-handlers.ts';
 import { Counter } from './restate/counter-machine.ts';
+import { Score } from './restate/counter-mutations.ts';
 import { Order } from './restate/order-machine.ts';
 import { Page } from './restate/page-machine.ts';
 import { SHORT_HISTORY } from './retention.ts';
 
-const KINDS = { Cart, Chat, Counter, Order, Page, Tally };
+const KINDS = { Cart, Chat, Counter, Order, Page, Score, Tally };
 
 export interface ReplicaOptions {
   readonly name: string;

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type NatsServer, startNatsServer } from '../daemon/nats-server/index.ts';
+import { type NatsServer, startNatsCluster, startNatsServer } from '../daemon/nats-server/index.ts';
 import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
@@ -16,7 +16,11 @@ const MESSAGE_TIMEOUT_MS = 120_000;
 
 export type Target = Pick<NatsOptions, 'servers' | 'user' | 'pass' | 'creds' | 'system'>;
 
-export interface Testbed extends ProcessGroup {
+export interface ServerGroup extends ProcessGroup {
+  readonly servers: readonly NatsServer[];
+}
+
+export interface Testbed extends ServerGroup {
   readonly server: NatsServer;
 }
 
@@ -46,22 +50,35 @@ export async function openTestbed({
   const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
   const environment = syncAlways || newerServer ? withNewerServer() : undefined;
   const server = await startNatsServer({ directory: join(directory, 'nats'), syncAlways, environment });
-  const target = { servers: server.url, ...server.credentials };
+  return { ...groupOn([server], directory, startMs), server };
+}
+
+/** A cluster of nats-servers that sync every write. */
+export async function openReplicatedTestbed(count: number): Promise<ServerGroup> {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
+  const options = { directory, servers: count, syncAlways: true, environment: withNewerServer() };
+  return groupOn((await startNatsCluster(options)).servers, directory);
+}
+
+/** The group stops the servers and removes the directory. */
+function groupOn(servers: readonly NatsServer[], directory: string, startMs?: number): ServerGroup {
+  const urls = servers.map(({ url }) => url);
+  const target = { servers: urls.length > 1 ? urls : urls[0]!, ...servers[0]!.credentials };
   const group = createProcessGroup(target, directory, startMs);
   const remove = () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   // The other child processes notice that their parent has exited, but nats-server does not.
   const onExit = () => {
-    if (existsSync(`/proc/${server.pid}`)) process.kill(server.pid, 'SIGKILL');
+    for (const { pid } of servers) if (existsSync(`/proc/${pid}`)) process.kill(pid, 'SIGKILL');
     remove();
   };
   process.once('exit', onExit);
   const dispose = async () => {
     await group[Symbol.asyncDispose]();
     process.off('exit', onExit);
-    await server.stop();
+    await Promise.all(servers.map((server) => server.stop()));
     remove();
   };
-  return { ...group, server, [Symbol.asyncDispose]: dispose };
+  return { ...group, servers, [Symbol.asyncDispose]: dispose };
 }
 
 export function createProcessGroup(target: Target, directory: string, startMs?: number): ProcessGroup {

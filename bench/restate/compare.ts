@@ -2,10 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
 import { repeat } from '../repeat.ts';
+import { Account } from './account.ts';
 import { startRestate } from './restate-side.ts';
 import { charge, type Side } from './side.ts';
 import { type Setup, startTroupe } from './troupe-side.ts';
 
+const SERVERS = Number(process.argv[3]);
 const ROUNDS = 3;
 const WARM_ROUND_MS = scaled(2_000);
 const COLD_ROUND_MS = scaled(3_000);
@@ -30,11 +32,16 @@ interface Load {
 }
 
 const BASE = { unit: 'events/s', counters: 100, inFlight: 64, warmUp: 100, setups: ['serve'] } as const;
+const FORMS = ['serve', 'mutations', 'handlers'] as const;
+const COUNTERS: Load = { ...BASE, name: 'counters-100', warmUp: 10_000, setups: FORMS };
+const HOT: Load = { ...BASE, name: 'counter-hot', counters: 1, setups: FORMS };
+const SEQUENTIAL: Load = { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 };
+const SAGA: Load = { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 };
 const LOADS: readonly Load[] = [
-  { ...BASE, name: 'counters-100', warmUp: 10_000, setups: ['serve', 'http', 'cluster', 'handlers'] },
-  { ...BASE, name: 'counter-hot', counters: 1, setups: ['serve', 'handlers'] },
-  { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 },
-  { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 },
+  { ...COUNTERS, setups: [...FORMS, 'http', 'cluster'] },
+  HOT,
+  SEQUENTIAL,
+  SAGA,
   { ...BASE, name: 'state-20kb', actors: 'pages', warmUp: 1_000 },
   {
     ...BASE,
@@ -50,29 +57,30 @@ const LOADS: readonly Load[] = [
 const sidesOf = ({ setups }: Load): SideName[] => [...setups, 'restate'];
 
 function start(name: SideName): Promise<Side> {
-  return name === 'restate' ? startRestate(JSON.parse(process.argv[2]!)) : startTroupe(name);
+  return name === 'restate'
+    ? startRestate(JSON.parse(process.argv[2]!), SERVERS)
+    : startTroupe(name, SERVERS);
 }
 
 /** The sides run throughout and take turns, so that a change in the computer's load affects all of them. */
-async function compareWarm(): Promise<void> {
-  await using restate = await start('restate');
-  await using serve = await start('serve');
-  await using http = await start('http');
-  await using cluster = await start('cluster');
-  await using handlers = await start('handlers');
-  const sides = { restate, serve, http, cluster, handlers };
-  for (const load of LOADS) {
-    const turns = sidesOf(load).map((name) => ({ name, side: sides[name], rates: [] as number[] }));
+async function compareWarm(loads: readonly Load[]): Promise<void> {
+  const sides = new Map<SideName, Side>();
+  for (const name of new Set(loads.flatMap(sidesOf))) sides.set(name, await start(name));
+  for (const load of loads) {
+    const turns = sidesOf(load).map((name) => {
+      const side = sides.get(name)!;
+      return { name, side, rates: [] as number[], account: new Account(side) };
+    });
     for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });
     for (let round = 1; round <= ROUNDS; round += 1)
-      for (const { side, rates } of round % 2 ? turns : turns.toReversed())
-        rates.push(await perSecond(side, load, round, { ms: WARM_ROUND_MS }));
-    console.log(
-      `# rounds: ${turns.map(({ name, rates }) => [name, ...rates.map(rounded)].join(' ')).join('; ')}`,
-    );
+      for (const { side, rates, account } of round % 2 ? turns : turns.toReversed())
+        rates.push(await perSecond(side, load, round, { ms: WARM_ROUND_MS }, account));
+    for (const { name, rates, account } of turns)
+      console.log(`# ${name}: rounds of ${rates.map(rounded).join(', ')}; ${account}`);
     const medians = turns.map(({ rates }) => quantile(rates, 0.5));
     print(load, 'warm', medians);
   }
+  for (const side of sides.values()) await side[Symbol.asyncDispose]();
 }
 
 /** Each figure is the first round of new processes. */
@@ -102,6 +110,7 @@ async function perSecond(
   load: Load,
   round: number,
   { ms = Infinity, operations = Infinity },
+  account?: Account,
 ): Promise<number> {
   const actors = load.actors ? side[load.actors] : side;
   const nameOf = (index: number) => `${load.name}-${load.isCumulative ? 0 : round}-${index % load.counters}`;
@@ -113,6 +122,7 @@ async function perSecond(
     const receipt = await side.order(`${counter}-${cents}`, { counter, cents });
     if (receipt !== (await charge(cents))) throw new Error(`an order of ${cents} has the receipt ${receipt}`);
   };
+  account?.start();
   const since = performance.now();
   let sent = 0;
   const caller = async (): Promise<void> => {
@@ -124,6 +134,7 @@ async function perSecond(
   };
   await Promise.all(Array.from({ length: load.inFlight }, caller));
   const rate = (sent * 1_000) / (performance.now() - since);
+  account?.stop(sent);
   const check = async ([name, expected]: [string, number]): Promise<void> => {
     const count = await actors.count(name);
     if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
@@ -135,7 +146,7 @@ async function perSecond(
 
 // The servers are stopped on exit.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(event, () => process.exit(1));
-// The warm rows come first, so that the cold ones do not measure the warm-up of this program.
-await compareWarm();
-await compareCold();
+await compareWarm(SERVERS > 1 ? [COUNTERS, HOT, SEQUENTIAL, SAGA] : LOADS);
+// The cold rows come last, so that they do not measure the warm-up of this program.
+if (SERVERS === 1) await compareCold();
 process.send!('done', () => process.exit(0));

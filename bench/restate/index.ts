@@ -14,9 +14,10 @@ const VERSIONS = { [SERVER]: '1.8.1', [SDK]: '1.17.2' };
 const RUN_MS = 1_200_000;
 
 /** The child process prints the figures. */
-export async function versusRestate(): Promise<Figure[]> {
-  console.log(`# Restate ${VERSIONS[SERVER]} and one nats-server, which both sync every write`);
-  const run = [process.execPath, join(import.meta.dirname, 'compare.js'), JSON.stringify(install())];
+export async function versusRestate(servers: 1 | 3): Promise<Figure[]> {
+  console.log(`# Restate ${VERSIONS[SERVER]} and nats-server, ${servers} of each, which sync every write`);
+  const program = join(import.meta.dirname, 'compare.js');
+  const run = [process.execPath, program, JSON.stringify(install()), String(servers)];
   const isolated = ['--net', '--map-root-user', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...run];
   const child = spawn('unshare', isolated, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   await nextChildMessage(child, 'the comparison', RUN_MS);

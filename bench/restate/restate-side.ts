@@ -1,7 +1,7 @@
-// One Restate server with its defaults, which sync every write, and its service in another process.
+// Restate servers with their defaults, which sync every write, and their service in another process.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { post } from './post.ts';
 import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 
 /** The network namespace is new, so every port is free. */
-const [INGRESS_PORT, ADMIN_PORT, SERVICE_PORT] = [8080, 9070, 9080];
+const [INGRESS_PORT, ADMIN_PORT, NODE_PORT, SERVICE_PORT] = [8080, 9070, 5122, 9080];
 
 export interface RestatePrograms {
   readonly server: string;
@@ -19,7 +19,24 @@ export interface RestatePrograms {
   readonly directory: string;
 }
 
-export async function startRestate({ server, node, directory }: RestatePrograms): Promise<Side> {
+/** A write is acknowledged when a majority has synced it, as in NATS. */
+function configurationOf(index: number, count: number): string {
+  const url = (node: number): string => `http://127.0.0.1:${NODE_PORT + node}`;
+  return `node-name = "n${index}"
+bind-port = ${NODE_PORT + index}
+advertised-address = "${url(index)}"
+auto-provision = ${index === 0}
+default-replication = ${Math.floor(count / 2) + 1}
+metadata-client.addresses = ${JSON.stringify(Array.from({ length: count }, (_, node) => url(node)))}
+admin.bind-port = ${ADMIN_PORT + index}
+ingress.bind-port = ${INGRESS_PORT + index}
+`;
+}
+
+export async function startRestate(
+  { server, node, directory }: RestatePrograms,
+  count: number,
+): Promise<Side> {
   const cwd = mkdtempSync(join(tmpdir(), 'troupe-bench-restate-'));
   const env = {
     ...process.env,
@@ -30,7 +47,12 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
   const start = (program: string, ...args: string[]) =>
     spawn(program, args, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] });
   const service = join(import.meta.dirname, 'service.js');
-  const children = [start(server), start(node, service, directory, String(SERVICE_PORT))];
+  const servers = Array.from({ length: count }, (_, index) => {
+    writeFileSync(join(cwd, `${index}.toml`), configurationOf(index, count));
+    return start(server, '--config-file', `${index}.toml`);
+  });
+  const code = start(node, service, directory, String(SERVICE_PORT));
+  const children = [...servers, code];
   const exits = children.map((child) => once(child, 'exit'));
   const agent = new Agent({ keepAlive: true });
   const stop = (): void => {
@@ -40,20 +62,23 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', stop);
+  let calls = 0;
+  /** The servers take turns, as behind a load balancer. */
+  const call = (path: string, body?: object) => post(agent, INGRESS_PORT + (calls++ % count), path, body);
   const counters = (object: string, body?: object): Counters => ({
-    add: (name) => post(agent, INGRESS_PORT, `/${object}/${name}/add`, body),
-    count: async (name) => Number(await post(agent, INGRESS_PORT, `/${object}/${name}/count`)),
+    add: (name) => call(`/${object}/${name}/add`, body),
+    count: async (name) => Number(await call(`/${object}/${name}/count`)),
   });
   await untilAccepted(() =>
     post(agent, ADMIN_PORT, '/deployments', { uri: `http://127.0.0.1:${SERVICE_PORT}` }),
   );
-  await untilAccepted(() => counters('Counter').count('ready'));
+  await untilAccepted(() => Promise.all(servers.map(() => counters('Counter').count('ready'))));
   return {
     ...counters('Counter'),
+    pids: { code: code.pid!, servers: servers.map(({ pid }) => pid!) },
     pages: counters('Page'),
     chats: counters('Chat', { text: CHAT_MESSAGE }),
-    order: async (name, request) =>
-      JSON.parse(await post(agent, INGRESS_PORT, `/Order/${name}/place`, request)),
+    order: async (name, request) => JSON.parse(await call(`/Order/${name}/place`, request)),
     async [Symbol.asyncDispose]() {
       for (const child of children) child.kill('SIGKILL');
       // The next server needs the same ports.

@@ -17,6 +17,8 @@ export interface Counters {
 }
 
 export interface Side extends Counters, AsyncDisposable {
+  /** The process that runs the actors' code, and those that store their data. */
+  readonly pids: { readonly code: number; readonly servers: readonly number[] };
   /** Each count is stored in one value with `PAGE_TEXT`. */
   readonly pages: Counters;
   /** `add` appends `CHAT_MESSAGE`, and `count` is the number of messages. */

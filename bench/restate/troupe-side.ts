@@ -1,10 +1,11 @@
-// Troupe in four set-ups, each with its own nats-server that syncs every write.
+// Troupe in five set-ups, each with its own nats-servers that sync every write.
 import { Agent } from 'node:http';
 import { connect } from '../../library/connect.ts';
-import { CLUSTER, openTestbed } from '../testbed.ts';
+import { CLUSTER, openReplicatedTestbed, openTestbed } from '../testbed.ts';
 import { Chat } from './chat-machine.ts';
 import { Tally } from './counter-handlers.ts';
 import { Counter } from './counter-machine.ts';
+import { Score } from './counter-mutations.ts';
 import { Order } from './order-machine.ts';
 import { Page } from './page-machine.ts';
 import { post } from './post.ts';
@@ -13,31 +14,32 @@ import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 /** The network namespace is new, so every port is free. */
 const HTTP_PORT = 3000;
 const ADD = { type: 'add' } as const;
+const COUNTER_KINDS = { serve: 'Counter', http: 'Counter', handlers: 'Tally', mutations: 'Score' } as const;
 
 /**
  * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
- * is a host, and a service with the counters in another process. `handlers` is `serve` with handlers as counters.
+ * is a host, and a service with the counters in another process. `handlers` and `mutations` are `serve` with those
+ * functions as counters.
  */
-export type Setup = 'serve' | 'http' | 'cluster' | 'handlers';
+export type Setup = keyof typeof COUNTER_KINDS | 'cluster';
 
-export async function startTroupe(setup: Setup): Promise<Side> {
-  const testbed = await openTestbed({ syncAlways: true });
+/** On three servers, `serve` keeps three copies of its data by default. */
+export async function startTroupe(setup: Setup, servers: number): Promise<Side> {
+  const testbed = await (servers > 1 ? openReplicatedTestbed(servers) : openTestbed({ syncAlways: true }));
   const port = setup === 'http' ? HTTP_PORT : undefined;
-  if (setup === 'cluster') {
-    await testbed.spawn('retaining-host', 'h1');
-    await testbed.spawn('counter-service', 's1');
-  } else {
-    await testbed.serve({
-      name: 'r1',
-      kinds: [setup === 'handlers' ? 'Tally' : 'Counter', 'Order', 'Page', 'Chat'],
-      port,
-    });
-  }
+  if (setup === 'cluster') await testbed.spawn('retaining-host', 'h1');
+  const replica = await (setup === 'cluster'
+    ? testbed.spawn('counter-service', 's1')
+    : testbed.serve({ name: 'r1', kinds: [COUNTER_KINDS[setup], 'Order', 'Page', 'Chat'], port }));
   const client = await connect({ ...testbed.target, cluster: CLUSTER });
   const agent = new Agent({ keepAlive: true });
   const handlers: Counters = {
     add: (name) => Tally.of(client, name).add(),
     count: async (name) => (await client.actor(Tally, name).get()).status.state.count,
+  };
+  const mutations: Counters = {
+    add: (name) => Score.of(client, name).add(),
+    count: async (name) => (await client.actor(Score, name).get()).status.state.count,
   };
   const machines: Counters = {
     add: (name) =>
@@ -45,7 +47,8 @@ export async function startTroupe(setup: Setup): Promise<Side> {
     count: async (name) => (await client.actor(Counter, name).get())!.status!.context.count,
   };
   return {
-    ...(setup === 'handlers' ? handlers : machines),
+    ...{ serve: machines, http: machines, cluster: machines, handlers, mutations }[setup],
+    pids: { code: replica.pid!, servers: testbed.servers.map(({ pid }) => pid) },
     pages: {
       add: (name) => client.actor(Page, name).send(ADD),
       count: async (name) => (await client.actor(Page, name).get()).status.context.count,
