@@ -1,6 +1,6 @@
 // Users' streams of many sorts in both accounts of a private server, and what a client can read of them.
 import { readFileSync } from 'node:fs';
-import { connect, credsAuthenticator } from '@nats-io/transport-node';
+import { connect, credsAuthenticator, RequestError } from '@nats-io/transport-node';
 import { readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import type { Account } from '../../messaging/jetstream.ts';
 import {
@@ -10,9 +10,13 @@ import {
   newUser,
   privateApplicationApi,
 } from '../../messaging/nats/trust.ts';
+import { retry } from '../../messaging/retry.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 
 export const ACCOUNTS = ['Cluster', 'Application'] as const;
 export const PLAINTEXT = 'a message of a user';
+
+const hasNoResponders = (error: unknown) => error instanceof RequestError && error.isNoResponders();
 
 export async function connectUser(directory: string, url: string, account: Account) {
   const { publicKey, seed } = newUser();
@@ -31,16 +35,20 @@ export async function connectUser(directory: string, url: string, account: Accou
   };
   const prefix = account === 'Cluster' ? '$JS.API' : privateApplicationApi(readSeeds(directory)!);
   const api = (verb: string, body?: object) => request(`${prefix}.${verb}`, body && JSON.stringify(body));
+  /** In a cluster, the reply that a consumer exists can overtake its server's subscription to pulls. */
+  const pull = (stream: string, consumer: string) =>
+    retry({ clock: systemClock(), delayMs: 50, withinMs: 10_000, retryIf: hasNoResponders }, undefined, () =>
+      send(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`),
+    );
   const consume = async (stream: string, consumer: string, count: number) => {
-    for (let n = 0; n < count; n += 1)
-      await send((await send(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`)).reply!);
+    for (let n = 0; n < count; n += 1) await send((await pull(stream, consumer)).reply!);
   };
   /** Creates a consumer that has acknowledged two messages, and has been sent a third. */
   const addConsumer = async (stream: string, name: string, more = {}) => {
     const config = { durable_name: name, ack_policy: 'explicit', ack_wait: 3_600e9, ...more };
     await api(`CONSUMER.DURABLE.CREATE.${stream}.${name}`, { stream_name: stream, config });
     await consume(stream, name, 2);
-    await send(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${name}`);
+    await pull(stream, name);
   };
   const fill = async (name: string) => {
     for (let n = 1; n <= 6; n += 1) await request(`${name}.${n % 3}`, `${PLAINTEXT} of ${account}: ${n}`);
