@@ -10,9 +10,10 @@ const PARTS = {
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
   lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats'),
+  members: named('system', 'members? hosts'),
   data: named(
     'system',
-    'advice data-lifecycle members? backup scheduled-backup store stored aged-store key-rotation hosts retention',
+    'advice data-lifecycle backup scheduled-backup store stored aged-store key-rotation retention',
   ),
   nodes: named(
     'system',

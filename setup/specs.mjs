@@ -20,7 +20,7 @@ import { filesUnder } from './tree.mjs';
 
 /** Time limits for all jest runs of a suite. They only catch hangs. */
 const NODE_TIMEOUT_MS = 20 * 60_000;
-const SYSTEM_TIMEOUT_MS = 110 * 60_000;
+const SYSTEM_TIMEOUT_MS = PART_NAMES.length * 25 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const MIN_TIMEOUT_MS = 1_000;
 /** With more, real clusters on two cores miss their heartbeats. */
