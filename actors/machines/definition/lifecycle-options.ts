@@ -3,6 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { parseDuration } from '../../../schemas/time.ts';
 import { parseSchedule } from '../../../schemas/workload/cron-grammar.ts';
+import { withoutMonthEnd } from '../../../schemas/workload/month-end.ts';
 import { isTimeZone } from '../../../schemas/workload/schedule.ts';
 
 /** Milliseconds, or a text such as `90s` or `1h30m`. */
@@ -46,7 +47,7 @@ export function durationMs(value: Duration, path: string): number {
 
 /** Throws if the values are not a schedule. */
 export function checkCron(cron: string, timeZone: string, path: string): void {
-  const parsed = parseSchedule(String(cron));
+  const parsed = parseSchedule(withoutMonthEnd(String(cron)).plain);
   if ('error' in parsed) throw new Error(`${path}.cron: ${parsed.error}`);
   if ('everyMs' in parsed && parsed.everyMs < 60_000)
     throw new Error(`${path}.cron: the shortest interval is one minute; use \`after\` for a shorter one`);

@@ -3,7 +3,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { nextTime } from '../../../schemas/workload/schedule.ts';
+import { nextTimeOrMonthEnd } from '../../../schemas/workload/month-end.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
@@ -79,7 +79,8 @@ export function withKernelTimers(
     const createdAt = Date.parse(object.metadata.creationTimestamp!);
     // A shifted time is rounded up to a scheduled one. Starting from now could repeat a run that has just fired.
     const after = before[id] === undefined ? nowMs : wereShifted ? Math.ceil(before[id]) - 1 : undefined;
-    const at = after === undefined ? before[id] : nextTime({ schedule, timeZone }, after, createdAt);
+    const at =
+      after === undefined ? before[id] : nextTimeOrMonthEnd({ schedule, timeZone }, after, createdAt);
     if (at !== undefined) deadlines[id] = at;
   }
   return deadlines;
