@@ -28,6 +28,7 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   simulateInvocation: hidden,
   onStreamDelivery: hidden,
   simulateAction: hidden,
+  onMutation: hidden,
   subjects: hidden,
   routes: hidden,
   signal: hidden,

@@ -6,7 +6,12 @@ import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
 import type { ErrorHook } from './error-hook.ts';
 import type { JetStream } from './jetstream.ts';
-import type { SimulatedAction, SimulatedInvocation, StreamDelivery } from './simulated-invocation.ts';
+import type {
+  ObservedMutation,
+  SimulatedAction,
+  SimulatedInvocation,
+  StreamDelivery,
+} from './simulated-invocation.ts';
 import type { Family } from './telemetry/metrics.ts';
 import type { Tracer } from './telemetry/tracer.ts';
 
@@ -389,6 +394,8 @@ export interface World {
   readonly simulateInvocation?: (invocation: SimulatedInvocation) => void;
   /** @internal In a simulation: takes over each action with a body. */
   readonly simulateAction?: (action: SimulatedAction) => Promise<void>;
+  /** @internal */
+  readonly onMutation?: (mutation: ObservedMutation) => void;
   /** @internal In a simulation: learns what a subscription has done with each stream message. */
   readonly onStreamDelivery?: (delivery: StreamDelivery) => void;
   readonly clock: Clock;

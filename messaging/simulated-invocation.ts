@@ -29,6 +29,13 @@ export interface SimulatedAction {
   run(): unknown;
 }
 
+/** One run of a mutation, whose step may not be committed. */
+export interface ObservedMutation {
+  readonly object: KubeObject;
+  readonly handler: NonNullable<WorkNotes['handler']>;
+  readonly result: InvocationResult;
+}
+
 /** What one subscription has done with a stream message. */
 export interface StreamDelivery {
   readonly stream: string;

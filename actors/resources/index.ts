@@ -78,7 +78,7 @@ export { KIND_OPTIONS } from './kinds/option-table.ts';
 export { passiveActor, passiveMachine } from './kinds/passive.ts';
 export type { UserAdmission, UserAdmissionRequest } from './kinds/user-admission.ts';
 export { HANDLERS } from './kinds/user-kind.ts';
-export type { ObjectOf, UserKindOptions, UserWatch } from './kinds/user-options.ts';
+export type { ObjectOf, UserKindOptions, UserState, UserWatch } from './kinds/user-options.ts';
 export type { UserScope } from './kinds/user-scope.ts';
 export { KERNEL_LIMITS, type LimitOverrides, resolveLimits } from './limits.ts';
 export { readModel } from './reconcile/read-model.ts';

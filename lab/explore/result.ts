@@ -71,7 +71,7 @@ export interface Exploration {
   /** All sequences of up to `depth` events and faults have run. `runs` is the part of the runs that was not random. */
   readonly exhaustive: { readonly depth: number; readonly runs: number };
   readonly charts: readonly ExploreChart[];
-  /** A handler counts as a transition, which is reached when it returns. */
+  /** A mutation or a handler counts as a transition, which is reached when it returns. */
   readonly neverReached: { readonly states: readonly string[]; readonly transitions: readonly string[] };
   readonly warnings: readonly string[];
 }

@@ -138,6 +138,7 @@ export class Run implements RunScope {
     };
     world.hooks = {
       onError: this.clients.onError,
+      onMutation: this.work.onMutation,
       simulateInvocation: this.work.simulate,
       simulateAction: actionSimulator(this, this.work.done, this.replicas, () => this.#crash(false)),
     };

@@ -14,6 +14,7 @@ import {
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import {
   type InvocationResult,
+  type ObservedMutation,
   type SimulatedInvocation,
   WORK_NOTES,
   type WorkNotes,
@@ -230,7 +231,7 @@ export class Work {
     const { invocation, sort, label, name, notes } = job;
     const { tell, choose, noteChange } = this.#run;
     if ('error' in result) tell(() => `  ${name} of ${label} throws: ${messageOf(result.error)}`);
-    if (sort === 'handler') this.#checkHandler(job, result);
+    if (sort === 'handler') this.#checkHandler(job.invocation.object.kind, job, result);
     const isOutside = sort === 'handler' ? notes.waitsOutside : !notes.usesActors;
     const confirm = 'output' in result && isOutside ? this.#noteDone(job, result.output) : undefined;
     noteChange();
@@ -275,9 +276,19 @@ export class Work {
     });
   }
 
-  #checkHandler({ invocation, label, name, notes }: Job, result: InvocationResult): void {
+  readonly onMutation = ({ object, handler, result }: ObservedMutation): void => {
+    const { name } = handler;
+    const label = labelOf(object);
+    if ('error' in result) this.#run.tell(() => `  ${name} of ${label} throws: ${messageOf(result.error)}`);
+    this.#checkHandler(object.kind, { label, name, notes: { handler } }, result);
+  };
+
+  #checkHandler(
+    kind: string,
+    { label, name, notes }: Pick<Job, 'label' | 'name' | 'notes'>,
+    result: InvocationResult,
+  ): void {
     const { knowledge, fail, app } = this.#run;
-    const { kind } = invocation.object;
     const subject = `${kind}.${name}`;
     if (notes.handler?.lacksInput && !app.events?.[kind] && !knowledge.described.has(subject))
       knowledge.needsSample.set(subject, 'takes an input');

@@ -35,7 +35,7 @@ interface Replica {
 
 export class ExploreWorld extends SimCluster {
   onRecord: (key: string, record: ActorRecord | undefined) => void = () => {};
-  hooks: Pick<World, 'simulateInvocation' | 'simulateAction' | 'onError'> = {};
+  hooks: Pick<World, 'simulateInvocation' | 'simulateAction' | 'onMutation' | 'onError'> = {};
   readonly #idle = new LoneReplica(() => this.timeline.elapsedMs);
   readonly #replicas = new Map<string, Replica>();
 

@@ -90,6 +90,26 @@ describe('explore without an invariant', () => {
     expect(warnings).toEqual([expect.stringContaining('threw each time that it ran: jammed')]);
   });
 
+  test('reaches a mutation through its timer, and fails one with a mistake', async () => {
+    const explored = (ring: (scope: any) => unknown) => ({
+      kinds: [till({}, { mutations: { arm: ({ timers }: any) => timers.set('a', '1h').ring(), ring } })],
+      events: { Till: ['arm'] },
+    });
+    expect(
+      (
+        await explore(
+          explored(({ state }) => ++state.count),
+          few,
+        )
+      ).neverReached.transitions,
+    ).toEqual([]);
+    const { failure } = await failedReport(explored(({ state }) => state.missing.field));
+    expect(failure).toMatchObject({
+      check: 'exception',
+      message: expect.stringMatching(/ring of Till . throws TypeError/),
+    });
+  });
+
   test('fails handlers that call each other', async () => {
     expect((await failedReport({ kinds: [Cyclic], events: { Till: ['swap'] } })).failure.check).toBe(
       'deadlock',

@@ -182,11 +182,41 @@ const place = (id: string) =>
   clock.until(client.actor(Order, id).ask({ type: 'place', counter: 'b', cents: 1 }, { until: 'done' }));
 const saga = await measure((index) => place(`o${index}`), 2_000);
 
+const Meter = defineHandlers({
+  kind: 'Meter',
+  state: { count: 0 },
+  mutations: { add: ({ state }) => (state.count += 1) },
+});
+await clock.until(startKindHosts({ world: world('s4'), cluster: 'dev', name: 's4', definitions: [Meter] }));
+const meter = Meter.of(client, 'a');
+await clock.until(meter.add());
+const mutation = await measure(() => meter.add());
+const busyMutation = await measure(() => meter.add(), 0, CALLERS);
+
 const { count } = (await clock.until(counter.get()))!.status!.context;
-const done = { count, tally: await clock.until(tally.add()), running: running.items.length, delivered };
+const done = {
+  count,
+  tally: await clock.until(tally.add()),
+  meter: await clock.until(meter.add()),
+  running: running.items.length,
+  delivered,
+};
 await withoutTime(api.close());
 const output = JSON.stringify(
-  { done, event, handler, busyHandler, saga, configMap, pod, patch, watchedPatch },
+  {
+    done,
+    event,
+
+    mutation,
+    busyMutation,
+    handler,
+    busyHandler,
+    saga,
+    configMap,
+    pod,
+    patch,
+    watchedPatch,
+  },
   undefined,
   1,
 );

@@ -10,7 +10,7 @@ const containing = (text: string) => expect.stringContaining(text);
 
 function resultOf({ cell }: CellRun, output: unknown): Seen {
   if (cell.sort.startsWith('machine')) return { result: output };
-  return { result: cell.sort === 'handlers' ? { output } : { call: 'order-1', output } };
+  return { result: cell.sort === 'handlers with call' ? { call: 'order-1', output } : { output } };
 }
 
 const receiptOf = (run: CellRun) => resultOf(run, { paid: CENTS, by: run.id });

@@ -20,6 +20,7 @@ import { EDITED } from '../lifecycle/release.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import {
   type CallEnd,
+  type CallEvent,
   HANDLER,
   type HandlersContext,
   handlersContextOf,
@@ -100,7 +101,13 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   const result = first!.params as MutationEnd;
   const end: CallEnd = { output: result.returned?.output, error: result.error };
   const sent = awaitsHandler(definition, message) ? undefined : sentCall(turn, given.record);
-  const { type, call } = (sent ?? message).event as RunningCall;
+  const { type, call, input } = (sent ?? message).event as CallEvent;
+  const code = definition.handlers!.mutations.get(type)!;
+  turn.host.world.onMutation?.({
+    object: given.record.object,
+    handler: { name: type, code, lacksInput: code.length > 1 && input === undefined },
+    result: result.error ? { error: result.thrown } : result.returned,
+  });
   let record = withoutCallsOf(
     given.record,
     result.returned?.timers?.map(({ id }) => id),

@@ -12,14 +12,17 @@ export const MUTATION_ENDED = 'troupe.mutationEnded';
 
 const NO_TIMERS = new Map<string, number>();
 
-export function withMutations(steps: Steps, machine: Steps, { mutations }: HandlersDefinition): Steps {
+export function withMutations(
+  steps: Steps,
+  machine: Steps,
+  { mutations, mutate }: HandlersDefinition,
+): Steps {
   return {
     start: steps.start.bind(steps),
     handles: steps.handles.bind(steps),
     resume: steps.resume.bind(steps),
     step(state, event, nowMs, origin) {
-      const mutate = mutations.get(event.type);
-      if (!mutate || state.value !== IDLE || state.machine?.status || !origin?.actor)
+      if (!mutations.has(event.type) || state.value !== IDLE || state.machine?.status || !origin?.actor)
         return steps.step(state, event, nowMs, origin);
       const { id, context } = state;
       const end = mutate({

@@ -21,7 +21,9 @@ export interface HandlersDefinition {
   /** Of the handlers and the mutations. */
   readonly names: ReadonlySet<string>;
   /** @internal */
-  readonly mutations: ReadonlyMap<string, (run: MutationRun) => MutationEnd>;
+  readonly mutations: ReadonlyMap<string, (...args: never) => unknown>;
+  /** @internal Runs the mutation that the event names. */
+  mutate(run: MutationRun): MutationEnd;
   /** The state of a new actor in its stored form, without fields that are undefined. */
   readonly initial: Readonly<Record<string, unknown>>;
 }

@@ -185,10 +185,13 @@ export function defineHandlers<
     ...{
       [HANDLERS]: {
         names: new Set(calls),
-        mutations: new Map(Object.keys(mutations).map((name) => [name, mutate])),
+        mutations: new Map(Object.entries(code.mutations)),
+        mutate,
         initial,
       },
     },
+    // The kernel adds `state` to the argument of their functions.
+    expireAfter: options.expireAfter as never,
     schedules: options.schedules as never,
     machine: handlersMachine(code, retry),
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),

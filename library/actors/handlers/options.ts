@@ -9,7 +9,7 @@ import {
   type RetryPolicy,
   toJson,
 } from '../../../actors/machines/index.ts';
-import { KIND_OPTIONS, type UserKindOptions } from '../../../actors/resources/index.ts';
+import { KIND_OPTIONS, type UserKindOptions, type UserState } from '../../../actors/resources/index.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -58,7 +58,6 @@ const SHARED = [
   'deadLetterRetention',
   'concurrency',
   'crashLimit',
-  'expireAfter',
   'upgrades',
   'subscribes',
   'publicProgress',
@@ -75,6 +74,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   inputs: mapOf(must('a Standard Schema', isStandardSchema)),
   log: KIND_OPTIONS.fields.log,
   publicLog: KIND_OPTIONS.fields.publicLog,
+  expireAfter: KIND_OPTIONS.fields.expireAfter,
   schedules: KIND_OPTIONS.fields.schedules,
   presence: KIND_OPTIONS.fields.presence,
   createOnMessage: ofType('boolean'),
@@ -123,6 +123,10 @@ export interface CommonOptions<
   readonly log?: Log<Entry>;
   /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
+  /** Deletes an actor this long after its last call or write (`idle`). It can be a function of `{ state, id }`. */
+  readonly expireAfter?: LifecycleOptions<
+    UserState<undefined, AnyStateMachine> & QueryContext<NoInfer<State>>
+  >['expireAfter'];
   /** By name, calls that every actor gets on a schedule. `cron` and `timeZone` can be functions of `{ state, id }`. */
   readonly schedules?: LifecycleOptions<
     QueryContext<NoInfer<State>>,

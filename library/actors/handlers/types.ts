@@ -94,9 +94,11 @@ export interface Timing<Own = None> {
 export interface Timers<Own = None> {
   /**
    * Methods that call a mutation or a handler of this actor at a date, or after a delay in milliseconds or such as
-   * `'30m'`. It replaces the timer of that name. `set<typeof Kind>` also checks the types of inputs without a schema.
+   * `'30m'`. It replaces the timer of that name.
    */
-  set<Kind = never>(name: string, when: number | string | Date): [Kind] extends [never] ? Own : Sends<Kind>;
+  set(name: string, when: number | string | Date): Own;
+  /** `set<typeof Kind>` also checks the types of inputs that have no schema. */
+  set<Kind>(name: string, when: number | string | Date): Sends<Kind>;
   /** Its call does not start, even if it is due already. It does nothing if there is no such timer. */
   cancel(name: string): void;
 }

@@ -141,8 +141,8 @@ async function effectOf(round: Round, { kind, id }: Call): Promise<Seen> {
 export const CALLERS: Record<Cell['caller'], Caller> = {
   library: { call: ({ client, kinds }, call) => libraryCall(client, kinds, call) },
   methods: {
-    call: ({ client, kinds }, { id, event, key: requestId, withinMs }) =>
-      seenOf(kinds.Wallet.of(client, id)[event.type](event.input, { requestId, withinMs })),
+    call: ({ client, kinds }, { kind, id, event, key: requestId, withinMs }) =>
+      seenOf(kinds[kind].of(client, id)[event.type](event.input, { requestId, withinMs })),
     translate: (outcome) => (outcome.code ? outcome : { result: outcome.result.output }),
   },
   'own replica': { call: async ({ owner }, call) => (await owner.run('call', call)) ?? UNKNOWN },

@@ -108,12 +108,34 @@ function walletOf({ replica, release, checkpoint }: Site) {
   });
 }
 
-export function kindsOf(site: Site): Record<'Bill' | 'Wallet', any> {
-  return { Bill: billOf(site), Wallet: walletOf(site) };
+function tillOf({ replica, release, checkpoint }: Site) {
+  return defineHandlers({
+    kind: 'Till',
+    requestIds,
+    state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
+    subscribes: subscribes('Till'),
+    inputs: { pay: z.object({ id: z.string(), cents: z.number().int(INVALID) }) },
+    queries: { where: () => replica },
+    mutations: {
+      open: () => replica,
+      like: () => 'liked',
+      statement: () => 'x'.repeat(9_000),
+      pay({ state, refuse }, payment) {
+        state.total += payment.cents;
+        void checkpoint(payment.id);
+        if (payment.cents < 0) refuse(REASON);
+        return { paid: charged(payment), by: payment.id };
+      },
+    },
+  });
+}
+
+export function kindsOf(site: Site): Record<Call['kind'], any> {
+  return { Bill: billOf(site), Wallet: walletOf(site), Till: tillOf(site) };
 }
 
 /** Its event is named after the kind to ask. Its reply is what `onDone` or `onError` got. */
-export function askerOf({ Bill, Wallet }: ReturnType<typeof kindsOf>): any {
+export function askerOf({ Bill, Wallet, Till }: ReturnType<typeof kindsOf>): any {
   const end = (seen: (event: any) => object) => ({
     target: 'done',
     actions: assign(({ event }) => seen(event)),
@@ -126,17 +148,20 @@ export function askerOf({ Bill, Wallet }: ReturnType<typeof kindsOf>): any {
       onError: end(({ error }) => ({ code: error.code, text: error.message })),
     },
   });
-  const machine = setup({ actors: { Bill: askActor(Bill), Wallet: askActor(Wallet) } }).createMachine({
+  const machine = setup({
+    actors: { Bill: askActor(Bill), Wallet: askActor(Wallet), Till: askActor(Till) },
+  }).createMachine({
     initial: 'idle',
     states: {
-      idle: { on: { Bill: 'bill', Wallet: 'wallet' } },
+      idle: { on: { Bill: 'bill', Wallet: 'wallet', Till: 'till' } },
       bill: asking('Bill'),
       wallet: asking('Wallet'),
+      till: asking('Till'),
       done: {},
     },
   } as any);
   const seen = ({ context }: any) => context;
-  return defineKind({ kind: 'Asker', machine, replies: { Bill: seen, Wallet: seen } } as any);
+  return defineKind({ kind: 'Asker', machine, replies: { Bill: seen, Wallet: seen, Till: seen } } as any);
 }
 
 /** Its handlers pass a payment on, and return what they saw. */

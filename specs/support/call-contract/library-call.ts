@@ -2,7 +2,7 @@
 import type { App } from 'troupe/actors';
 
 export interface Call {
-  readonly kind: 'Bill' | 'Wallet';
+  readonly kind: 'Bill' | 'Wallet' | 'Till';
   readonly id: string;
   readonly event: { readonly type: string; readonly input?: unknown; readonly call?: string };
   readonly key: string;

@@ -18,7 +18,7 @@ export const AXES = {
     'CLI',
     'stream',
   ],
-  sort: ['machine', 'machine with until', 'handlers', 'handlers with call'],
+  sort: ['machine', 'machine with until', 'mutations', 'handlers', 'handlers with call'],
   outcome: [
     'result',
     'refusal',
@@ -69,7 +69,7 @@ export const GAPS: readonly Gap[] = [
   },
   {
     caller: ['own replica'],
-    sort: ['machine'],
+    sort: ['machine', 'mutations'],
     outcome: ['timeout'],
     why: 'A step ends at once, and a reply inside one process cannot be lost.',
   },

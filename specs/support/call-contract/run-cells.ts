@@ -36,7 +36,7 @@ export class CellRun {
     this.round = round;
     this.cell = cell;
     this.script = script;
-    this.kind = cell.sort.startsWith('machine') ? 'Bill' : 'Wallet';
+    this.kind = cell.sort.startsWith('machine') ? 'Bill' : cell.sort === 'mutations' ? 'Till' : 'Wallet';
   }
 
   get caller() {
@@ -51,7 +51,7 @@ export class CellRun {
   get hasWork(): boolean {
     const { sort, outcome } = this.cell;
     if (this.kind === 'Wallet') return outcome !== 'invalid input';
-    return sort !== 'machine' && outcome !== 'refusal';
+    return sort === 'machine with until' && outcome !== 'refusal';
   }
 
   /** All requests of a cell have one key. */
@@ -70,7 +70,7 @@ export class CellRun {
       () => (this.#waitedMs = performance.now() - startedAt),
     );
     const { opened } = this.round.gate(this.id).reached;
-    if (this.kind === 'Wallet' && !this.hasWork) return;
+    if (this.cell.outcome === 'invalid input') return;
     await (givesUp(this) ? opened : Promise.race([answered, opened]));
   }
 
@@ -83,7 +83,7 @@ export class CellRun {
     if (this.hasWork && this.cell.outcome === 'deleted actor') return;
     this.finishWork();
     if (this.hasWork) await this.total();
-    else if (this.kind === 'Bill') await this.actor.ask({ type: 'where' });
+    else if (this.kind !== 'Wallet') await this.actor.ask({ type: 'where' });
   }
 
   async checkInFlight(): Promise<void> {

@@ -32,6 +32,7 @@ export const emptyModel = () => ({
     logged: [] as string[],
     saved: 0,
     rings: 0,
+    reminders: [] as string[],
     distantTimer: undefined as unknown,
   },
   /** What a restore takes back if the backup has the streams. */
@@ -500,6 +501,22 @@ export const DATA: Record<string, Data> = {
         const { epoch } = (await read('clusters._.dev')).object.spec;
         expect((await read('indexes._.checkpoint')).object.status.epoch).toBe(epoch?.revision ?? 0);
       });
+    },
+  },
+
+  "named timers and mutations' outcomes": {
+    async write({ service, model, number }) {
+      const requestId = `reminder-${number}`;
+      await service.call('Reminder', 'main', 'set', ALARM_MS, { requestId });
+      model.records.reminders.push(requestId);
+    },
+    async compare({ service, model: { records } }) {
+      const numbers = records.reminders.map((_, at) => at + 1);
+      for (const [at, requestId] of records.reminders.entries())
+        expect(await eventually(() => service.call('Reminder', 'main', 'set', ALARM_MS, { requestId }))).toBe(
+          at + 1,
+        );
+      await eventually(async () => expect(await service.call('Reminder', 'main', 'rung')).toEqual(numbers));
     },
   },
 

@@ -98,6 +98,22 @@ const Diary = defineHandlers({
   },
 });
 
+// The last release has neither mutations nor named timers, so the upgrade turns its handlers into mutations.
+const Reminder = defineHandlers({
+  kind: 'Reminder',
+  state: { set: 0, rung: [] },
+  requestIds: { retention: '24h' },
+  [require('./package.json').version.startsWith('0.5.') ? 'handlers' : 'mutations']: {
+    set({ state, id, timers, send }, delay) {
+      state.set += 1;
+      (timers?.set(`${state.set}`, delay) ?? send(Reminder, id, { delay })).ring(state.set);
+      return state.set;
+    },
+    ring: ({ state }, number) => void state.rung.push(number),
+  },
+  queries: { rung: ({ state }) => state.rung },
+});
+
 // The input of its invocation is nowhere else in its state.
 const Import = defineKind({
   kind: 'Import',
@@ -171,7 +187,7 @@ const Survey = defineHandlers({
   queries: { read: ({ state }) => state },
 });
 
-const kinds = { Survey, Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Till, Vault };
+const kinds = { Survey, Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Reminder, Till, Vault };
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),

@@ -63,7 +63,11 @@ export const Peer: any = defineKind({
 });
 const Tally = defineHandlers({
   kind: 'Tally',
-  state: { count: 0, text: '' },
+  state: { count: 0, text: '', marks: 0 },
+  mutations: {
+    mark: ({ state }) => (state.marks += 1),
+    markLater: ({ timers }) => timers.set('mark', 100).mark(),
+  },
   handlers: {
     add: async ({ state }) => (state.count += 1),
     poll: async ({ call }: any, ids: string[]) =>

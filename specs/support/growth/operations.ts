@@ -107,6 +107,15 @@ export const OPERATIONS: Record<string, Operation> = {
     grows: { ...RECORD, senders: ALL },
     run: async (app) => expect(await app.tally.poll(peersOf(app).fill('p0'))).toBe(app.sizes.senders),
   },
+  'call a mutation': { grows: RECORD, run: async (app) => expect(await app.tally.mark()).toBe(1) },
+  'fire a named timer': {
+    grows: RECORD,
+    async run({ tally, clock }) {
+      await tally.markLater();
+      await clock.sleep(500);
+      expect(await tally.mark()).toBe(3);
+    },
+  },
   query: { grows: RECORD, run: async (app) => expect(await app.tally.count()).toBe(app.sizes.age + 1) },
   'check health': { run: ({ replicas }) => replicas[0]!.replica.confirm() },
   'collect metrics': {

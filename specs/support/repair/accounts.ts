@@ -31,6 +31,8 @@ export const PLACES = {
   'last attempt': ['throw', 'hang'],
   'child machine': ['throw', 'hang'],
   effect: ALL,
+  mutation: VALUES,
+  'named timer': ['throw'],
   handler: ALL,
   'handler with retry': ['throw', 'hang'],
   'handler after a call': ['throw', 'hang'],
@@ -68,7 +70,9 @@ export function kindsOf(world: World, release: number) {
   });
   const Account: any = world.place.startsWith('handler')
     ? handlersOf(world, release, Fees)
-    : machineOf(world, release);
+    : ['mutation', 'named timer'].includes(world.place)
+      ? mutationsOf(world, release)
+      : machineOf(world, release);
   const pay = enqueueActions(({ enqueue, event }: any) => {
     for (const input of event.cents) enqueue.sendTo(actorOf(Account, event.to), { type: 'deposit', input });
   });
@@ -106,6 +110,20 @@ function handlersOf(world: World, release: number, Fees: any) {
       },
     },
   } as any);
+}
+
+function mutationsOf(world: World, release: number) {
+  const book = ({ state, id }: any, cents: number) => {
+    state.booked.push(cents);
+    state.note = run(world, world.place, id);
+  };
+  const bookLater = ({ timers }: any, cents: number) => timers.set(`${cents}`, 10).book(cents);
+  return defineHandlers({
+    kind: 'Account',
+    state: { booked: [], [`release${'I'.repeat(release)}`]: true },
+    subscribes: subscriptionsOf(world),
+    mutations: { book, deposit: world.place === 'mutation' ? book : bookLater },
+  });
 }
 
 function machineOf(world: World, release: number) {

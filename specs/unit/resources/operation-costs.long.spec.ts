@@ -10,6 +10,8 @@ const BUDGETS = {
   event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
   handler: { calls: 1_980, writes: 2, writtenBytes: 3_100, reads: 0, messages: 6 },
   busyHandler: { calls: 1_850, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 4.2 },
+  mutation: { calls: 780, writes: 1, writtenBytes: 980, reads: 0, messages: 4 },
+  busyMutation: { calls: 475, writes: 0.1, writtenBytes: 250, reads: 0, messages: 2.2 },
   saga: { calls: 6_450, writes: 5.1, reads: 1.1, messages: 18.5 },
   configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3.01, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
@@ -35,7 +37,7 @@ beforeAll(async () => {
 });
 
 test('the measured operations did their work', () => {
-  expect(costs.done).toEqual({ count: 201, tally: 402, running: 200, delivered: 20_000 });
+  expect(costs.done).toEqual({ count: 201, tally: 402, meter: 402, running: 200, delivered: 20_000 });
 });
 
 test.each(Object.entries(BUDGETS))('the operation %s stays within its budget', (operation, budget) => {

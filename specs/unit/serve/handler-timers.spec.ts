@@ -1,5 +1,5 @@
 // Named timers, schedules and `now` in mutations and handlers.
-import { defineHandlers, serve } from 'troupe/actors';
+import { defineHandlers, type MutationScope, serve } from 'troupe/actors';
 import { z } from 'zod';
 
 let open: () => void;
@@ -15,6 +15,7 @@ const Alarm = defineHandlers({
       state.rung.push([text, now]);
     },
     mutation: (scope, step: string) => void STEPS[step]!(scope),
+    annotated: ({ now }: MutationScope<object>) => now,
     typed({ timers }) {
       timers.set('a', '1s').handler('nothing');
       // @ts-expect-error: no such method

@@ -86,6 +86,20 @@ test.each([
   ]);
 });
 
+test('a bulk operation sends to a mutation, and the OpenAPI document has its input', async () => {
+  await using app = await serve({ kinds: [Till], logger });
+  await Till.of(app, 'a').add(1);
+  expect(await app.actors(Till, { all: true }).send({ type: 'add', input: 2 })).toMatchObject({
+    succeeded: 1,
+  });
+  expect(await Till.of(app, 'a').total()).toBe(3);
+  const response = await app.handler({ authorize: () => true })(
+    new Request('http://localhost/actors/openapi.json'),
+  );
+  const { oneOf } = ((await response.json()) as any).components.schemas.TillEvent;
+  expect(oneOf.find(({ title }: any) => title === 'add').properties.input.type).toBe('integer');
+});
+
 test('a definition is refused with what to write', () => {
   const base = { kind: 'Bad', state: { count: 0 } };
   // @ts-expect-error: its result is a promise
