@@ -26,7 +26,8 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['README.md', ['paid']],
   ['README.md', ['70'], 1],
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
-  ['docs/guides/handlers.md', ['shipped 1200'], 1],
+  ['docs/guides/handlers.md', ['12 invoices'], 1],
+  ['docs/guides/handlers.md', ['shipped 1200'], 2],
   ['docs/guides/actor-logs.md', ['1 Ada Hello']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
@@ -84,7 +85,7 @@ test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
     expect(programs).toHaveLength(
-      { 'docs/guides/embedding.md': 8, 'README.md': 2, 'docs/guides/handlers.md': 2 }[document] ?? 1,
+      { 'docs/guides/embedding.md': 8, 'README.md': 2, 'docs/guides/handlers.md': 3 }[document] ?? 1,
     );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
