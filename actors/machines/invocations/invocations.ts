@@ -17,8 +17,10 @@ import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts'
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
-import { isPromiseLogic, LiveActor } from './live-actor.ts';
+import { Ending } from './ending.ts';
+import { LiveActor } from './live-actor.ts';
 import type { Permit } from './permits.ts';
+import { isPromiseLogic } from './plain-promise.ts';
 import { Reports } from './reports.ts';
 import { type Hold, Starts } from './starts.ts';
 import { hasTimeLimit, traceOfWork, type WorkName, workNameOf } from './work.ts';
@@ -44,9 +46,11 @@ interface Run {
   /** The parent of its messages and of its result. */
   traceparent?: string;
   allowMove?: () => void;
-  readonly abort: AbortController;
+  /** Created on first use, with the controller of its signal. */
+  scope?: EffectScope;
+  abort?: AbortController;
   /** Aborted when it has a result or is stopped. */
-  readonly ended: AbortController;
+  readonly ended: Ending;
   /** Undefined once it has started. */
   earlyEvents: AnyEventObject[] | undefined;
   /** Ends the time in which a handover of the shard waits for this invocation. */
@@ -187,7 +191,7 @@ export class Invocations implements StepRuntime {
     const { machine, quarantine } = this.current.record.actor;
     const stored = machine?.actors?.[ref];
     if (this.isClosed || quarantine || !stored?.isInvocation || this.runs.has(ref)) return;
-    const ended = new AbortController();
+    const ended = new Ending();
     const run: Run = {
       id: stored.id,
       ref,
@@ -195,7 +199,6 @@ export class Invocations implements StepRuntime {
       logic: this.logicOf(ref),
       started: this.current,
       requestedAt: this.host.world.clock.monotonic(),
-      abort: new AbortController(),
       ended,
       earlyEvents: [],
       hasResult: false,
@@ -209,7 +212,7 @@ export class Invocations implements StepRuntime {
       onHeld: (hold) => {
         run.hold = hold;
       },
-      ended: ended.signal,
+      ended,
       mayRun: () => !this.host.departures.isActive || this.mayRunBeforeMove(run),
       run: (permit) => {
         // It can start before `request` returns.
@@ -258,7 +261,9 @@ export class Invocations implements StepRuntime {
       run.allowMove = this.host.departures.begin(this.owner.actor.id, run.work.name);
     if (this.host.world.tracer) this.startSpan(run);
     const actor = new LiveActor(run.ref, {
-      scope: this.owner.effects.scope(run.started, run.traceparent, run.abort.signal),
+      world: this.host.world,
+      record: run.started.record,
+      scope: () => this.scopeOf(run),
       stored: () => this.current.record.actor.machine,
       // A callback keeps its permit, since it has other work while it waits.
       waiter: run.logic === 'promise' ? permit : undefined,
@@ -278,15 +283,23 @@ export class Invocations implements StepRuntime {
     for (const event of events) this.forward(run.ref, event);
   }
 
+  private scopeOf(run: Run): EffectScope {
+    if (run.scope) return run.scope;
+    run.abort = new AbortController();
+    if (this.runs.get(run.ref) !== run) run.abort.abort(ABORTED);
+    run.scope = this.owner.effects.scope(run.started, run.traceparent, run.abort.signal);
+    return run.scope;
+  }
+
   /** A callback may never end, and an `askActor` waits in the outbox, which reports its own delay. */
   private watchForHang({ ref, logic, work, ended }: Run): void {
     const { definition, stuck } = this.owner;
-    if (logic !== 'promise' || ended.signal.aborted) return;
+    if (logic !== 'promise' || ended.aborted) return;
     const timer = this.host.world.clock.after(STUCK_AFTER_MS, () => {
       if (orElse(true, () => hasTimeLimit(this.current.record, ref, definition))) return;
       stuck.mark({ type: 'invocation', ref }, noResultOf(work.name));
     });
-    ended.signal.addEventListener('abort', () => timer.cancel());
+    ended.addEventListener('abort', () => timer.cancel());
   }
 
   /** Offers a waiting result again now. Without one, or with `runsAgain`, the invocation restarts with its key. */
@@ -310,15 +323,15 @@ export class Invocations implements StepRuntime {
   }
 
   private end(run: Run): void {
-    if (run.ended.signal.aborted) return;
+    if (run.ended.aborted) return;
     run.span?.end();
     run.allowMove?.();
-    run.ended.abort(ABORTED);
+    run.ended.abort();
   }
 
   failed(ref: Ref, error: unknown): void {
     const run = this.runs.get(ref);
-    if (!run || run.ended.signal.aborted || error instanceof Refusal) return;
+    if (!run || run.ended.aborted || error instanceof Refusal) return;
     // The refusal of the actor that was asked is its answer.
     if (run.logic === 'ask' && error instanceof TroupeError && error.details.refused) return;
     const type = this.owner.definition.handlers ? 'handler' : 'invocation';
@@ -333,7 +346,7 @@ export class Invocations implements StepRuntime {
     if (!run) return;
     this.runs.delete(ref);
     run.actor?.stop();
-    run.abort.abort(ABORTED);
+    run.abort?.abort(ABORTED);
     this.end(run);
     run.allowHandover?.();
   }

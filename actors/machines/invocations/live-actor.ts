@@ -1,27 +1,31 @@
 // Runs one promise, callback or observable as an xstate actor of its own. Its parent, and every other actor that it can
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
+// A plain promise gets its actor only if it uses it (plain-promise.ts).
 
-import {
-  type AnyActorLogic,
-  type AnyEventObject,
-  type AnyStateMachine,
-  createActor,
-  fromPromise,
-} from 'xstate';
+import { type AnyEventObject, type AnyStateMachine, createActor } from 'xstate';
+import type { World } from '../../../messaging/ports.ts';
+import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
 import { runAsWaiter, type Waiter } from '../../../messaging/system/waiter.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import type { Ref, StoredMachine } from '../../runtime/index.ts';
+import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
 import { idempotencyKeyOf } from '../xstate/causes.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { ASKING_LOGIC, isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
+import { isPlainPromise, isPromiseLogic, OWN_LOGIC, PlainPromise } from './plain-promise.ts';
 import { KEY_USERS } from './retry.ts';
 
-export interface LiveActorHost {
-  readonly scope: EffectScope;
+export interface InvocationStart {
+  readonly world: World;
+  /** The record that has started it. */
+  readonly record: ActorRecord;
+}
+
+export interface LiveActorHost extends InvocationStart {
+  scope(): EffectScope;
   readonly waiter: Waiter | undefined;
   /** The last committed state. */
   stored(): StoredMachine | undefined;
@@ -29,23 +33,29 @@ export interface LiveActorHost {
   report(report: Report): void;
 }
 
-const scopes = new WeakMap<object, EffectScope>();
-const workRefs = new WeakMap<object, Ref>();
+const bySelf = new WeakMap<object, { readonly host: LiveActorHost; readonly work: Ref }>();
 
 /** For the `self` of an invocation: its ref, or that of its retry machine. */
 export function refOfWork(self: object): Ref {
-  return workRefs.get(self)!;
+  return bySelf.get(self)!.work;
 }
 
 /** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
 export function scopeOfInvocation(self: object): EffectScope | undefined {
-  return scopes.get(self);
+  return bySelf.get(self)?.host.scope();
+}
+
+/** It costs less than the scope. Undefined outside Troupe. */
+export function startOfInvocation(self: object): InvocationStart | undefined {
+  return bySelf.get(self)?.host;
 }
 
 export class LiveActor {
   private readonly ref: Ref;
   private readonly host: LiveActorHost;
   private actor: XActor | undefined;
+  private promise: PlainPromise | undefined;
+  private isAsk = false;
 
   constructor(ref: Ref, host: LiveActorHost) {
     this.ref = ref;
@@ -59,35 +69,44 @@ export class LiveActor {
     const reader = host.read();
     const options = { id, input: fromJson(input, (ref) => this.handle(ref)) };
     const logic = reader.logicOf(from);
-    const actor = createActor(logic, options) as unknown as XActor;
-    this.actor = actor;
     // All attempts of `withRetry` share one idempotency key.
     const isAttempt = (reader.logicOf(parent) as AnyStateMachine).id === RETRY_MACHINE;
     const work = isAttempt ? parent : from;
-    actor.sessionId = this.sessionIdOf(work);
-    workRefs.set(actor, work);
-    actor[REF] = from;
-    actor._parent = this.handle(parent) as XActor;
-    scopes.set(actor, host.scope);
-    this.connect(actor);
+    const names = { sessionId: this.sessionIdOf(work), [REF]: from, _parent: this.handle(parent) };
+    const create = () => {
+      this.actor = Object.assign(createActor(logic, options) as unknown as XActor, names);
+      bySelf.set(this.actor, { host, work });
+      this.connect(this.actor);
+      return this.actor;
+    };
     const finish = (result: InvocationResult): void =>
       host.report(
         'output' in result
           ? { type: 'done', from, value: result.output }
           : { type: 'error', from, value: result.error },
       );
-    const { simulateInvocation, clock } = host.scope.world;
-    if (!simulateInvocation || !isPromiseLogic(logic) || ASKING_LOGIC.has(logic)) {
+    const { simulateInvocation, clock } = host.world;
+    this.isAsk = ASKING_LOGIC.has(logic);
+    const isSimulated = simulateInvocation && isPromiseLogic(logic) && !this.isAsk;
+    if (!isSimulated && isPlainPromise(logic)) {
+      const self = OWN_LOGIC.has(logic) ? names : undefined;
+      if (self) bySelf.set(self, { host, work });
+      this.promise = new PlainPromise(logic, options.input, self);
+      runAsWaiter(host.waiter, () => this.promise!.start(create, finish));
+      return;
+    }
+    const actor = create();
+    if (!isSimulated) {
       this.run(actor, finish);
       return;
     }
     const { src, id: workId } = host.stored()!.actors![work]!;
     simulateInvocation({
       name: isInline(src) ? workId : src,
-      object: host.scope.object,
+      object: host.record.object,
       key: actor.sessionId,
       input: JSON.stringify(input) ?? '',
-      signal: host.scope.signal,
+      signal: host.scope().signal,
       after: (ms, run) => clock.after(ms, run),
       start: (onResult) => this.run(actor, (result) => onResult(result, KEY_USERS.has(actor))),
       finish,
@@ -114,7 +133,9 @@ export class LiveActor {
 
   /** Aborts the signal of a promise, runs the cleanup of a callback, or unsubscribes from an observable. */
   stop(): void {
-    this.actor?._stop();
+    // The step that applies the reply of an `askActor` stops it, and no code reads the reason.
+    if (this.promise) this.promise.stop(this.isAsk ? ABORTED : undefined);
+    else this.actor?._stop();
   }
 
   private connect(actor: XActor): void {
@@ -136,12 +157,16 @@ export class LiveActor {
   }
 
   private sessionIdOf(ref: Ref): string {
-    return idempotencyKeyOf(this.host.scope.uid, { ref, cause: this.host.stored()?.actors?.[ref]?.cause });
+    return idempotencyKeyOf(this.host.record.object.metadata.uid ?? '', {
+      ref,
+      cause: this.host.stored()?.actors?.[ref]?.cause,
+    });
   }
 
   private handle(ref: Ref): object {
     const id =
-      this.host.stored()?.actors?.[ref]?.id ?? idOf({ metadata: { name: this.host.scope.self.name } });
+      this.host.stored()?.actors?.[ref]?.id ??
+      idOf({ metadata: { name: this.host.record.object.metadata.name } });
     const unsupported = () => {
       throw new Error(`an invocation cannot subscribe to the stored actor "${id}"; send it events instead`);
     };
@@ -155,11 +180,4 @@ export class LiveActor {
       on: unsupported,
     };
   }
-}
-
-const PROMISE_LOGIC = String(fromPromise(async () => {}).start);
-
-/** xstate does not mark the kinds of logic, but each has its own functions. */
-export function isPromiseLogic(logic: AnyActorLogic): boolean {
-  return String(logic.start) === PROMISE_LOGIC;
 }

@@ -12,6 +12,7 @@
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import type { Waiter } from '../../../messaging/system/waiter.ts';
 import type { InvocationLimits } from '../definition/invocation-limits.ts';
+import type { EndSignal } from './ending.ts';
 import { type Claim, Limit, type LimitHost } from './limit.ts';
 import { WatchedPromise } from './watched-promise.ts';
 
@@ -40,7 +41,7 @@ export interface PermitOwner extends Claim {
   readonly releaseWhileWaiting: boolean;
   readonly clock: Pick<Clock, 'after'>;
   /** Aborted when the invocation has a result or is stopped. */
-  readonly ended: AbortSignal;
+  readonly ended: EndSignal;
   /** It has its answers, and finds no free permit. */
   onQueued(): void;
   /** It continues after `onQueued`. */

@@ -12,6 +12,7 @@ import type { DurableOwner, MachineHost } from '../definition/definition.ts';
 import type { RunningCall } from '../record/stored-call.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import type { Report } from '../xstate/protocol.ts';
+import type { EndSignal } from './ending.ts';
 import type { LimitHost } from './limit.ts';
 import { Permit, Permits } from './permits.ts';
 import { ATTEMPT_TIMEOUT, policyOf, QUEUED, STARTED } from './retry.ts';
@@ -48,7 +49,7 @@ export interface Start {
   /** Set for a handler. */
   readonly call: RunningCall | undefined;
   /** Aborted when the invocation has a result or is stopped. */
-  readonly ended: AbortSignal;
+  readonly ended: EndSignal;
   /** False while it is left for the next owner of its shard. */
   mayRun(): boolean;
   onHeld(hold: Hold): void;

@@ -13,12 +13,14 @@ import {
   IDLE,
   invocationOf,
   messagesOfInvocation,
+  OWN_LOGIC,
   RETURNED,
   Refusal,
   type RetryPolicy,
   type Returned,
   RUNNING,
   scopeOfInvocation,
+  startOfInvocation,
   stepTime,
   withNewFields,
   withRetry,
@@ -44,7 +46,9 @@ type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
-  return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
+  return fromPromise<Returned, Run>(async (args) => {
+    const { input, self } = args;
+    const world = startOfInvocation(self)?.world;
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
@@ -52,17 +56,20 @@ function handlerLogic(code: KindCode) {
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const stored = contextOf(actor, self);
     const state = structuredClone(withNewFields(stored, initial));
-    const others = new OtherActors(() => messagesOfInvocation(self, signal));
+    const others = new OtherActors(() => messagesOfInvocation(self, args.signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
     const progress = (name: string) => progressOf(self, name);
-    const now = scopeOfInvocation(self)?.world.clock.now() ?? stepTime();
+    const now = world?.clock.now() ?? stepTime();
     const timed = namedTimers(code.kind(), now);
     const context = Object.freeze({
       state,
       id: actor.id,
       caller: stored.running?.caller,
-      signal,
+      // It is created on first use.
+      get signal() {
+        return args.signal;
+      },
       call,
       send,
       log,
@@ -74,7 +81,7 @@ function handlerLogic(code: KindCode) {
     });
     const run = handlers[event.type]!;
     const scope = context as HandlerScope<never> & Refusing & Timing;
-    const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
+    const notes = world?.simulateInvocation && WORK_NOTES.get(scopeOfInvocation(self)!.signal);
     const output = await (notes
       ? runObserved(handlers, scope, event, notes)
       : run.call(handlers, scope, event.input as never));
@@ -93,6 +100,7 @@ function handlerLogic(code: KindCode) {
 export function handlersMachine(code: KindCode, retry?: RetryPolicy): AnyStateMachine {
   const { initial, handlers, mutations } = code;
   const handler = handlerLogic(code);
+  OWN_LOGIC.add(handler);
   const on = (functions: object, transition: object) =>
     Object.fromEntries(Object.keys(functions).map((name) => [name, transition]));
   return setup({
@@ -129,7 +137,7 @@ export function handlersMachine(code: KindCode, retry?: RetryPolicy): AnyStateMa
 
 /** The stored context costs less than a snapshot, which has to restore the machine. */
 function contextOf(actor: AnyActorRef, self: object): HandlersContext {
-  const stored = scopeOfInvocation(self)?.storedContext as HandlersContext | undefined;
+  const stored = startOfInvocation(self)?.record.actor.context as HandlersContext | undefined;
   return stored
     ? { ...stored, state: fromJson(stored.state, () => {}) as object }
     : actor.getSnapshot().context;
