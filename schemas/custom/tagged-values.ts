@@ -6,6 +6,9 @@
 /** The field that names the type of a tagged value. */
 export const TAG = '$troupe';
 
+/** A deeper value may be circular. */
+const MAX_COPIED_DEPTH = 16;
+
 type Fields = Readonly<Record<string, unknown>>;
 type Convert = (value: unknown, index: number, part?: 0 | 1) => unknown;
 
@@ -119,12 +122,37 @@ export function taggedText(value: unknown): string {
 
 /** A copy as JSON, with tagged forms. */
 export function taggedJson<T>(value: T): T {
-  return parsed(taggedText(value));
+  return copyIfJson(value) ?? parsed(taggedText(value));
 }
 
 /** A copy as JSON, with plain forms. A value that has `toJSON`, as a Date and a Buffer do, keeps that form. */
 export function plainJson<T>(value: T): T {
-  return parsed(JSON.stringify(value, (_, json) => plainOf(tagged(json), json)));
+  return copyIfJson(value) ?? parsed(JSON.stringify(value, (_, json) => plainOf(tagged(json), json)));
+}
+
+/** A copy without the detour through text. Undefined if JSON would do more than omit undefined fields. */
+function copyIfJson<T>(value: T, depth = 0): T | undefined {
+  if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
+  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0) ? value : undefined;
+  if (typeof value !== 'object' || depth > MAX_COPIED_DEPTH || 'toJSON' in value) return undefined;
+  if (Array.isArray(value)) {
+    const items: unknown[] = [];
+    for (const item of value) {
+      items.push(copyIfJson(item, depth + 1));
+      if (items.at(-1) === undefined) return undefined;
+    }
+    return items as T;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return undefined;
+  const fields: Record<string, unknown> = {};
+  for (const key of Object.keys(value)) {
+    const inner = (value as Fields)[key];
+    if (inner === undefined) continue;
+    const copy = copyIfJson(inner, depth + 1);
+    if (copy === undefined || key === '__proto__') return undefined;
+    fields[key] = copy;
+  }
+  return fields as T;
 }
 
 function plainOf(form: Fields | undefined, otherwise: unknown): unknown {

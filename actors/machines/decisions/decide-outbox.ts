@@ -9,6 +9,7 @@ import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
   type ActorRecord,
+  ANNOUNCE,
   DELETE,
   type Decision,
   isPending,
@@ -41,8 +42,9 @@ import { releasesIn } from '../releases/kind-releases.ts';
 import { matchEffects } from '../upgrades/match-effects.ts';
 import { outlinesOf } from '../upgrades/outline.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';
-import { localEffect, RESTORE_RUNS, type RestoredRuns, SEND } from '../xstate/protocol.ts';
+import { LOCAL, localEffect, RESTORE_RUNS, type RestoredRuns, SEND } from '../xstate/protocol.ts';
 import { withSlots } from '../xstate/slots.ts';
+import type { Effect } from '../xstate/step.ts';
 import { noChange, storing } from './decide.ts';
 import { resultOfAsk } from './decide-asks.ts';
 import { traceOfStep } from './decide-work.ts';
@@ -71,6 +73,7 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
   const { record, effects } = decision;
   let outbox = outboxOf(turn.before);
   if (!record || (effects.length === 0 && !outbox) || message.event.type === PROGRESS) return decision;
+  if (!outbox && !turn.memory.heldCalls && effects.every(needsNoOutbox)) return decision;
   if (
     message.event.type === UPGRADE &&
     (outbox?.slots || effects.some(({ type }) => type === RESUME_EFFECTS))
@@ -82,6 +85,10 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
     outbox = { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots, calls };
   }
   return withSends(decision, outbox, headroomFor(turn), turn, traceOfStep(turn, record));
+}
+
+function needsNoOutbox({ type, state }: Effect): boolean {
+  return (type === LOCAL || type === ANNOUNCE) && state === undefined;
 }
 
 function upgradedOutbox(

@@ -16,6 +16,7 @@ export function slotsAfter(
   effects: readonly Effect[],
   applied: string,
 ): StoredOutbox['slots'] {
+  if (!before && !effects.some(({ slot }) => slot)) return undefined;
   const left = effects.flatMap(({ exits }) => (exits === undefined ? [] : digestOf(exits)));
   const slots = Object.entries(before ?? {}).filter(
     ([slot]) => !left.some((state) => slot.startsWith(state)),

@@ -29,8 +29,9 @@ export function sharedFormOf(
   objectBytes: number,
   keepsContext = false,
 ): SharedForm | undefined {
-  if (objectBytes < SHARING_LIMITS.minBytes && !actor.machine?.actors && !actor.outgoing?.calls)
-    return undefined;
+  const isSmall =
+    objectBytes < SHARING_LIMITS.minBytes && !(actor.machine?.actors && isLarge(actor.machine.actors));
+  if (isSmall && !('inputs' in actor)) return undefined;
   const sharing = new Sharing();
   for (const part of ['status', 'spec'] as const) sharing.offer(object[part], ['object', part]);
   const context = keepsContext ? actor.context : sharing.without(actor.context, ['actor', 'context']);

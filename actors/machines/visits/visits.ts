@@ -14,7 +14,8 @@ type Options = ActorMessage['options'];
 const MAX_STATES_SHOWN = 50;
 
 function awaitedStates(options: Options): string[] {
-  return [options?.until ?? []].flat().map(String);
+  const until = options?.until ?? [];
+  return Array.isArray(until) ? until.map(String) : [String(until)];
 }
 
 const pathsByMachine = new WeakMap<object, readonly string[]>();
@@ -43,13 +44,16 @@ export function checkUntil({ kind, machine }: DurableDefinition, options: Option
 
 /** The counts after a step. The states in the option `until` are counted from this step on. */
 export function visitsAfter(step: Step, before: ActorRecord | undefined, options: Options) {
-  const counted = new Map(Object.entries(before?.actor.visits ?? {}));
-  for (const path of awaitedStates(options)) if (!counted.has(path)) counted.set(path, { count: 0 });
-  const values = [...(step.microsteps ?? []), step.value];
-  const entries = [...counted].map(([path, { count }]): [string, Visits] => [
-    path,
-    values.some((value) => isInState(value, path)) ? { count: count + 1, isLatest: true } : { count },
-  ]);
+  const counted = before?.actor.visits ?? {};
+  const entries = Object.entries<Visits>(counted);
+  for (const path of awaitedStates(options))
+    if (!Object.hasOwn(counted, path)) entries.push([path, { count: 0 }]);
+  for (const entry of entries) {
+    const [path, { count }] = entry;
+    let isVisit = isInState(step.value, path);
+    for (const value of step.microsteps ?? []) isVisit ||= value !== step.value && isInState(value, path);
+    entry[1] = isVisit ? { count: count + 1, isLatest: true } : { count };
+  }
   return Object.fromEntries(entries);
 }
 

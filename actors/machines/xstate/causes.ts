@@ -66,7 +66,8 @@ export function idempotencyKeyOf(uid: string, { ref, cause }: ChildName): string
 }
 
 function uuidOf(text: string): string {
-  return sha256(text).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5');
+  const hex = sha256(text);
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(12, 15)}-8${hex.slice(15, 18)}-${hex.slice(18, 30)}`;
 }
 
 export interface ChildName {

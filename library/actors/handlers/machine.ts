@@ -28,6 +28,7 @@ import {
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
 import { OtherActors } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
@@ -55,7 +56,7 @@ function handlerLogic(code: KindCode) {
     if (!Object.hasOwn(handlers, event.type))
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const stored = contextOf(actor, self);
-    const state = structuredClone(withNewFields(stored, initial));
+    const state = copyOfState(stored, initial);
     const others = new OtherActors(() => messagesOfInvocation(self, args.signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
@@ -140,7 +141,13 @@ function contextOf(actor: AnyActorRef, self: object): HandlersContext {
   const stored = startOfInvocation(self)?.record.actor.context as HandlersContext | undefined;
   return stored
     ? { ...stored, state: fromJson(stored.state, () => {}) as object }
-    : actor.getSnapshot().context;
+    : structuredClone(actor.getSnapshot().context);
+}
+
+function copyOfState(context: HandlersContext, initial: object): object {
+  const state = withNewFields(context, initial);
+  // `contextOf` has copied it, but not the initial values. A clone also changes some classes, such as Buffer.
+  return state === context.state && isOrdinary(state) ? state : structuredClone(state);
 }
 
 function policyOf(retry: RetryPolicy): RetryPolicy {
