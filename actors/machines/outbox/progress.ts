@@ -18,6 +18,7 @@ import { isRunActive } from './runs.ts';
 
 /** Room in a NATS message for headers and for the smallest outcome table. */
 const RESERVE_BYTES = 64 * 1024;
+const MEASURED_APART = { messages: undefined, unreleased: undefined, calls: undefined };
 
 export interface RecordLimits {
   /** The size up to which calls may grow the record. */
@@ -144,8 +145,7 @@ function withCalls(
     size ??= new OutboxSize(outbox);
     size.add(numbered);
     if (!size.fits(ACTOR_HEADROOM)) return undefined;
-    roomBytes ??=
-      maxRecordBytes - bytesOf(withOutbox(record, { sequence, slots: outbox?.slots, log: outbox?.log }));
+    roomBytes ??= maxRecordBytes - bytesOf(withOutbox(record, { ...outbox, sequence, ...MEASURED_APART }));
     if (size.bytes + draft.bytes > roomBytes) {
       size = undefined;
       return messages.length > 0 ? undefined : 'tooLarge';
