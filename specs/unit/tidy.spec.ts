@@ -143,6 +143,8 @@ const MESSAGE_READERS = [
   'lab/explore/bare-events.ts',
   'lab/explore/clients.ts',
 
+  // A receiver of 0.5.0 gives no details for a message that a later one has overtaken.
+  'actors/runtime/ledger/deliveries.ts',
   // nats-server and its client
   'messaging/nats/',
   'daemon/members/replica-guard.ts',
