@@ -1,7 +1,7 @@
 // A page gets no snapshot that equals the last one.
 import { defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
 import { remoteActor, remoteLog } from 'troupe/browser';
-import { assign, createMachine } from 'xstate';
+import { assign, setup } from 'xstate';
 import { eventually, follow, siteOf, unfollowAll } from './site.ts';
 
 const Beats = defineLog<string>();
@@ -11,7 +11,7 @@ const Pulse = defineKind({
   publicLog: (entry) => (entry === 'beat' ? undefined : entry),
   publicProgress: true,
   publicContext: ({ context }) => ({ posts: context.posts }),
-  machine: createMachine({
+  machine: setup({ types: { context: {} as { posts: number } } }).createMachine({
     context: { posts: 0 },
     on: {
       beat: { actions: Beats.append('beat') },
