@@ -27,15 +27,23 @@ const UP = `TMPDIR=$PWD troupe lab up --nodes 1 --image busybox ${LAB}`;
 
 jest.setTimeout(300_000);
 let computer: IsolatedMachine;
+/** The computer starts with copies of other specs' mounts, which go when those specs remove their mount points. */
+let ofOtherSpecs: string[] = [];
+const mounts = async () =>
+  (await computer.run('cat /proc/self/mountinfo'))
+    .split('\n')
+    .filter((line) => !ofOtherSpecs.includes(line))
+    .join('\n');
 beforeAll(async () => {
   computer = await startIsolatedMachine();
+  ofOtherSpecs = (await mounts()).split('\n').filter((line) => / \/(run|tmp|var)\//.test(line));
   await computer.run(MOUNT_ALL, `${SYSTEMD_MOUNTS.join('\n')}\n`);
 });
 afterEach(() => computer?.run(`troupe lab down ${LAB}`));
 afterAll(() => computer?.remove());
 
 test('a lab runs a pod despite hidden and stacked mounts, and leaves the mounts unchanged', async () => {
-  const before = await computer.run('cat /proc/self/mountinfo');
+  const before = await mounts();
   expect(before).toMatch(/ \/sys\/(kernel|fs\/bpf)\S* .* shared:/);
   await computer.run(UP);
   const pod = `{ apiVersion: v1, kind: Pod, metadata: { name: hello }, spec: { restartPolicy: Never,
@@ -45,7 +53,7 @@ test('a lab runs a pod despite hidden and stacked mounts, and leaves the mounts 
     'started',
   );
   await computer.run(`troupe lab down ${LAB}`);
-  expect(await computer.run('cat /proc/self/mountinfo')).toBe(before);
+  expect(await mounts()).toBe(before);
 });
 
 test('a failed start names the process, shows its last lines and keeps the logs', async () => {
