@@ -18,29 +18,14 @@ const LIMIT_ERROR = /^(-ERR ')(maximum )/im;
 const AS_AUTHORIZATION = 'Authorization Violation: ';
 
 /** Like the NATS client's own `connect`, with the same options, but using this transport. */
-export async function connect(options: ConnectionOptions): Promise<NatsConnection> {
+export function connect(options: ConnectionOptions): Promise<NatsConnection> {
   setTransportFactory({ factory: newTransport, dnsResolveFn: nodeResolveHost });
-  const connection = await NatsConnectionImpl.connect(options);
-  poolCommands(connection);
-  return connection;
+  return NatsConnectionImpl.connect(options);
 }
 
 /** The private fields in which the NATS client buffers what is published. */
 interface BufferingConnection {
-  readonly protocol?: {
-    sendCommand?(line: string | Uint8Array, ...payloads: Uint8Array[]): void;
-    flushPending(): void;
-    readonly transport?: { readonly socket?: Socket };
-  };
-}
-
-/** The client would allocate memory outside the heap for the first line of each message. */
-function poolCommands(connection: NatsConnection): void {
-  const { protocol } = connection as unknown as BufferingConnection;
-  const send = protocol?.sendCommand?.bind(protocol);
-  if (!protocol || !send) return;
-  protocol.sendCommand = (line, ...payloads) =>
-    send(typeof line === 'string' ? Buffer.from(line) : line, ...payloads);
+  readonly protocol?: { flushPending(): void; readonly transport?: { readonly socket?: Socket } };
 }
 
 /** Writes what was published to the socket now, instead of at the end of the turn. */
