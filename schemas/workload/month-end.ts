@@ -1,5 +1,5 @@
-// Adds the end of a month to the schedules of users' kinds. In the day field, `L` is the last day, and `30L` is the 30th
-// or the last day of a shorter month. A CronJob has neither, as in Kubernetes. Pure.
+// Adds the end of a month to the schedules of users' kinds. In the day field, `L` is the last day, and `30L` is
+// the 30th or the last day of a shorter month. A CronJob has neither, as in Kubernetes. Pure.
 import { parseSchedule } from './cron-grammar.ts';
 import { nextTime, type Schedule } from './schedule.ts';
 

@@ -75,6 +75,7 @@ const USED_BY_ACTORS = [
   'daemon/nats-server/durable-file.ts',
   // Schedules, and the client's rollouts
   'schemas/workload/cron-grammar.ts',
+  'schemas/workload/month-end.ts',
   'schemas/workload/schedule.ts',
   'schemas/workload/well-known-keys.ts',
 ];

@@ -1,4 +1,4 @@
-// `timers` in the scope of a handler or a mutation. It belongs to one run, and its changes are committed with the result.
+// `timers` in the scope of a handler or a mutation. Its changes are committed with the result of that run.
 import { isDate } from 'node:util/types';
 import {
   fromJson,
@@ -36,7 +36,7 @@ export function namedTimers(
       throw new TroupeError('TOO_LARGE', `one call may set or cancel at most ${MAX_CHANGES} timers`);
     changes.set(name, timer && { id: NAMED_TIMER + name, ...timer });
   };
-  const set: Timers['set'] = (name, when) => {
+  const set = (name: string, when: unknown): never => {
     const time = timeOf(when, nowMs);
     change(name, undefined);
     return methods((type, [input]) => {
