@@ -74,7 +74,7 @@ export class Channels {
         join,
         takesPatches,
       });
-      return inTime(channel.open(records(), topic.after));
+      return inTime(channel.open(records(), topic.after, this.#services.firstRead));
     });
   }
 

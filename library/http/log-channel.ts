@@ -106,7 +106,7 @@ export class LogChannel implements Channel {
   /** Errors: those of `readPublicLog`; `GONE` for a position beyond the end. */
   async open(tails: SharedSources<LogTail>, query: LogQuery): Promise<Channel> {
     const { signal, wake, end } = this.#outlet;
-    await this.#read(query);
+    this.#show(query, await this.#services.firstRead(this.#target, query, () => this.#read(query)));
     this.#tail = tails.use(this.#target, signal, () => (this.#tail.hasEnded ? end() : wake()));
     return this;
   }
@@ -134,11 +134,15 @@ export class LogChannel implements Channel {
     this.#isReading = true;
     // A page resumes right after a deletion, so it was authorized before the ID had its next owner.
     if (uid !== this.#position.uid && !(await this.#isAllowed())) return this.#outlet.end();
-    await this.#read({ after: this.#position.through, uid });
+    const query = { after: this.#position.through, uid };
+    this.#show(query, await this.#read(query));
   }
 
-  async #read(query: LogQuery): Promise<void> {
-    const stored = await readForward(query, (one) => storedRange(this.#services, this.#target, one));
+  #read(query: LogQuery): Promise<LogRange> {
+    return readForward(query, (one) => storedRange(this.#services, this.#target, one));
+  }
+
+  #show(query: LogQuery, stored: LogRange): void {
     const range = publicRange(this.#target, stored);
     if (range.last < (range.droppedAfter ?? query.after ?? 0))
       throw new TroupeError('GONE', `the log ends at ${range.last}`);

@@ -1,12 +1,15 @@
 // What a handler gets from its app, and the services that its routes share.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
+import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Tracing } from '../tracing.ts';
 import type { Settings } from './options.ts';
 import { type RecordSource, Records } from './records.ts';
 import { isPrivate } from './responses.ts';
+import { SharedReads } from './shared-reads.ts';
+import type { Target } from './snapshots.ts';
 
 export interface HandlerParts {
   readonly client: Client;
@@ -33,6 +36,8 @@ export interface Services extends HandlerParts {
   readonly records: () => Records;
   /** Logs the causes that a response does not show. A wait that ends without its state is not a failure. */
   readonly logFailure: (error: unknown) => void;
+  /** The read with which a stream starts. Streams of one actor with the same `query` may share it. */
+  readonly firstRead: <T>(target: Target, query: unknown, read: () => Promise<T>) => Promise<T>;
   /** Counts `work` as a request in progress. Errors: `TOO_MANY_REQUESTS`, `UNAVAILABLE`. */
   readonly counted: <T>(work: () => Promise<T>) => Promise<T>;
 }
@@ -41,6 +46,7 @@ const recordsByView = new WeakMap<object, Records>();
 
 export function servicesOf(parts: HandlerParts, settings: Settings): Services {
   const closed = parts.client.raw.requester.signal;
+  const reads = new SharedReads(parts.clock);
   let requests = 0;
   return {
     ...parts,
@@ -56,6 +62,8 @@ export function servicesOf(parts: HandlerParts, settings: Settings): Services {
       if (isKnown && (!isPrivate(error.code) || error.details.applied || closed.aborted)) return;
       parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', { message: String(error) });
     },
+    firstRead: ({ definition, id }, query, read) =>
+      definition.presence ? parts.inTime(reads.read(JSON.stringify([keyOf(id), query]), read)) : read(),
     async counted(work) {
       if (closed.aborted) throw new TroupeError('UNAVAILABLE', 'the app is closed');
       if (requests >= settings.limits.requests)

@@ -6,6 +6,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import type { ProgressUpdate } from '../../schemas/custom/page-protocol.ts';
 import type { ProgressReader, ProgressText } from '../progress/reader.ts';
 import type { Channel, Outlet } from './event-stream.ts';
+import type { Services } from './parts.ts';
 import type { Follower, Records } from './records.ts';
 import { publicSnapshot, type Target, uidOf, type Version } from './snapshots.ts';
 import { textPatch } from './text-patch.ts';
@@ -77,7 +78,11 @@ export class SnapshotChannel implements Channel, Follower {
   }
 
   /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
-  async open(records: Records, after: number | undefined): Promise<Channel> {
+  async open(
+    records: Records,
+    after: number | undefined,
+    firstRead: Services['firstRead'],
+  ): Promise<Channel> {
     this.#records = records;
     await records.untilLoaded();
     const { target, outlet } = this.#options;
@@ -85,7 +90,10 @@ export class SnapshotChannel implements Channel, Follower {
     const unfollow = records.follow(key, this);
     if (outlet.signal.aborted) unfollow();
     else outlet.signal.addEventListener('abort', unfollow);
-    const current = await records.upgradable(target, await records.current(key));
+    const current = await records.upgradable(
+      target,
+      await firstRead(target, 'record', () => records.current(key)),
+    );
     const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
     const retained = mayResume ? await records.before(key, current, after) : [];
     const past = await Promise.all(retained.map((version) => records.upgradable(target, version)));

@@ -29,6 +29,7 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['docs/guides/handlers.md', ['12 invoices'], 1],
   ['docs/guides/handlers.md', ['shipped 1200'], 2],
   ['docs/guides/actor-logs.md', ['1 Ada Hello']],
+  ['docs/guides/presence.md', ['ada: hello\nbob: hi', 'ada has left']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
@@ -51,6 +52,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 async function compile(include: string[], options: object = {}): Promise<void> {
   const paths = {
     troupe: [join(ROOT, 'dist/types/index.d.ts')],
+    'troupe/browser': [join(ROOT, 'dist/types/browser/index.d.ts')],
     'troupe/actors': [join(ROOT, 'dist/types/library/actors/index.d.ts')],
   };
   const compilerOptions = { paths, types: ['node'], ...options };
@@ -85,7 +87,12 @@ test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
     expect(programs).toHaveLength(
-      { 'docs/guides/embedding.md': 8, 'README.md': 2, 'docs/guides/handlers.md': 3 }[document] ?? 1,
+      {
+        'docs/guides/embedding.md': 8,
+        'README.md': 2,
+        'docs/guides/presence.md': 2,
+        'docs/guides/handlers.md': 3,
+      }[document] ?? 1,
     );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
@@ -97,6 +104,7 @@ test.each(DOCUMENTS)('a program in %s prints %j', async (document, expected, ind
   const built = (path: string) => JSON.stringify(pathToFileURL(join(ROOT, 'dist', path)));
   const program = programsOf(document)
     [index]!.replace("'troupe'", built('index.js'))
+    .replace("'troupe/browser'", built('browser/index.js'))
     .replace("'troupe/actors'", built('library/actors/index.js'));
   const { code } = transformSync(program, {
     jsc: { target: 'es2022', parser: { syntax: 'typescript' } },

@@ -14,7 +14,7 @@ import { slowdown } from '../support/load.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';
 import { kindsOf } from '../support/recovery/kinds.ts';
-import { type Callers, PATHS, type PathName } from '../support/recovery/paths.ts';
+import { authorize, type Callers, PATHS, type PathName } from '../support/recovery/paths.ts';
 import { Reminders } from '../support/recovery/reminders.ts';
 import { Traffic } from '../support/recovery/traffic.ts';
 
@@ -87,7 +87,7 @@ beforeAll(async () => {
     trace: silentTrace,
   });
   closers.push(() => Promise.all([client.close(), web.close(), plain.close()]));
-  const handler = web.handler({ authorize: () => true });
+  const handler = web.handler({ authorize });
   const fetch: Callers['fetch'] = (url, init) => handler(new Request(url, init));
   const closing = new AbortController();
   closers.push(() => closing.abort());

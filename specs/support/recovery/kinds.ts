@@ -62,10 +62,19 @@ export function kindsOf({ concurrency, callsPeer, fanOut, archivedBytes }: Desig
 
   const Room: any = defineHandlers({
     kind: 'Room',
-    state: { count: 0, last: '' },
+    state: { count: 0, last: '', seen: [] as string[] },
     publicState: ({ last }) => ({ last }),
     concurrency,
     subscribes: subscribes('rooms'),
+    presence: { joined: 'joined', left: 'left' },
+    mutations: {
+      // The caller is the name of an operation. After a fault it can join again.
+      joined({ state, caller }) {
+        if (!state.seen.includes(caller)) state.count = state.seen.push(caller);
+        runner.applied(caller);
+      },
+      left() {},
+    },
     handlers: {
       where: async () => runner.name,
       async post({ state, call, send }: any, input: Input) {

@@ -88,6 +88,21 @@ const followed: Path['open'] = ({ kinds, client, fetch, closed }, id) => {
   };
 };
 
+export const authorize = ({ headers }: Request) => !headers.has('user') || { caller: headers.get('user')! };
+
+/** Each operation is a user who opens a page, and stays. */
+const joining: Path['open'] =
+  ({ fetch, closed }, id) =>
+  async ({ operation: user }) => {
+    const page = pageOf(
+      (url, init) => fetch(url, { ...init, headers: { ...init.headers, user } }),
+      'rooms',
+      id,
+    );
+    const { unsubscribe } = page.subscribe(() => {});
+    closed?.addEventListener('abort', unsubscribe);
+  };
+
 export const PATHS = {
   send: {
     callers: ['own replica', 'another replica'],
@@ -163,6 +178,7 @@ export const PATHS = {
     open: pages('jobs', (page, input) => page.ask({ type: 'run', input }, { until: 'done' })),
   },
   'subscriber of a remoteActor': { callers: [], target: 'Room', open: followed },
+  presence: { callers: [], target: 'Room', isOneWay: true, open: joining },
   askActor: {
     callers: ['askActor'],
     target: 'Job',

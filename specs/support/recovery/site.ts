@@ -16,7 +16,7 @@ import { teamLevel } from '../flow-control.ts';
 import { BASE_KINDS } from '../kind-sets.ts';
 import { grantOf, rule } from '../rbac.ts';
 import { type Design, kindsOf, type Runner, SHARDS, STREAM } from './kinds.ts';
-import type { Callers } from './paths.ts';
+import { authorize, type Callers } from './paths.ts';
 import { Process } from './process.ts';
 
 export const OBJECTS = 'troupe_dev';
@@ -96,7 +96,7 @@ export class Site {
       inTime: <T>(work: Promise<T>) => work,
     };
     const limits = httpRequests ? { requests: httpRequests } : {};
-    const handler = createHandler(parts, { authorize: () => true, limits });
+    const handler = createHandler(parts, { authorize, limits });
     const fetch = (url: string, init: RequestInit) =>
       new Promise<Response>((resolve, reject) => {
         init.signal?.addEventListener('abort', () => reject(init.signal!.reason));

@@ -318,11 +318,12 @@ test('1,000 members join within 10 s and get 50 posts, at a cost that follows th
     return { joins, posts, reportBytes, lists: before / JSON.stringify(online).length };
   };
   const [small, large] = [await measure(100), await measure(1_000)];
-  console.log(JSON.stringify({ small, large }));
   // Each follower gets about one list of the members in all.
   expect(large.lists).toBeLessThan(2);
   expect(large.joins.writes).toBeLessThan(100);
   expect(large.joins.messages).toBeLessThan(11 * small.joins.messages);
+  // It would be 30 MB if each stream read the record.
+  expect(large.joins.bytes).toBeLessThan(8e6);
   expect(large.reportBytes).toBeLessThan(11 * small.reportBytes);
   expect(large.posts.messages).toBeLessThan(1.5 * small.posts.messages);
   expect(large.posts.writes).toBeLessThan(60);
