@@ -54,6 +54,7 @@ const OVER_HTTP = {
 async function overNats({ nats }: Round, call: Call): Promise<Seen> {
   const request = (verb: string, body: object, fields: Record<string, string> = {}) => {
     const headers = natsHeaders();
+    if (call.user) headers.set('Troupe-Caller', JSON.stringify(call.user));
     for (const [name, value] of Object.entries(fields)) headers.set(name, value);
     const subject = `troupe.dev.api.${verb}.${pluralOf(call)}.default.${call.id}`;
     const timeout = call.withinMs ?? 10_000;
@@ -141,8 +142,8 @@ async function effectOf(round: Round, { kind, id }: Call): Promise<Seen> {
 export const CALLERS: Record<Cell['caller'], Caller> = {
   library: { call: ({ client, kinds }, call) => libraryCall(client, kinds, call) },
   methods: {
-    call: ({ client, kinds }, { kind, id, event, key: requestId, withinMs }) =>
-      seenOf(kinds[kind].of(client, id)[event.type](event.input, { requestId, withinMs })),
+    call: ({ client, kinds }, { kind, id, event, key: requestId, withinMs, user: caller }) =>
+      seenOf(kinds[kind].of(client, id)[event.type](event.input, { requestId, withinMs, caller })),
     translate: (outcome) => (outcome.code ? outcome : { result: outcome.result.output }),
   },
   'own replica': { call: async ({ owner }, call) => (await owner.run('call', call)) ?? UNKNOWN },

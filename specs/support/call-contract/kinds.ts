@@ -2,7 +2,7 @@
 
 import { assign, fromPromise, setup } from 'xstate';
 import { z } from 'zod';
-import { askActor, defineHandlers, defineKind, refuse } from '../../../library/actors/index.ts';
+import { askActor, defineHandlers, defineKind, refuse, stepCaller } from '../../../library/actors/index.ts';
 import type { Call } from './library-call.ts';
 
 export const THROWS = 13;
@@ -14,6 +14,8 @@ export interface Payment {
   /** The ID of the actor. */
   readonly id: string;
   readonly cents: number;
+  /** The caller that the actor must get. */
+  readonly user?: string;
 }
 
 export interface Site {
@@ -33,11 +35,16 @@ function charged({ id, cents }: Payment): number {
   return cents;
 }
 
+function checkCaller({ user }: Payment, caller: string | undefined): void {
+  if (caller !== user) throw new Error(`the caller is ${caller}, and not ${user}`);
+}
+
 /** `pay` ends in one step. `charge` ends in `paid` or `failed`, after an invocation. */
 function billOf({ replica, release, checkpoint }: Site) {
   const refusal = {
     guard: ({ event }: any) => {
       void checkpoint(event.input.id);
+      checkCaller(event.input, stepCaller());
       return event.input.cents < 0;
     },
     actions: refuse(REASON),
@@ -92,14 +99,17 @@ function walletOf({ replica, release, checkpoint }: Site) {
     requestIds,
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
     subscribes: subscribes('Wallet'),
-    inputs: { pay: z.object({ id: z.string(), cents: z.number().int(INVALID) }) },
+    inputs: {
+      pay: z.object({ id: z.string(), cents: z.number().int(INVALID), user: z.string().optional() }),
+    },
     handlers: {
       open: async () => replica,
       like: async () => 'liked',
       statement: async () => 'x'.repeat(9_000),
-      async pay({ state, refuse }, payment: Payment) {
+      async pay({ state, caller, refuse }, payment: Payment) {
         state.total += payment.cents;
         await checkpoint(payment.id);
+        checkCaller(payment, caller);
         if (payment.cents < 0) refuse(REASON);
         return { paid: charged(payment), by: payment.id };
       },
@@ -114,15 +124,18 @@ function tillOf({ replica, release, checkpoint }: Site) {
     requestIds,
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
     subscribes: subscribes('Till'),
-    inputs: { pay: z.object({ id: z.string(), cents: z.number().int(INVALID) }) },
+    inputs: {
+      pay: z.object({ id: z.string(), cents: z.number().int(INVALID), user: z.string().optional() }),
+    },
     queries: { where: () => replica },
     mutations: {
       open: () => replica,
       like: () => 'liked',
       statement: () => 'x'.repeat(9_000),
-      pay({ state, refuse }, payment) {
+      pay({ state, caller, refuse }, payment) {
         state.total += payment.cents;
         void checkpoint(payment.id);
+        checkCaller(payment, caller);
         if (payment.cents < 0) refuse(REASON);
         return { paid: charged(payment), by: payment.id };
       },

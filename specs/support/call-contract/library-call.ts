@@ -1,11 +1,15 @@
 // One request of the call contract, what its caller sees, and the way in which the library makes it.
 import type { App } from 'troupe/actors';
 
+/** The end user of each request whose sender can name one. Actors, streams and the CLI cannot. */
+export const USER = 'ada';
+
 export interface Call {
   readonly kind: 'Bill' | 'Wallet' | 'Till';
   readonly id: string;
   readonly event: { readonly type: string; readonly input?: unknown; readonly call?: string };
   readonly key: string;
+  readonly user?: string;
   readonly until?: string;
   /** The caller gives up after this long, if it has such an option. */
   readonly withinMs?: number;
@@ -22,7 +26,11 @@ export interface Seen {
 export function libraryCall(app: Pick<App, 'actor'>, kinds: Record<string, any>, call: Call): Promise<Seen> {
   const { kind, id, event, key: requestId, until, withinMs } = call;
   return seenOf(
-    (app.actor(kinds[kind], id) as any).ask(event, { requestId, ...(until && { until, withinMs }) }),
+    (app.actor(kinds[kind], id) as any).ask(event, {
+      requestId,
+      caller: call.user,
+      ...(until && { until, withinMs }),
+    }),
   );
 }
 

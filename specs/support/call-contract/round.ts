@@ -12,6 +12,7 @@ import { shardOf } from '../../../messaging/identity.ts';
 import { JETSTREAM, userNats } from '../user-nats.ts';
 import { askerOf, kindsOf, relayOf } from './kinds.ts';
 import type { Call } from './library-call.ts';
+import { USER } from './library-call.ts';
 import type { Cell } from './matrix.ts';
 
 export class Latch {
@@ -142,7 +143,7 @@ export class Round {
 
   async #listen(app: App): Promise<string> {
     const authorize = ({ headers }: Request) =>
-      headers.get('authorization') !== 'expired' || new Response(null, { status: 401 });
+      headers.get('authorization') !== 'expired' ? { caller: USER } : new Response(null, { status: 401 });
     const actors = toNodeListener(app.handler({ authorize }));
     const server = createServer((request, response) => {
       const [, route, id] = request.url!.split('/');

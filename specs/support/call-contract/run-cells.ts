@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { slowdown } from '../load.ts';
 import { until } from '../real-cluster.ts';
 import { CALLERS } from './callers.ts';
-import type { Call, Seen } from './library-call.ts';
+import { type Call, type Seen, USER } from './library-call.ts';
 import type { Cell } from './matrix.ts';
 import { Round } from './round.ts';
 
@@ -59,8 +59,9 @@ export class CellRun {
     const { id, kind, cell } = this;
     const state = { 'machine with until': 'paid', 'handlers with call': 'returned' }[cell.sort as string];
     type ??= state === 'paid' ? 'charge' : 'pay';
-    const event = { type, input: { id, cents }, ...(state === 'returned' && { call: 'order-1' }) };
-    return this.caller.call(this.round, { kind, id, event, key: 'order-1', until: state, withinMs });
+    const user = this.caller.isKeyless || cell.caller === 'CLI' ? undefined : USER;
+    const event = { type, input: { id, cents, user }, ...(state === 'returned' && { call: 'order-1' }) };
+    return this.caller.call(this.round, { kind, id, event, key: 'order-1', user, until: state, withinMs });
   }
 
   async begin(): Promise<void> {

@@ -384,6 +384,21 @@ export const DATA: Record<string, Data> = {
     },
   },
 
+  members: {
+    // An operation can end the process of the last round's member, or restore an earlier one.
+    write(round) {
+      return this.compare(round);
+    },
+    async compare({ service, number, isIndexed }) {
+      if (!isIndexed) return;
+      await eventually(async () => {
+        await service.call('Lounge', 'main', 'follow', `user-${number}`);
+        const { status }: any = await service.call('Lounge', 'main', 'get');
+        expect(status.context.online).toEqual([`user-${number}`]);
+      });
+    },
+  },
+
   ...FAILED_WORK,
   'stored facts': {
     needsCluster: true,

@@ -14,6 +14,7 @@ const {
   deleteSelf,
   invocationOf,
   serve,
+  stepCaller,
 } = require('troupe/actors');
 const { assign, createMachine, fromCallback, fromPromise, sendTo } = require('xstate');
 
@@ -187,7 +188,38 @@ const Survey = defineHandlers({
   queries: { read: ({ state }) => state },
 });
 
-const kinds = { Survey, Courier, Parcel, Account, Alarm, Diary, Import, Meter, Payer, Reminder, Till, Vault };
+// The last release has no presence.
+const Lounge = defineKind({
+  kind: 'Lounge',
+  ...(stepCaller && { presence: { joined: 'joined', left: 'left' } }),
+  machine: createMachine({
+    context: { online: [] },
+    on: {
+      joined: { actions: assign({ online: ({ context, event }) => [...context.online, event.caller] }) },
+      left: {
+        actions: assign({
+          online: ({ context, event }) => context.online.filter((one) => one !== event.caller),
+        }),
+      },
+    },
+  }),
+});
+
+const kinds = {
+  Lounge,
+  Survey,
+  Courier,
+  Parcel,
+  Account,
+  Alarm,
+  Diary,
+  Import,
+  Meter,
+  Payer,
+  Reminder,
+  Till,
+  Vault,
+};
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),
@@ -209,10 +241,20 @@ async function project(table) {
   return table;
 }
 
+let page;
+
+/** Replaces the one follower of the lounge. */
+async function follow(caller) {
+  const handler = app.handler({ authorize: () => ({ caller }) });
+  const { body } = await handler(new Request('http://localhost/actors/lounges/main/watch'));
+  await page?.cancel();
+  page = body;
+}
+
 process.on('message', ({ call, kind, id, method, args }) => {
   const handlers = kinds[kind].of?.(app, id);
   const actor = handlers?.[method] ? handlers : app.actor(kinds[kind], id);
-  (method === 'project' ? project(...args) : actor[method](...args)).then(
+  (({ project, follow })[method]?.(...args) ?? actor[method](...args)).then(
     (value) => process.send({ call, value }),
     (error) => process.send({ call, error: `${error.code}: ${error.message}` }),
   );

@@ -77,6 +77,14 @@ const Tally = defineHandlers({
   queries: { count: ({ state }) => state.count },
 });
 
+export const Room = defineHandlers({
+  kind: 'Room',
+  state: { online: 0 },
+  presence: { joined: 'joined', left: 'left' },
+  mutations: { joined: ({ state }) => ++state.online, left: ({ state }) => --state.online },
+  queries: { online: ({ state }) => state.online },
+});
+
 const storyKind = (pause: () => Promise<unknown>) =>
   defineHandlers({
     kind: 'Story',
@@ -113,7 +121,7 @@ export async function startApplication(sizes: Sizes) {
   const story = Story.of(client, 'main');
   /** What the followers of its progress and of its log have received. */
   const heard: string[] = [];
-  const start = (release = Note) => service.start([release, Peer, Tally, Story, ...others]);
+  const start = (release = Note) => service.start([release, Peer, Tally, Story, Room, ...others]);
   await run(start().then(() => start()));
   const note = (id: string): any => client.actor(Note, id);
   const [main, tally] = [note('main'), Tally.of(client, 'main')];
@@ -122,13 +130,15 @@ export async function startApplication(sizes: Sizes) {
   const parts = {
     client,
     clock,
-    kinds: [Note, Story],
+    kinds: [Note, Story, Room],
     trace: silentTrace,
     terminating: closing.signal,
     source: () => replicas[0]!.replica.source,
     inTime: <T>(work: Promise<T>) => work,
   };
-  const handler = createHandler(parts, { authorize: () => true });
+  const handler = createHandler(parts, {
+    authorize: ({ headers }) => ({ caller: headers.get('user') ?? 'ann' }),
+  });
   const http = (path: string, init?: RequestInit) =>
     handler(new Request(`http://localhost/actors/notes/${path}`, init));
 
@@ -145,6 +155,8 @@ export async function startApplication(sizes: Sizes) {
     const text = 'x'.repeat(sizes.context);
     await Promise.all([set('main', 'me', text), tally.write(text)]);
     for (const _ of range(sizes.followers)) void (await http('main/watch')).text();
+    for (const at of range(sizes.followers))
+      void (await http('../rooms/main/watch', { headers: { user: `u${at}` } })).text();
     for (const _ of range(sizes.age)) await story.tell('once');
     for (const path of range(sizes.followers).flatMap(() => ['watch', 'log/watch?last=0'])) {
       const write = (part: Uint8Array) => void heard.push(Buffer.from(part).toString());

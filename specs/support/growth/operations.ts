@@ -2,7 +2,7 @@
 import { remoteActor } from '../../../browser/index.ts';
 import { Projections } from '../../../library/projection/projections.ts';
 import { storedActors } from '../../../library/projection/stored-actors.ts';
-import { type Application, Note, noteKind, Peer, range, type Sizes } from './application.ts';
+import { type Application, Note, noteKind, Peer, Room, range, type Sizes } from './application.ts';
 import type { Counts } from './meter.ts';
 
 export interface Operation {
@@ -160,6 +160,17 @@ export const OPERATIONS: Record<string, Operation> = {
   follow: {
     run: async ({ http, sizes }) =>
       expect((await firstSnapshot(await http('aged/watch'))).context).toEqual({ count: sizes.age }),
+  },
+  'join and leave': {
+    // The record has the names of the members.
+    grows: { followers: ['bytes'] },
+    async run({ http, client, clock, sizes }) {
+      const online = () => clock.sleep(4_000).then(() => Room.of(client, 'main').online());
+      const { body } = await http('../rooms/main/watch');
+      expect(await online()).toBe(sizes.followers + 1);
+      await body!.cancel();
+      expect(await online()).toBe(sizes.followers);
+    },
   },
   'resume a follower': {
     async run({ http, note, sizes }) {

@@ -167,7 +167,7 @@ export const PATHS = {
       },
   },
   remoteActor: {
-    callers: ['remoteActor'],
+    callers: ['remoteActor', 'methods of a page'],
     target: 'Room',
     open: pages('rooms', (page, input, turn) => page[turn % 3 ? 'send' : 'ask']({ type: 'post', input })),
     isOneWay: true,
