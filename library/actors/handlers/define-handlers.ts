@@ -158,6 +158,12 @@ export function defineHandlers<
   PublicEntry
 > {
   checkOptions(options);
+  const definition = definitionOf(options as never);
+  checkSchedules(definition);
+  return { ...definition, of: (app, id) => methodsOf(definition, app, id) as never };
+}
+
+function definitionOf(options: HandlersOptions<object, object>): ActorDefinition {
   const {
     state,
     handlers = {},
@@ -172,10 +178,8 @@ export function defineHandlers<
   const mutate = (run: MutationRun) => runMutation(code, run);
   // Callers do not tell a mutation from a handler, since a deploy can turn one into the other.
   const calls = Object.keys({ ...handlers, ...mutations });
-  const byName = <Value>(make: (name: string) => Value) =>
-    Object.fromEntries(calls.map((name) => [name, make(name)]));
   const names = [...calls, ...Object.keys(queries)];
-  const stateOf = (context: HandlersContext) => withNewFields(context, state) as State;
+  const stateOf = (context: HandlersContext) => withNewFields(context, state);
   const initial = JSON.parse(JSON.stringify(toJson(state, 'state', () => {})));
   // COMPAT(0.4.0): the result of a call that it has ended. The ledger has those of all other calls.
   const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
@@ -201,34 +205,38 @@ export function defineHandlers<
         names.filter((name) => !isPresenceEvent(options, name)),
         inputs,
       ),
-    replies: { ...byName(() => resultOf), ...queryReplies(queries, stateOf) },
+    replies: {
+      ...Object.fromEntries(calls.map((name) => [name, resultOf])),
+      ...queryReplies(queries, stateOf),
+    },
     publicContext: ({ context }) => publicState?.(stateOf(context)) ?? {},
   }) as ActorDefinition;
   const functions = new Map(
     names.map((name) => [name, Object.hasOwn(queries, name) ? 'query' : 'handler'] as const),
   );
   const definition: ActorDefinition = { ...made, kind: { ...made.kind, functions } };
-  checkSchedules(definition);
-  const of = (app: Pick<Client, 'actor'>, id: ActorAddress) => {
-    const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
-    const random = systemRandom();
-    const callHandler = async (type: string, input: unknown, callOptions: CallOptions = {}) => {
-      // COMPAT(0.4.0): a repeated request finds the result that it has stored by `call`.
-      const call = callOptions.requestId ?? random.token(14);
-      const event = { type, input, call, throws: true };
-      const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
-      return outputOf(reply as Partial<CallResult>);
-    };
-    const methods = byName(
-      (type) => (input?: unknown, callOptions?: CallOptions) =>
-        waitForActor(() => callHandler(type, input, callOptions), made.kind.plural),
-    );
-    for (const type of Object.keys(queries))
-      methods[type] = (input, given) =>
-        actor.ask({ type, input }, { caller: given?.caller }).catch(throwWithOwnFields);
-    return methods as never;
+  return definition;
+}
+
+function methodsOf(definition: ActorDefinition, app: Pick<Client, 'actor'>, id: ActorAddress): object {
+  const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
+  const random = systemRandom();
+  const callHandler = async (type: string, input: unknown, callOptions: CallOptions = {}) => {
+    // COMPAT(0.4.0): a repeated request finds the result that it has stored by `call`.
+    const call = callOptions.requestId ?? random.token(14);
+    const event = { type, input, call, throws: true };
+    const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
+    return outputOf(reply as Partial<CallResult>);
   };
-  return { ...definition, of };
+  const { functions, plural } = definition.kind;
+  const methods = Array.from(functions!, ([type, sort]) => [
+    type,
+    (input?: unknown, options?: CallOptions) =>
+      sort === 'query'
+        ? actor.ask({ type, input }, { caller: options?.caller }).catch(throwWithOwnFields)
+        : waitForActor(() => callHandler(type, input, options), plural),
+  ]);
+  return Object.fromEntries(methods);
 }
 
 function outputOf({ call, output, error }: Partial<CallResult>): unknown {
