@@ -193,6 +193,24 @@ await clock.until(meter.add());
 const mutation = await measure(() => meter.add());
 const busyMutation = await measure(() => meter.add(), 0, CALLERS);
 
+const Poll = defineHandlers({
+  kind: 'Poll',
+  state: {},
+  handlers: {
+    async run({ call }: any, length: number) {
+      await Promise.all(Array.from({ length }, (_, at) => call(Counter, `p${at}`).add()));
+    },
+  },
+});
+await clock.until(
+  startKindHosts({ world: world('poll'), cluster: 'dev', name: 'poll', definitions: [Poll] }),
+);
+// One handler makes all calls of the measured round.
+const fiveCallsOfFanOut = await measure(
+  async (index) => index === REPEATS && clock.until(Poll.of(client, 'a').run(5 * REPEATS)),
+  3_000,
+);
+
 const { count } = (await clock.until(counter.get()))!.status!.context;
 const done = {
   count,
@@ -212,6 +230,7 @@ const output = JSON.stringify(
     handler,
     busyHandler,
     saga,
+    fiveCallsOfFanOut,
     configMap,
     pod,
     patch,
