@@ -1,6 +1,12 @@
 // A typed handle on one object of a kind from `defineKind`.
 
-import { checkedLogQuery, type LogEntryOf, type LogQuery, type LogRange } from '../messaging/actor-log.ts';
+import {
+  checkedLogQuery,
+  type LogEntryOf,
+  type LogQuery,
+  type LogRange,
+  withNext,
+} from '../messaging/actor-log.ts';
 import type {
   ActorEdit,
   RepairOptions,
@@ -119,7 +125,9 @@ export class ActorRef<
 
   /** Reads a range of the actor's log; its `next` reads the rest. It needs no service. Errors: `NOT_FOUND`, `GONE`. */
   async readLog(query?: LogQuery): Promise<LogRange<LogEntryOf<Own>>> {
-    return (await this.#rawClient.ask('readlog', this.id, { body: checkedLogQuery(query) })).value as never;
+    const body = { ...checkedLogQuery(query) };
+    const { value } = await this.#rawClient.ask('readlog', this.id, { body });
+    return withNext(body, value as LogRange) as never;
   }
 
   /**

@@ -78,6 +78,27 @@ export function isSameLog(one: string, other: string): boolean {
   return one.replace(GENERATION, '') === other.replace(GENERATION, '');
 }
 
+/** The positions that a query selects in a log, whether or not they fit in one range. */
+export function selectedPositions(
+  { after = 0, before = Infinity, limit = Infinity, last = Infinity }: LogQuery,
+  log: Omit<LogRange, 'entries'>,
+): { readonly from: number; readonly to: number } {
+  const from = Math.max(log.first, Math.min(after, log.droppedAfter ?? after) + 1);
+  const to = Math.min(log.last, before - 1);
+  return { from: Math.max(from, to - last + 1), to: Math.min(to, from + limit - 1) };
+}
+
+// COMPAT(0.5.0): its replies have no `next`, so clients call this too.
+/** Adds `next` to a range that has fewer entries than its query selects. */
+export function withNext(query: LogQuery, range: LogRange): LogRange {
+  const { uid, entries } = range;
+  const { from, to } = selectedPositions(query, range);
+  const rest = to - from + 1 - entries.length;
+  if (rest <= 0) return range;
+  if (query.last !== undefined) return { ...range, next: { before: from + rest, last: rest, uid } };
+  return { ...range, next: { ...query, after: to - rest, ...(query.limit && { limit: rest }), uid } };
+}
+
 /** A follower only goes forward. So if its `last` entries do not fit in one range, it starts with the oldest. */
 export async function readForward<Range extends LogRange | undefined>(
   query: LogQuery,

@@ -8,6 +8,8 @@ import {
   logGone,
   logUid,
   MAX_RANGE_ENTRIES,
+  selectedPositions,
+  withNext,
 } from '../../../messaging/actor-log.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -52,7 +54,7 @@ export async function readLog(host: LogSource, of: CommittedLog, query: LogQuery
     if (!(error instanceof MissingSlot)) throw error;
     const current = await currentLog(host.bucket, of.id);
     if (current?.uid !== of.uid) throw logGone(of.id);
-    if (current.log.first > error.slot) return readLog(host, current, query);
+    if (current.log.first > Math.max(error.slot, of.log.first)) return readLog(host, current, query);
     throw new TroupeError(
       'INTERNAL',
       `the store has lost entry ${error.slot} of the log of "${keyOf(of.id)}"`,
@@ -65,27 +67,21 @@ async function readRange(
   of: CommittedLog,
   query: LogQuery,
 ): Promise<LogRange> {
-  const { first, last, generation } = positionsOf(of.log);
+  const { last, generation } = positionsOf(of.log);
   const uid = logUid(of.uid, Math.max(view.epoch, bucket.epoch?.revision ?? 0), generation);
   const known = generationOf(query.uid ?? uid);
   if (!isSameLog(query.uid ?? uid, uid) || known > generation) throw logGone(of.id);
   const slots = new Slots(bucket, of);
-  const kept = known < generation ? await slots.lastKeptSince(known) : Infinity;
+  const first = of.log.positions ? await slots.firstPosition() : of.log.first;
+  const kept = known < generation ? await slots.lastKeptSince(known, first) : Infinity;
   const isBackward = query.last !== undefined;
-  const { after = 0, before = Infinity, limit = Infinity } = query;
-  let from = Math.max(first, Math.min(after, kept) + 1);
-  let to = Math.min(last, before - 1);
-  if (isBackward) from = Math.max(from, to - query.last + 1);
-  else to = Math.min(to, from + limit - 1);
-  const maxBytes = Math.min(MAX_RANGE_BYTES, world.bus.maxPayloadBytes / 4);
-  const entries = await slots.read(from, Math.min(to, from + MAX_RANGE_ENTRIES - 1), isBackward, maxBytes);
-  const rest = to - from + 1 - entries.length;
-  const next = isBackward
-    ? { before: from + rest, last: rest, uid }
-    : { ...query, after: to - rest, ...(query.limit && { limit: rest }), uid };
   // A reader that goes forward has no entry beyond `after`.
   const hasDropped = kept < (isBackward ? Infinity : (query.after ?? Infinity));
-  return { uid, first, last, entries, ...(hasDropped && { droppedAfter: kept }), ...(rest > 0 && { next }) };
+  const log = { uid, first, last, ...(hasDropped && { droppedAfter: kept }) };
+  const { from, to } = selectedPositions(query, log);
+  const maxBytes = Math.min(MAX_RANGE_BYTES, world.bus.maxPayloadBytes / 4);
+  const entries = await slots.read(from, Math.min(to, from + MAX_RANGE_ENTRIES - 1), isBackward, maxBytes);
+  return withNext(query, { ...log, entries });
 }
 
 /** The slots (log-runs.ts) of one commit. Errors: `MissingSlot`, and those of the store. */
@@ -102,9 +98,25 @@ class Slots {
     this.lastNeeded = lastPaged(of.log);
   }
 
+  // COMPAT(0.5.0): stored logs. Its trims move the first slot, and leave the first position as it is.
+  /** The oldest position that is not trimmed. */
+  async firstPosition(): Promise<number> {
+    const { log } = this.of;
+    let { first, last, runs } = positionsOf(log);
+    if (slotIn(runAt(runs, first), first) >= log.first) return first;
+    for (let end = last + 1; ; ) {
+      const at = runs.findLastIndex(({ slot }) => slot <= log.first);
+      const { position, slot, parts } = runs[at]!;
+      end = Math.min(end, runs[at + 1]?.position ?? end);
+      if (!parts) return Math.max(first, Math.min(end, position + log.first - slot));
+      if (parts.slot < log.first) return end;
+      runs = (await this.valueIn(parts.slot)) as Run[];
+    }
+  }
+
   /** The last position that no drop since that generation has changed. Drops among trimmed entries are forgotten. */
-  async lastKeptSince(generation: number): Promise<number> {
-    let { first, runs } = positionsOf(this.of.log);
+  async lastKeptSince(generation: number, first: number): Promise<number> {
+    let { runs } = positionsOf(this.of.log);
     for (let changed = Infinity; ; ) {
       changed = Math.min(changed, runs.find((run) => run.generation > generation)?.position ?? Infinity);
       const parts = runs.findLast((run) => run.generation <= generation)?.parts;

@@ -56,6 +56,28 @@ test.each(seeds)('seed %i: ranges and followers of any age agree with an array',
   }
 });
 
+test.each(seeds)(
+  'seed %i: after a trim by 0.5.0, a log has the entries of the remaining slots',
+  async (seed) => {
+    const random = seededRandom(seed);
+    const model = new LogModel();
+    const edits = Array.from({ length: 120 }, () => model.edit(random, 200, 0)).flat();
+    const whole = withChanges(
+      EMPTY_LOG,
+      edits.map((edit) => (typeof edit === 'string' ? appending(edit) : edit)),
+    );
+    const slots = slotsOf(
+      whole,
+      whole.tail.flatMap(({ entries }) => entries),
+    );
+    for (let first = whole.first; first <= whole.last + 1; first++) {
+      const log = { ...whole, first, tail: whole.tail.filter((page) => lastOfPage(page) >= first) };
+      const [range] = await rangesOf(log, { limit: 3, uid: 'u_7' });
+      expect(range!.entries).toEqual(model.entries.filter((_, at) => slots[at]! >= first).slice(0, 3));
+    }
+  },
+);
+
 test('10,000 drops take under 2.5 KB of the record, and a log without one stores no runs', () => {
   let log = withChanges(EMPTY_LOG, [{ newest: 1 }, appending(0), { newest: 0 }, { after: 1 }, { keep: 0 }]);
   expect(Object.keys(log)).toEqual(['first', 'last', 'tail']);
