@@ -46,7 +46,7 @@ export { durableMachine } from './durable-machine.ts';
 export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
-export { NAMED_TIMER } from './handlers/timed-calls.ts';
+export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
 export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.ts';
 export { OWN_LOGIC } from './invocations/plain-promise.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';

@@ -3,8 +3,9 @@
 
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { type ActorRecord, type DeferredEvent, isClockAhead } from '../../runtime/index.ts';
-import type { DurableOwner } from '../definition/definition.ts';
-import { scheduledEvent } from '../lifecycle/kernel-timers.ts';
+import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
+import { scheduledEvent, withKernelTimers } from '../lifecycle/kernel-timers.ts';
+import { IDLE } from '../record/stored-call.ts';
 import { compact, withFields } from '../record/stored-machine.ts';
 import { fromJson } from '../xstate/json.ts';
 
@@ -40,6 +41,21 @@ export function withDueCall(
     // A schedule whose last call still waits makes no second one, as after an outage.
     deferred: deferred.some((one) => one.timer === timer) ? deferred : [...deferred, call],
   });
+}
+
+/** Throws if a call's new state gives a bad schedule or expiry. Its commit would too, and leave the actor stuck. */
+export function checkTimersOfState(
+  before: ActorRecord,
+  storedState: unknown,
+  definition: DurableDefinition,
+  nowMs: number,
+): void {
+  const { expireAfter, schedules } = definition.lifecycle ?? {};
+  if (!schedules && typeof expireAfter?.idle !== 'function') return;
+  const context = { ...before.actor.context, state: storedState, running: undefined };
+  const { object, actor } = withFields(before, { value: IDLE, context });
+  const status = definition.status!({ value: IDLE, context, object });
+  withKernelTimers({ object: { ...object, status }, actor }, definition, { nowMs, isActivity: true });
 }
 
 /** Removes the waiting calls of the timers with these IDs. */

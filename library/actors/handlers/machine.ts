@@ -4,8 +4,10 @@
 
 import { type AnyActorRef, type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
 import {
+  asDurable,
   CALL_ACTIONS,
   type CallEvent,
+  checkTimersOfState,
   defer,
   fromJson,
   HANDLER,
@@ -49,7 +51,7 @@ function handlerLogic(code: KindCode) {
   // The input names the actor in place of its state, because an invocation's input is stored.
   return fromPromise<Returned, Run>(async (args) => {
     const { input, self } = args;
-    const world = startOfInvocation(self)?.world;
+    const { world, record } = startOfInvocation(self) ?? {};
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
@@ -91,7 +93,8 @@ function handlerLogic(code: KindCode) {
     const timers = timed.end();
     if (timers) others.checkTimers(timers);
     const sends = await others.end();
-    storedForm(state, 'state');
+    const storedState = storedForm(state, 'state');
+    if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     const result = plainJson(output);
     storedForm(result, 'the result');
     return { sends, changes, timers, state, output: result };

@@ -1,11 +1,14 @@
-// Runs the `mutations` of `defineHandlers`. Each runs inside a step, on a copy of the stored state.
+// Runs the `mutations` of `defineHandlers`. Each runs inside a step, on copies of the stored state and of its input.
 import {
+  asDurable,
   CallSends,
+  checkTimersOfState,
   fromJson,
   type Log,
   type MutationEnd,
   type MutationRun,
   stepCaller,
+  toJson,
   withNewFields,
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
@@ -42,7 +45,9 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
   try {
     const copy = fromJson(context.state, () => {}) as object;
     const whole = withNewFields({ ...context, state: copy }, code.initial);
-    const state = whole === copy ? copy : structuredClone(whole);
+    // Only the initial values need the clone, which turns a Buffer into a Uint8Array.
+    const state =
+      whole === copy ? copy : withNewFields({ ...context, state: copy }, structuredClone(code.initial));
     const logged = handlerLog(code.log, undefined);
     const timed = namedTimers(code.kind(), now);
     const scope = {
@@ -55,7 +60,12 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       log: logged.log,
       timers: timed.timers,
     };
-    const result = code.mutations[event.type]!(Object.freeze(scope), event.input as never);
+    // Its next run and its dead letter use the same event.
+    const input = fromJson(
+      toJson(event.input, 'the input', () => {}),
+      () => {},
+    );
+    const result = code.mutations[event.type]!(Object.freeze(scope), input as never);
     checkResult(result);
     if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function') {
       Promise.resolve(result).catch(() => {});
@@ -66,7 +76,9 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     const output = plainJson(result);
     storedForm(output, 'the result');
     const returned = { state, output, timers, changes: logged.end(), sends: sends?.end(record) };
-    return { returned, storedState: storedForm(state, 'state') };
+    const storedState = storedForm(state, 'state');
+    if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
+    return { returned, storedState };
   } catch (thrown) {
     return { error: errorOf(thrown), thrown };
   } finally {

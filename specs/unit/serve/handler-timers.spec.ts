@@ -5,7 +5,8 @@ import { z } from 'zod';
 let open: () => void;
 const Alarm = defineHandlers({
   kind: 'Alarm',
-  state: { rung: [] as [text: string, at: number][], cron: undefined as string | undefined },
+  state: { rung: [] as [text: string, at: number][], cron: undefined as string | undefined, idle: '24h' },
+  expireAfter: { idle: ({ state }) => state.idle },
   inputs: { ring: z.string().transform((text) => `${text}!`) },
   schedules: { chime: { cron: ({ state }) => state.cron, event: { type: 'ring', input: 'chime' } } },
   queries: { time: ({ now }) => now, rung: ({ state }) => state.rung },
@@ -47,6 +48,8 @@ const STEPS: Record<string, (scope: any) => unknown> = {
   refused: ({ timers, refuse }) => [timers.cancel('a'), refuse('no')],
   broken: ({ timers }) => timers.set('b', 0).ring('broken'),
   schedule: ({ state }) => (state.cron = '@every 1m'),
+  'schedules.chime.cron': ({ state }) => (state.cron = 'often'),
+  'expireAfter.idle': ({ state }) => (state.idle = 'long'),
   'needs the method': ({ timers }) => timers.set('a', 1),
   'neither a mutation nor a handler': ({ timers }) => timers.set('a', 1).time(),
   'expected string': ({ timers }) => timers.set('a', 1).ring(1),
@@ -85,6 +88,22 @@ describe.each(['mutation', 'handler'] as const)('in a %s', (sort) => {
     const { items } = await site.app.resource('deadletters').list();
     expect(items.map(({ spec }: any) => JSON.parse(spec.event).input)).toEqual(steps.match(/broken/g) ?? []);
   });
+
+  test.each(['schedules.chime.cron', 'expireAfter.idle'])(
+    'a state with a bad %s fails only its call',
+    async (input) => {
+      await using site = await start();
+      const actor = site.app.actor(Alarm, 'a');
+      await actor.send({ type: 'slow', input: 'nothing' });
+      await actor.send({ type: sort, input });
+      await actor.send({ type: 'ring', input: 'next' });
+      open();
+      await site.app.advance('1s');
+      expect(await site.rung()).toEqual(['next! 0']);
+      const { items } = await site.app.resource('deadletters').list();
+      expect(items).toMatchObject([{ spec: { message: expect.stringContaining(input) } }]);
+    },
+  );
 
   test('a bad timer fails its call, and leaves the others', async () => {
     await using site = await start();

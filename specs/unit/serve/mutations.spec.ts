@@ -26,6 +26,10 @@ const Till = defineHandlers({
       state.cents -= cents;
       if (state.cents < 0) refuse('empty');
     },
+    pour({ state }, { coins }: { coins: number[] }) {
+      for (const coin of coins.splice(0)) state.cents += coin;
+      if (state.cents < 0) throw new Error('overdrawn');
+    },
     misuse({ state, log }, how: string): unknown {
       state.cents = -1;
       state.note = { unstorable: new WeakMap(), large: 'x'.repeat(300_000) }[how];
@@ -84,6 +88,35 @@ test.each([
   expect((await app.resource('deadletters').list()).items).toMatchObject([
     { spec: { code: 'STEP_FAILED', message: expect.stringContaining(text) } },
   ]);
+});
+
+test('a mutation that changes its input leaves it whole for its next run, and for its dead letter', async () => {
+  await using app = await serve({ kinds: [Till], time: 'virtual', logger });
+  let open!: () => void;
+  gate = new Promise<void>((resolve) => (open = resolve));
+  await app.actor(Till, 'a').send({ type: 'double' });
+  for (const coins of [[1, 2], [-9]]) await app.actor(Till, 'a').send({ type: 'pour', input: { coins } });
+  open();
+  await app.advance('1s');
+  expect(await Till.of(app, 'a').total()).toBe(3);
+  const { items } = await app.resource('deadletters').list();
+  expect(items.map(({ spec }: any) => JSON.parse(spec.event).input)).toEqual([{ coins: [-9] }]);
+});
+
+test('a Buffer in the state stays one, also beside a field that is not stored', async () => {
+  const Blob = defineHandlers({
+    kind: 'Blob',
+    state: { name: undefined } as { name?: string; data?: Buffer },
+    mutations: {
+      text({ state }) {
+        delete state.name;
+        state.data ??= Buffer.from('a');
+        return state.data.toString();
+      },
+    },
+  });
+  await using app = await serve({ kinds: [Blob], time: 'virtual', logger });
+  expect([await Blob.of(app, 'a').text(), await Blob.of(app, 'a').text()]).toEqual(['a', 'a']);
 });
 
 test('a bulk operation sends to a mutation, and the OpenAPI document has its input', async () => {
