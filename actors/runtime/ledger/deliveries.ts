@@ -98,14 +98,15 @@ export function named(table: Deliveries | undefined, entry: SenderEntry, key: st
   return fits ? whole : entry;
 }
 
-/** The acks that a message carries. Errors: `BAD_REQUEST`; `UNAVAILABLE` if they are from before `epoch`. */
+/** The acks that a message carries. Errors: `BAD_REQUEST`; `UNAVAILABLE` if it was sent before `epoch`. */
 export function acksIn({ options }: Pick<ActorMessage, 'options'>, epoch = 0): readonly Ack[] | undefined {
   if (!options?.acks) return undefined;
   const { list, epoch: sentIn } = options.acks as CarriedAcks;
   if (!Array.isArray(list) || list.length > MAX_ACKS || !list.every(isAck))
     throw new TroupeError('BAD_REQUEST', `the option "acks" needs a list of at most ${MAX_ACKS} acks`);
-  if (list.length > 0 && sentIn < epoch)
-    throw new TroupeError('UNAVAILABLE', 'the store went back, and may have lost the commits of these acks');
+  // Also without acks: its sender may issue lower numbers again, which would then count as applied.
+  if (sentIn < epoch)
+    throw new TroupeError('UNAVAILABLE', 'the store went back, and may have lost the commits of this sender');
   return list;
 }
 

@@ -72,6 +72,7 @@ test.each([
   [{ list: [['a', '1', 1]], epoch: 0 }, 400],
   [{ list: Array(129).fill(['a', 1, 1]), epoch: 0 }, 400],
   [{ list: [['a', 1, 1]], epoch: -1 }, 503],
+  [{ list: [], epoch: -1 }, 503],
 ])('malformed acks, and those of an earlier epoch, remove nothing: %#', async (acks, code) => {
   const { service, stored, resend } = await placed();
   service.crash();
