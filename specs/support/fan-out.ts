@@ -93,5 +93,5 @@ export async function startFanOut() {
     void start();
   }
   const read = (id: string) => service.run<any>(service.client.actor(Part, id).ask({ type: 'read' }));
-  return { ...service, Hub, scripts, startReplica: start, perform, fanOut, crash, read };
+  return { ...service, Hub, Worker, scripts, startReplica: start, perform, fanOut, crash, read };
 }

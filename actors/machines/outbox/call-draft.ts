@@ -1,6 +1,13 @@
 // The calls of an outbox while one batch of progress changes them. It copies and measures them once for the batch, and
 // modifies no record.
-import type { Call, CallLog, DeliveryResult, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
+import type {
+  ActorRecord,
+  Call,
+  CallLog,
+  DeliveryResult,
+  OutboxMessage,
+  StoredOutbox,
+} from '../../runtime/index.ts';
 import {
   CALL_LIMITS,
   type CallLogs,
@@ -11,12 +18,23 @@ import {
   withFinishedPacked,
   withoutPacks,
 } from '../record/stored-calls.ts';
+import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 
 /** The limit of the calls while they cannot be packed. */
 const MAX_UNPACKED_BYTES = 128 * 1024;
 /** Beyond the limit, this much is left for the results of the calls that were made before. */
 const RESULT_HEADROOM_BYTES = 128 * 1024;
+/** What results leave of a record for its messages, and for the names of held calls. */
+const OUTBOX_ROOM_BYTES = 128 * 1024;
+const MEASURED_APART = { messages: undefined, unreleased: undefined, calls: undefined };
+
+export interface RecordLimits {
+  /** The size up to which calls may grow the record. */
+  readonly maxRecordBytes: number;
+  /** Every replica that can take the actor over reads packs (record/stored-calls.ts). */
+  readonly mayPack: boolean;
+}
 
 /** By group, the names of the calls that only an earlier run of a handler has made. */
 type Unrepeated = Map<string, string[]>;
@@ -24,20 +42,41 @@ type Unrepeated = Map<string, string[]>;
 /** By the names that a run has made, and by pack. A run only adds names, so each pack is searched once. */
 const unrepeatedInPacks = new WeakMap<ReadonlySet<string>, WeakMap<CallLogs, Unrepeated>>();
 
-export function maxCallBytes(mayPack: boolean): number {
-  return mayPack ? CALL_LIMITS.bytes : MAX_UNPACKED_BYTES;
+const otherBytes = new WeakMap<ActorRecord, number>();
+
+/** The size of a record without its messages and calls. */
+export function bytesBesideCalls(record: ActorRecord): number {
+  if (!otherBytes.has(record))
+    otherBytes.set(
+      record,
+      bytesOf(withOutbox(record, { sequence: 0, ...outboxOf(record), ...MEASURED_APART })),
+    );
+  return otherBytes.get(record)!;
+}
+
+/** Beyond the limit without packs, the calls get only the room that the rest of the record leaves. */
+export function maxCallBytes(
+  record: ActorRecord | undefined,
+  { mayPack, maxRecordBytes }: RecordLimits,
+): number {
+  if (!mayPack) return MAX_UNPACKED_BYTES;
+  if (!record || sizeOfCalls(outboxOf(record)?.calls).bytes <= MAX_UNPACKED_BYTES) return CALL_LIMITS.bytes;
+  const roomBytes = maxRecordBytes - bytesBesideCalls(record) - RESULT_HEADROOM_BYTES - OUTBOX_ROOM_BYTES;
+  return Math.min(CALL_LIMITS.bytes, Math.max(MAX_UNPACKED_BYTES, roomBytes));
 }
 
 export class CallDraft {
   private readonly before: StoredOutbox['calls'];
   private readonly mayPack: boolean;
+  private readonly maxBytes: number;
   private readonly changed = new Map<string, Record<string, CallLog>>();
   private addedBytes = 0;
   private unrepeated: { readonly made: ReadonlySet<string>; readonly all: Unrepeated[] } | undefined;
 
-  constructor(before: StoredOutbox['calls'], mayPack: boolean) {
+  constructor(before: StoredOutbox['calls'], mayPack: boolean, maxBytes: number) {
     this.before = before;
     this.mayPack = mayPack;
+    this.maxBytes = maxBytes;
   }
 
   get bytes(): number {
@@ -46,7 +85,7 @@ export class CallDraft {
 
   /** Negative within the limit. */
   get excessBytes(): number {
-    return sizeOfCalls(this.before).weight + this.addedBytes - maxCallBytes(this.mayPack);
+    return sizeOfCalls(this.before).weight + this.addedBytes - this.maxBytes;
   }
 
   logOf({ run, name }: Call): CallLog | undefined {
@@ -100,10 +139,11 @@ export class CallDraft {
     if (this.mayPack && this.bytes < CALL_LIMITS.packBytes) return calls;
     const queued = new Set<string>();
     for (const message of messages) if ('to' in message && message.call) queued.add(message.call.name);
-    for (const [run, logs] of this.changed)
-      calls[run] = this.mayPack
-        ? withFinishedPacked(logs, queued)
-        : withoutPacks(logs, MAX_UNPACKED_BYTES + RESULT_HEADROOM_BYTES);
+    for (const [run, logs] of this.changed) {
+      if (!this.mayPack) calls[run] = withoutPacks(logs, MAX_UNPACKED_BYTES + RESULT_HEADROOM_BYTES);
+      else if (logs.packs || isOfHandler(logs) || this.bytes > CALL_LIMITS.firstMachinePackBytes)
+        calls[run] = withFinishedPacked(logs, queued);
+    }
     return calls;
   }
 
@@ -111,6 +151,11 @@ export class CallDraft {
     if (!this.changed.has(run)) this.changed.set(run, { ...this.before?.[run] });
     this.changed.get(run)![name] = log;
   }
+}
+
+/** Only the names of a handler's calls have a group. */
+function isOfHandler(logs: CallLogs): boolean {
+  return Object.keys(logs)[0]!.includes('.');
 }
 
 function groupOf(name: string): string {

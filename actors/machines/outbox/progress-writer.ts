@@ -125,13 +125,13 @@ export class ProgressWriter {
   private asHeld(uid: string, call: NewCall): NewCall | undefined {
     const { record } = this.delivery;
     const { run, name, index } = call.message.call;
-    const { mayPack } = recordLimitsOn(this.host);
+    const limits = recordLimitsOn(this.host);
     // It must not overtake those that are held.
-    if (!mayPack || record?.object.metadata.uid !== uid || !isRunActive(record, run))
+    if (!limits.mayPack || record?.object.metadata.uid !== uid || !isRunActive(record, run))
       return void this.release();
     const calls = outboxOf(record)?.calls;
     if (index < (callLogOf(calls?.[run], name)?.count ?? 0)) return undefined;
-    return { ...call, wasWithinLimit: sizeOfCalls(calls).weight <= maxCallBytes(mayPack) };
+    return { ...call, wasWithinLimit: sizeOfCalls(calls).weight <= maxCallBytes(record, limits) };
   }
 
   /** Undefined if no call is held. */
@@ -264,7 +264,10 @@ export class ProgressWriter {
       call.onStored?.();
     } else if (verdict === 'unrepeated') this.answer(caller, UNREPEATED);
     else if (verdict === 'gone') this.answer(caller, this.transport.sendDirectly(call.message));
-    else this.answer(caller, Promise.reject(verdictError(verdict, call, this.host)));
+    else {
+      const maxBytes = maxCallBytes(this.delivery.record, recordLimitsOn(this.host));
+      this.answer(caller, Promise.reject(verdictError(verdict, call, maxBytes)));
+    }
   }
 
   private answer(caller: Caller, response: unknown): void {
@@ -322,7 +325,7 @@ function leading<T>(items: readonly T[], belongs: (item: T, index: number) => bo
   return items.slice(0, end < 0 ? undefined : end);
 }
 
-function verdictError(verdict: Verdict, { made }: NewCall, host: Runtime): TroupeError {
+function verdictError(verdict: Verdict, { made }: NewCall, bytes: number): TroupeError {
   if (verdict === 'tooLarge')
     return new TroupeError('TOO_LARGE', "the event does not fit in the sender's record");
   if (verdict === 'abandoned')
@@ -330,7 +333,6 @@ function verdictError(verdict: Verdict, { made }: NewCall, host: Runtime): Troup
       'GONE',
       made ? 'the handler has ended' : 'the state that started this effect was left',
     );
-  const bytes = maxCallBytes(recordLimitsOn(host).mayPack);
   const text = made
     ? `the calls and results of one handler exceed ${bytes} bytes`
     : `the calls and replies of this state's effects exceed ${bytes} bytes; re-enter the state`;

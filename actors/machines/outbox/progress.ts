@@ -11,21 +11,13 @@ import type {
   StoredOutbox,
 } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
-import { outboxOf, withOutbox } from '../record/stored-machine.ts';
-import { ACTOR_HEADROOM, bytesOf, callId, callOf, laneOf, OutboxSize } from '../record/stored-outbox.ts';
-import { CallDraft } from './call-draft.ts';
+import { outboxOf } from '../record/stored-machine.ts';
+import { ACTOR_HEADROOM, callId, callOf, laneOf, OutboxSize } from '../record/stored-outbox.ts';
+import { bytesBesideCalls, CallDraft, maxCallBytes, type RecordLimits } from './call-draft.ts';
 import { isRunActive } from './runs.ts';
 
 /** Room in a NATS message for headers and for the smallest outcome table. */
 const RESERVE_BYTES = 64 * 1024;
-const MEASURED_APART = { messages: undefined, unreleased: undefined, calls: undefined };
-
-export interface RecordLimits {
-  /** The size up to which calls may grow the record. */
-  readonly maxRecordBytes: number;
-  /** Every replica that can take the actor over reads packs (record/stored-calls.ts). */
-  readonly mayPack: boolean;
-}
 
 export function recordLimitsOn({ world, peers }: Pick<Runtime, 'world' | 'peers'>): RecordLimits {
   // COMPAT(0.5.0): it has no packs.
@@ -76,7 +68,7 @@ export function applyProgress(
       verdicts: calls.map(({ isResumed }) => (isResumed ? 'abandoned' : 'gone')),
     };
   const before = outboxOf(record);
-  const draft = new CallDraft(before?.calls, mayPack);
+  const draft = new CallDraft(before?.calls, mayPack, maxCallBytes(record, { maxRecordBytes, mayPack }));
   const updated = withUpdates(before, updates, draft);
   const { outbox, verdicts } = withCalls(updated.outbox, calls, draft, record, maxRecordBytes);
   if (!outbox || outbox === before) return { outbox, verdicts };
@@ -145,7 +137,7 @@ function withCalls(
     size ??= new OutboxSize(outbox);
     size.add(numbered);
     if (!size.fits(ACTOR_HEADROOM)) return undefined;
-    roomBytes ??= maxRecordBytes - bytesOf(withOutbox(record, { ...outbox, sequence, ...MEASURED_APART }));
+    roomBytes ??= maxRecordBytes - bytesBesideCalls(record);
     if (size.bytes + draft.bytes > roomBytes) {
       size = undefined;
       return messages.length > 0 ? undefined : 'tooLarge';

@@ -18,6 +18,8 @@ export const CALL_LIMITS = {
   /** The sizes from which the finished calls of a run are packed. A run with 100 small ones needs no page. */
   firstPackBytes: 8 * 1024,
   packBytes: 2 * 1024,
+  // COMPAT(0.5.0): its machines would repeat packed calls, so theirs are packed only beyond what it stores.
+  firstMachinePackBytes: 256 * 1024,
 };
 /** Packs are merged up to this size of their JSON. */
 const MAX_MERGED_BYTES = 512 * 1024;

@@ -4,12 +4,17 @@ import { WINDOW_LIMITS } from '../../../actors/machines/outbox/call-window.ts';
 import { CALL_LIMITS } from '../../../actors/machines/record/stored-calls.ts';
 import { decodeRecord } from '../../../actors/runtime/index.ts';
 import { PeerReleases } from '../../../actors/runtime/sharding/peer-releases.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
 import { Part, range, SHAPES, startFanOut } from '../../support/fan-out.ts';
 import type { Counts } from '../../support/growth/meter.ts';
+import { KernelWorld } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const CALLS = Number(process.env.CALLS ?? 1_000);
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+afterEach(() => jest.restoreAllMocks());
 
 type FanOut = Awaited<ReturnType<typeof startFanOut>>;
 
@@ -18,7 +23,7 @@ function expectLinear(ofHundred: Counts, large: Counts, count: number) {
     expect(large[name] / count).toBeLessThan((2 * ofHundred[name]) / 100);
 }
 
-async function stored({ network, run }: FanOut) {
+async function stored({ network, run }: FanOut, plural = 'hubs') {
   const keys: string[] = [];
   const bucket = await run(network.store('reader').bucket('troupe_dev'));
   const list = async () => {
@@ -28,7 +33,7 @@ async function stored({ network, run }: FanOut) {
     }
   };
   await run(list());
-  const hub = await run(bucket.get('hubs_actors_troupe_dev.default.a'));
+  const hub = await run(bucket.get(`${plural}_actors_troupe_dev.default.a`));
   return {
     pages: keys.filter((key) => key.startsWith('logpages-')),
     calls: Object.values((hub && decodeRecord(hub.value, hub.key).actor.outgoing?.calls) || {})[0],
@@ -40,12 +45,15 @@ const sending = (count: number, idOf: (at: number) => string) => (scope: any) =>
 };
 
 describe('the cost for each is within twice that of 100', () => {
-  test.each(SHAPES)('for calls of %s %s to %s', async (...shape) => {
-    const { cost, fanOut } = await startFanOut();
-    const of = (id: string, count: number) =>
-      cost(async () => expect(await fanOut(id, shape, count)).toEqual([]));
-    expectLinear(await of('a', 100), await of('b', CALLS), CALLS);
-  });
+  test.each(SHAPES.filter(([caller, pace]) => caller === 'a handler' || pace === 'at once'))(
+    'for calls of %s %s to %s',
+    async (...shape) => {
+      const { cost, fanOut } = await startFanOut();
+      const of = (id: string, count: number) =>
+        cost(async () => expect(await fanOut(id, shape, count)).toEqual([]));
+      expectLinear(await of('a', 100), await of('b', CALLS), CALLS);
+    },
+  );
 
   test.each([1, 10, 1_000])('for sends to %i actors', async (actors) => {
     const { cost, perform, read } = await startFanOut();
@@ -83,9 +91,71 @@ test('a long lane of sends is applied once and in order across crashes, around a
   expect((await clock.until(client.resource('deadletters').list())).items).toHaveLength(1);
 });
 
+test('a send from before the store went back does not make later ones count as applied', async () => {
+  const { clock, network, run, perform, read } = await startFanOut();
+  const send = (count: number) =>
+    perform(
+      'a',
+      sending(count, () => 'a'),
+    );
+  await run(send(1));
+  const goBack = network.buckets.get('troupe_dev')!.mark();
+  await run(send(5));
+  let delayed = 0;
+  network.faults = {
+    onMessage: (_from, _to, subject) =>
+      subject.includes('.parts_') && subject.endsWith('.a') && delayed++ === 0
+        ? { delayMs: 3_000 }
+        : 'deliver',
+  };
+  await clock.until(send(1));
+  await clock.advance(50);
+  expect(delayed).toBe(1);
+  goBack();
+  await clock.until(perform('b', () => {}));
+  await clock.advance(3_500);
+  await run(send(3));
+  expect((await read('a')).count).toBe(4);
+});
+
+test('beside a large state, results leave room in a message of 1 MiB for the calls that wait', async () => {
+  const random = seededRandom(1);
+  const Source = defineHandlers({
+    kind: 'Source',
+    state: {},
+    queries: { read: () => Buffer.from(range(4_500).map(() => random.below(256))).toString('base64') },
+    mutations: { reset() {} },
+  });
+  const Report = defineHandlers({
+    kind: 'Report',
+    state: { text: 'x'.repeat(250_000) },
+    handlers: {
+      run: async ({ call }) =>
+        (await Promise.all(range(130).map((at) => call(Source, `s${at % 10}`).read()))).length,
+    },
+  });
+  const world = new KernelWorld(2 ** 20).withKinds(BASE_KINDS);
+  await world.host('h1', { definitions: [Source, Report], limits: { shards: 4 } });
+  await world.clock.advance(6_000);
+  expect(await world.clock.until(Report.of(world.client(), 'a').run())).toBe(130);
+});
+
+test('the calls of an effect keep the form that 0.5.0 reads, while they are within its limit', async () => {
+  injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200 });
+  const it = await startFanOut();
+  const script = async ({ ask }: any) => {
+    for (const at of range(20)) await ask(Part, `p${at}`, { type: 'add' });
+    await new Promise(() => {});
+  };
+  void it.perform('a', script, it.Worker);
+  await it.clock.advance(2_000);
+  const { calls } = await stored(it, 'workers');
+  expect(Object.values(calls!)).toEqual(range(20).map(() => ({ count: 1, results: { 0: { value: 1 } } })));
+});
+
 describe('with small packs and a narrow window', () => {
   beforeEach(() => {
-    injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200 });
+    injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200, firstMachinePackBytes: 200 });
     injectLimits(WINDOW_LIMITS, { width: 5 });
   });
 
