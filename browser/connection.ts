@@ -74,7 +74,7 @@ export async function runChannel(
 const isStream = ({ ok, headers }: Response) => ok && headers.get('content-type')?.startsWith(EVENTS_TYPE);
 
 function request({ id, endpoint, path, init }: Channel, signal: AbortSignal, change = ''): Promise<Response> {
-  const accept = `${EVENTS_TYPE}, ${PATCH}, ${PAGE};channel=${id}${change}`;
+  const accept = `${EVENTS_TYPE}, ${PAGE};channel=${id}${change || `, ${PATCH}`}`;
   const headers = { ...init.headers, accept, ...(change && { 'content-type': JSON_TYPE }) };
   return endpoint.fetch(path, { ...init, headers, signal });
 }

@@ -9,17 +9,12 @@ import type { Channel, Outlet } from './event-stream.ts';
 import { LogChannel, LogTail } from './log-channel.ts';
 import type { Services } from './parts.ts';
 import { SharedSources } from './shared-sources.ts';
-import { SnapshotChannel } from './snapshot-channel.ts';
+import { SnapshotChannel, type SnapshotOptions } from './snapshot-channel.ts';
 import type { Target } from './snapshots.ts';
 
 /** What an authorized request wants in a channel. It is JSON, since another replica may have the stream. */
 export type Topic =
-  | {
-      readonly type: 'snapshots';
-      readonly after: number | undefined;
-      readonly member?: string | undefined;
-      readonly takesPatches?: boolean | undefined;
-    }
+  | { readonly type: 'snapshots'; readonly after: number | undefined; readonly member?: string | undefined }
   | { readonly type: 'log'; readonly query: LogQuery }
   | { readonly type: 'call'; readonly call: Call };
 
@@ -49,7 +44,7 @@ export class Channels {
     target: Target,
     topic: Topic,
     outlet: Outlet,
-    isAllowed: () => Promise<boolean>,
+    { isAllowed, takesPatches }: Pick<SnapshotOptions, 'isAllowed' | 'takesPatches'>,
   ): Promise<Channel> {
     if (topic.type === 'call') return this.#call(target, topic.call, outlet);
     const { clock, records, counted, inTime, logFailure: onError } = this.#services;
@@ -60,7 +55,7 @@ export class Channels {
       const progress = target.definition.publicProgress
         ? this.#progress.use(target, outlet.signal, outlet.wake)
         : undefined;
-      const { member, takesPatches } = topic;
+      const { member } = topic;
       const join = member
         ? (uid?: string) => this.#reporterOf(target).add(keyOf(target.id), uid, member)
         : undefined;

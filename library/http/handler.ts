@@ -3,7 +3,6 @@
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
-import { PATCH } from '../../schemas/custom/page-protocol.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { authorizationOf, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
@@ -110,7 +109,6 @@ class Routes {
         type: 'snapshots',
         after: lastEventIdIn(request),
         member: definition.presence && boundedCaller(caller),
-        takesPatches: request.headers.get('accept')?.includes(PATCH),
       });
     const call: Call = {
       verb: verb as Call['verb'],

@@ -4,7 +4,7 @@ import { decode, encode } from '../../messaging/envelope.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
-import type { CarriedResponse } from '../../schemas/custom/page-protocol.ts';
+import { type CarriedResponse, PATCH } from '../../schemas/custom/page-protocol.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { Channels, type Topic } from './channels.ts';
 import { EventStream } from './event-stream.ts';
@@ -29,6 +29,11 @@ interface AuthorizedChange extends Change {
   readonly streamMs: number;
 }
 
+interface SharedStream {
+  readonly stream: EventStream;
+  readonly takesPatches: boolean | undefined;
+}
+
 const joined = (isJoined: boolean) => new JsonResponse({ joined: isJoined }, 202);
 
 export class Streams {
@@ -36,7 +41,7 @@ export class Streams {
   readonly #channels: Channels;
   readonly #random = systemRandom();
   readonly #id = this.#random.token(12);
-  readonly #shared = new Map<string, EventStream>();
+  readonly #shared = new Map<string, SharedStream>();
   #subscriptions: Subscription[] = [];
 
   constructor(services: Services) {
@@ -69,9 +74,12 @@ export class Streams {
       onEnd,
       confirm: async () => records().confirm(),
     });
-    if (address) this.#register(address, stream);
+    const takesPatches = request.headers.get('accept')?.includes(PATCH);
+    if (address) this.#register(address, { stream, takesPatches });
     request.signal.addEventListener('abort', end);
-    await stream.add(channel ?? 0, (outlet) => this.#channels.open(target, topic, outlet, isAllowed));
+    await stream.add(channel ?? 0, (outlet) =>
+      this.#channels.open(target, topic, outlet, { isAllowed, takesPatches }),
+    );
     if (request.signal.aborted) end();
     return stream.response();
   }
@@ -98,7 +106,7 @@ export class Streams {
 
   async #apply({ address, channel, id, topic, basePath, streamMs }: AuthorizedChange): Promise<JsonResponse> {
     const { settings, terminating, logFailure } = this.#services;
-    const stream = this.#shared.get(address);
+    const { stream, takesPatches } = this.#shared.get(address) ?? {};
     const definition = settings.kinds.find(({ kind }) => kind.plural === id.plural);
     if (!topic) stream?.leave(channel);
     if (!topic || !definition || terminating.aborted || !stream?.accepts(channel)) return joined(false);
@@ -108,7 +116,10 @@ export class Streams {
     try {
       // The request has ended, so for another actor with the ID the page has to make a new one.
       await stream.add(channel, (outlet) =>
-        this.#channels.open({ definition, id }, topic, outlet, async () => false),
+        this.#channels.open({ definition, id }, topic, outlet, {
+          isAllowed: async () => false,
+          takesPatches,
+        }),
       );
       return joined(true);
     } catch (error) {
@@ -117,7 +128,7 @@ export class Streams {
     }
   }
 
-  #register(address: string, stream: EventStream): void {
+  #register(address: string, stream: SharedStream): void {
     const { client, settings, logFailure } = this.#services;
     const { bus, subjects } = client.raw.requester;
     // A credential may use only the subjects of its kinds, so the subject decides the kind.

@@ -13,7 +13,10 @@
 
 export const PAGE = 'application/vnd.troupe.page';
 
-/** A reader that accepts this type can get a `patch` event in place of any snapshot but its channel's first. */
+/**
+ * If the request that opens a stream accepts this type, a `patch` event can replace any snapshot but a channel's first.
+ * A request to join omits it, because CORS needs the server's permission for an Accept header of over 128 bytes.
+ */
 export const PATCH = 'application/vnd.troupe.patch';
 
 /** The data of a `patch` event. Its parts, joined, are a snapshot's JSON. A range is one of the last snapshot's. */

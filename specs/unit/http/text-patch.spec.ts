@@ -3,6 +3,7 @@ import { remoteActor } from 'troupe/browser';
 import { assign, createMachine } from 'xstate';
 import { textPatch } from '../../../library/http/text-patch.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
+import { Cart } from './cart.ts';
 import { eventually, follow, siteOf, unfollowAll } from './site.ts';
 
 test('a patch gives the new text, and its size follows the edits', () => {
@@ -29,27 +30,37 @@ test('a patch gives the new text, and its size follows the edits', () => {
   }
 });
 
-test('a page applies patches, also after it resumes, and any other reader gets whole snapshots [long]', async () => {
-  const names = Array.from({ length: 500 }, (_, at) => `user ${at}`);
-  const drop = { actions: assign(({ context }: any) => ({ names: context.names.toSpliced(9, 1) })) };
-  const machine = createMachine({ context: { names }, on: { drop } } as any);
-  const List = defineKind({ kind: 'Roster', machine, publicContext: ({ context }) => context });
-  await using app = await serve({ kinds: [List] });
-  const handler = app.handler({ authorize: () => true });
-  const site = siteOf(handler);
-  const page = remoteActor(`${site.url}/rosters/a`, { fetch: site.fetch });
-  const plain = (await handler(new Request(`${site.url}/rosters/a/watch`))).body!.getReader();
-  await plain.read();
-  follow(page);
-  for (let count = 1; count <= 10; count += 1) {
-    if (count === 5) site.cut();
-    await app.actor(List, 'a').send({ type: 'drop' });
-    const context = { names: names.toSpliced(9, count) };
-    await eventually(() => expect(page.getSnapshot().context).toEqual(context));
-    let text = '';
-    while (!text.includes('data:')) text = `${Buffer.from((await plain.read()).value!)}`;
-    expect(text).toContain(JSON.stringify(context));
-  }
-  unfollowAll();
-  expect(site.bytes).toBeLessThan(3 * JSON.stringify(names).length);
-});
+test.each(['opens', 'joins'])(
+  'a page that %s a stream applies patches, and other readers get none [long]',
+  async (how) => {
+    const names = Array.from({ length: 500 }, (_, at) => `user ${at}`);
+    const drop = { actions: assign(({ context }: any) => ({ names: context.names.toSpliced(9, 1) })) };
+    const machine = createMachine({ context: { names }, on: { drop } } as any);
+    const List = defineKind({ kind: 'Roster', machine, publicContext: ({ context }) => context });
+    await using app = await serve({ kinds: [List, Cart] });
+    const handler = app.handler({ authorize: () => true });
+    const accepts: string[] = [];
+    const site = siteOf((request) => {
+      accepts.push(request.headers.get('accept')!);
+      return handler(request);
+    });
+    if (how === 'joins') follow(remoteActor(`${site.url}/carts/a`, { fetch: site.fetch }));
+    const page = remoteActor(`${site.url}/rosters/a`, { fetch: site.fetch });
+    const plain = (await handler(new Request(`${site.url}/rosters/a/watch`))).body!.getReader();
+    await plain.read();
+    follow(page);
+    for (let count = 1; count <= 10; count += 1) {
+      if (count === 5) site.cut();
+      await app.actor(List, 'a').send({ type: 'drop' });
+      const context = { names: names.toSpliced(9, count) };
+      await eventually(() => expect(page.getSnapshot().context).toEqual(context));
+      let text = '';
+      while (!text.includes('data:')) text = `${Buffer.from((await plain.read()).value!)}`;
+      expect(text).toContain(JSON.stringify(context));
+    }
+    unfollowAll();
+    // CORS needs the server's permission for a longer one.
+    expect(accepts.filter(({ length }) => length > 128)).toEqual([]);
+    expect(site.bytes).toBeLessThan(3 * JSON.stringify(names).length);
+  },
+);
