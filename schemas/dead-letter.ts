@@ -42,7 +42,7 @@ const deadLetterSpec = struct(
     stack: meta(text, 'Up to 10 frames of the exception, if one is the cause.'),
     release: meta(text, 'The ID of the release in which it failed.'),
     sender: meta(text, 'The key of the actor that sent it.'),
-    caller: meta(text, 'The end user who sent it. Only an administrator may write a spec that has one.'),
+    caller: meta(text, 'The end user who sent it. It is removed if a limited user writes the spec.'),
     receiver: meta(receiver, 'The actor that it was sent to.'),
     type: meta(text, 'The type of the event, or the subject of the publication.'),
     event: meta(text, 'The event, as JSON.'),

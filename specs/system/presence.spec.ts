@@ -131,9 +131,14 @@ test('a credential that may only send names no caller, neither directly nor in a
   await expect(mail('deadletters.default.forged', { type: 'object.create', body })).rejects.toThrow(
     'may name a caller',
   );
-  await expect(bot.create(body)).rejects.toThrow('only an administrator');
-  for (const spec of [{ caller: 'eve' }, { event: '{"type":"post","input":1}' }])
-    await expect(bot.patch('deadletters', metadata.name, { spec })).rejects.toThrow('only an administrator');
+  await bot.create(body);
+  await bot.redeliver('forged');
+  for (const spec of [{ caller: 'eve' }, { event: '{"type":"post","input":1}' }]) {
+    await cluster.client.create(body);
+    await bot.patch('deadletters', 'forged', { spec });
+    await bot.redeliver('forged');
+  }
+  await bot.patch('deadletters', metadata.name, { metadata: { labels: { seen: 'yes' } } });
   await bot.redeliver(metadata.name);
-  expect((await stateOf('b')).posts).toEqual(['nobody', ADA]);
+  expect((await stateOf('b')).posts).toEqual([...Array(4).fill('nobody'), ADA]);
 });

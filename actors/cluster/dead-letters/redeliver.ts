@@ -100,8 +100,9 @@ async function withParts(
   for (const name of partNames(id.name, spec!.parts)) {
     const entry = await host.bucket.get(keyOf({ ...id, name }), { confirmed: true });
     const part = ((entry && recordIn(entry)?.object) as DeadLetter | undefined)?.spec;
+    const hasOtherCaller = spec!.caller !== undefined && part?.caller !== spec!.caller;
     // A limited service can create dead letters only for its own kinds.
-    if (part?.partOf === id.name && part.kind === spec!.kind && part.caller === spec!.caller)
+    if (part?.partOf === id.name && part.kind === spec!.kind && !hasOtherCaller)
       packedEvent += part.packedEvent ?? '';
     else if (host.world.clock.now() - Date.parse(metadata.creationTimestamp!) < PARTS_WITHIN_MS)
       throw new TroupeError('UNAVAILABLE', `dead letter "${id.name}" is still being stored`);
