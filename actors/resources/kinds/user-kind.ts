@@ -126,10 +126,15 @@ function relatedKindOf(related: RelatedKind, refuse: (text: string) => Error): K
   return found;
 }
 
-function presenceOf({ presence, machine }: Options, refuse: (text: string) => Error): Options['presence'] {
+function presenceOf(
+  { presence, machine, schedules }: Options,
+  refuse: (text: string) => Error,
+): Options['presence'] {
   if (presence && presence.joined === presence.left) throw refuse('presence: joined and left must differ');
   for (const [name, type] of Object.entries(presence ?? {})) {
     if (RESERVED_EVENT.test(type)) throw refuse(`presence.${name}: the event type "${type}" is reserved`);
+    if (Object.values(schedules ?? {}).some((schedule) => schedule?.event?.type === type))
+      throw refuse(`presence.${name}: a schedule may not send "${type}"`);
     if (
       !nodesOf(machine.root).some(({ transitions }) =>
         [...transitions.keys()].some((known) => describes(known, type)),

@@ -228,12 +228,17 @@ function methodsOf(definition: ActorDefinition, app: Pick<Client, 'actor'>, id: 
     const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
     return outputOf(reply as Partial<CallResult>);
   };
+  // As a callback, a query can get any second argument, and reading `caller` of a function throws.
+  const callQuery = (type: string, input: unknown, options?: CallOptions) =>
+    actor
+      .ask({ type, input }, { caller: typeof options === 'object' ? options?.caller : undefined })
+      .catch(throwWithOwnFields);
   const { functions, plural } = definition.kind;
   const methods = Array.from(functions!, ([type, sort]) => [
     type,
     (input?: unknown, options?: CallOptions) =>
       sort === 'query'
-        ? actor.ask({ type, input }, { caller: options?.caller }).catch(throwWithOwnFields)
+        ? callQuery(type, input, options)
         : waitForActor(() => callHandler(type, input, options), plural),
   ]);
   return Object.fromEntries(methods);

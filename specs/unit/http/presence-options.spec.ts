@@ -35,6 +35,8 @@ test('in virtual time, a stream is a member, and the methods lack the two mutati
   await app.advance(120_000);
   expect(await Promise.all(['ada', 'bob'].map(room.has))).toEqual([true, false]);
   expect(await room.me(undefined, { caller: 'bob' })).toBe('bob');
+  const listener: (user: string, acknowledge: () => void) => unknown = room.has;
+  expect(await listener('ada', () => {})).toBe(true);
   // @ts-expect-error Only Troupe calls it.
   await expect(room.exit()).rejects.toMatchObject({ code: 'FORBIDDEN' });
   await body!.cancel();
@@ -50,6 +52,10 @@ test('a wrong option names its fault', () => {
   expect(define({ joined: 'a', left: 'c' })).toThrow('no transition for "c"');
   expect(define({ joined: 'a', left: 'object.deleted' })).toThrow('reserved');
   expect(define({ joined: 'a', left: 'b' })).not.toThrow();
+  const schedules = { daily: { cron: '@daily', event: { type: 'b' } } };
+  expect(() => defineKind({ kind: 'A', machine, schedules, presence: { joined: 'a', left: 'b' } })).toThrow(
+    'presence.left: a schedule may not send "b"',
+  );
   const functions = { mutations: { a() {} }, handlers: { b() {} }, presence: { joined: 'a', left: 'b' } };
   expect(() => defineHandlers({ kind: 'A', state: {}, ...functions } as any)).toThrow(
     '"b" is not a mutation',
