@@ -420,6 +420,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.hosts.hasRecentHeartbeat;
   }
 
+  /** @internal The monotonic time since which the host was neither stalled nor cut off. Undefined while it is. */
+  get listeningSince(): number | undefined {
+    return this.hasRecentHeartbeat ? this.hosts.listeningSince : undefined;
+  }
+
   get readsAllKinds(): boolean {
     return this.objects !== undefined;
   }

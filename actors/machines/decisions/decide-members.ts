@@ -1,15 +1,13 @@
 // Stores a member in the commit of its `joined`, and removes it in that of its `left`. So for each caller the two
 // events alternate, however often they are sent. Pure.
-import { PRESENCE_LIMITS } from '../../../messaging/presence.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import type { Decision } from '../../runtime/index.ts';
 import { hasFailed, outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { isPresenceEvent, memberChangeOf, membersOf } from '../record/stored-members.ts';
-import { bytesOf } from '../record/stored-outbox.ts';
 import type { DurableTurn } from './turn.ts';
 
-/** For an event from a sender or from presence. Errors: `FORBIDDEN`, `NOT_FOUND`, `CONFLICT`, `TOO_LARGE`. */
+/** For an event from a sender or from presence. Errors: `FORBIDDEN`, `NOT_FOUND`, `CONFLICT`. */
 export function isKnownMemberChange({ message, before, definition, actor }: DurableTurn): boolean {
   const { type } = message.event;
   if (!isPresenceEvent(definition, type)) return false;
@@ -18,11 +16,7 @@ export function isKnownMemberChange({ message, before, definition, actor }: Dura
   if (!before || (change.uid && change.uid !== before.object.metadata.uid)) throw notFound(actor.id);
   // A repair continues the machine, which must not have missed the change.
   if (hasFailed(before)) throw new TroupeError('CONFLICT', 'an error has stopped the machine');
-  const members = membersOf(before) ?? [];
-  if (members.includes(change.caller) === (change.type === 'joined')) return true;
-  const { memberBytes } = PRESENCE_LIMITS;
-  if (change.type === 'left' || bytesOf([...members, change.caller]) <= memberBytes) return false;
-  throw new TroupeError('TOO_LARGE', `the names of an actor's members may have ${memberBytes} bytes`);
+  return (membersOf(before) ?? []).includes(change.caller) === (change.type === 'joined');
 }
 
 export function withMembers(decision: Decision, { message }: DurableTurn): Decision {

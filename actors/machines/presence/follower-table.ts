@@ -21,6 +21,8 @@ interface Reporter {
 
 export interface TableOptions {
   readonly clock: Clock;
+  /** It changes when this replica may have missed reports, and is undefined while it misses them. */
+  listeningSince(): number | undefined;
   /** The members that this actor should have may have changed. */
   onChange(key: string): void;
   requestList(reporter: string): void;
@@ -36,11 +38,13 @@ export class FollowerTable {
   readonly #lingering = new Map<string, Timer>();
   /** Until every running web process has had the time to report: those who were seen to leave. */
   #departed: Set<string> | undefined = new Set();
+  #listeningSince: number | undefined;
   #ticks = 0;
   #bytes = 0;
 
   constructor(options: TableOptions) {
     this.#options = options;
+    this.#listeningSince = options.listeningSince();
   }
 
   get keys(): Iterable<string> {
@@ -58,6 +62,7 @@ export class FollowerTable {
   /** For a member that is not among the actor's callers: false while it may be about to appear. */
   hasLeft(key: string, caller: string): boolean {
     const member = `${key} ${caller}`;
+    this.#restartIfInterrupted();
     return !this.#lingering.has(member) && this.#departed?.has(member) !== false;
   }
 
@@ -86,12 +91,13 @@ export class FollowerTable {
     reporter.unconfirmed = undefined;
   }
 
-  /** Call it once for each heartbeat. Silence proves nothing while this replica is itself stalled or cut off. */
-  tick(isListening: boolean): void {
-    this.#ticks = isListening ? this.#ticks + 1 : 0;
+  /** Call it once for each heartbeat. */
+  tick(): void {
+    this.#ticks += 1;
+    for (const reporter of this.#reporters.values()) reporter.silentTicks += 1;
+    this.#restartIfInterrupted();
     if (this.#ticks > LIMITS.missedHeartbeats) this.#departed = undefined;
     for (const [id, reporter] of this.#reporters) {
-      reporter.silentTicks = isListening ? reporter.silentTicks + 1 : 0;
       if (reporter.silentTicks > LIMITS.missedHeartbeats) {
         for (const follower of reporter.followers) this.#remove(reporter, follower);
         this.#reporters.delete(id);
@@ -101,6 +107,16 @@ export class FollowerTable {
 
   close(): void {
     for (const timer of this.#lingering.values()) timer.cancel();
+  }
+
+  /** After this replica was stalled or cut off, neither silence nor a missing follower proves anything. */
+  #restartIfInterrupted(): void {
+    const since = this.#options.listeningSince();
+    if (since !== undefined && since === this.#listeningSince) return;
+    this.#listeningSince = since;
+    this.#ticks = 0;
+    this.#departed = new Set();
+    for (const reporter of this.#reporters.values()) reporter.silentTicks = 0;
   }
 
   #add(reporter: Reporter, follower: Follower): void {
@@ -132,6 +148,7 @@ export class FollowerTable {
     const member = `${key} ${entry.caller}`;
     const leave = () => {
       this.#lingering.delete(member);
+      this.#restartIfInterrupted();
       this.#departed?.add(member);
       this.#options.onChange(key);
     };

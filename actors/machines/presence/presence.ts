@@ -14,6 +14,7 @@ import { type ActorRecord, type ActorReply, WAKE } from '../../runtime/index.ts'
 import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { MEMBER_CHANGE, type MemberChange, membersOf } from '../record/stored-members.ts';
+import { bytesOf } from '../record/stored-outbox.ts';
 import { FollowerTable } from './follower-table.ts';
 
 /** As many as can share a commit. They also take at most half of the mailbox. */
@@ -50,6 +51,7 @@ class Presence {
     this.#definition = definition;
     this.#table = new FollowerTable({
       clock,
+      listeningSince: () => host.listeningSince,
       onChange: (key) => this.#compare(key),
       requestList: (reporter) => this.#requestList(reporter),
       onFull: () =>
@@ -92,10 +94,9 @@ class Presence {
 
   /** Also finds the actors that have moved here. One with members is always in memory. */
   #tick(): void {
-    const { hasRecentHeartbeat, catalog } = this.#host;
-    this.#table.tick(hasRecentHeartbeat);
+    this.#table.tick();
     for (const key of this.#table.keys) this.#compare(key);
-    for (const { key, current, settled } of catalog.all)
+    for (const { key, current, settled } of this.#host.catalog.all)
       if (current ? membersOf(current.record) : !settled) this.#compare(key);
   }
 
@@ -113,9 +114,10 @@ class Presence {
 
   async #converge(key: string): Promise<void> {
     const host = this.#host;
-    const { clock } = host.world;
+    const { clock, trace } = host.world;
     const id = idOfKey(key);
     let attempts: Attempt[] = [];
+    let wasFull = false;
     // Not retry(): each member has its own back-off.
     while (!host.stopped.aborted && host.accepts(id)) {
       if (!host.catalog.find(key)?.cache.isLoaded)
@@ -125,16 +127,31 @@ class Presence {
       const record = activation.current?.record;
       attempts = this.#differences(key, record, attempts);
       if (attempts.length === 0) break;
-      const due = attempts.filter(({ dueAt }) => dueAt <= clock.monotonic());
-      if (due.length > 0) {
-        const isBusy = await this.#send(id, due, Math.ceil(activation.kind.limits.mailbox / 2));
-        const pauseMs = PAUSE.minMs + PAUSE.msPerMember * (membersOf(record)?.length ?? 0);
+      const nowMs = clock.monotonic();
+      const members = membersOf(record) ?? [];
+      const due = attempts.filter(({ dueAt }) => dueAt <= nowMs);
+      const fitting = withinLimit(due, members);
+      if (fitting.length < due.length && !wasFull) {
+        wasFull = true;
+        const fields = {
+          kind: this.#definition.kind.kind,
+          name: id.name,
+          maxBytes: PRESENCE_LIMITS.memberBytes,
+        };
+        trace.log('warn', 'the actor has too many members, so further followers wait to join', fields);
+      }
+      if (fitting.length > 0) {
+        const isBusy = await this.#send(id, fitting, Math.ceil(activation.kind.limits.mailbox / 2));
+        const pauseMs = PAUSE.minMs + PAUSE.msPerMember * members.length;
         await clock.sleep(isBusy ? FIRST_RETRY_MS : Math.min(pauseMs, PAUSE.maxMs), host.stopped);
       } else {
         const wait = new AbortController();
-        const nextAt = attempts.reduce((first, { dueAt }) => Math.min(first, dueAt), Infinity);
+        const waitMs = attempts.reduce(
+          (least, { dueAt }) => (dueAt > nowMs ? Math.min(least, dueAt - nowMs) : least),
+          MAX_RETRY_MS,
+        );
         this.#running.set(key, wait);
-        await clock.sleep(Math.ceil(nextAt - clock.monotonic()), wait.signal);
+        await clock.sleep(Math.ceil(waitMs), wait.signal);
       }
     }
     this.#running.delete(key);
@@ -159,11 +176,11 @@ class Presence {
     ];
   }
 
-  /** Resolves to true if the actor takes no further message now. */
+  /** Resolves to true if the actor is busy. A state can defer one of the two events while it waits for the other. */
   async #send(id: ActorId, attempts: readonly Attempt[], maxSize: number): Promise<boolean> {
     const { clock, trace } = this.#host.world;
     const size = Math.min(BATCH_SIZE, maxSize);
-    let isBusy = false;
+    const waiting = new Set<Attempt['type']>();
     let fault: TroupeError | undefined;
     const sendOne = async (attempt: Attempt) => {
       const reply = await this.#deliver(id, attempt);
@@ -171,20 +188,23 @@ class Presence {
       if (reply.ok) return;
       const { error } = reply;
       const isRefused = error.details.refused;
-      if (hasCode(error, 'TOO_MANY_REQUESTS', 'UNAVAILABLE', 'TIMEOUT')) isBusy = true;
+      if (hasCode(error, 'TOO_MANY_REQUESTS', 'UNAVAILABLE', 'TIMEOUT')) waiting.add(attempt.type);
       else {
         attempt.dueAt = clock.monotonic() + backOff(attempt.failures++, FIRST_RETRY_MS, MAX_RETRY_MS);
-        if (!isRefused) fault = error;
+        // A refused `left` keeps a member who has gone.
+        if (!isRefused || attempt.type === 'left') fault = error;
       }
     };
     // Not retry(): each is sent once.
-    for (let at = 0; at < attempts.length && !isBusy; at += size)
-      await Promise.all(attempts.slice(at, at + size).map(sendOne));
+    for (let at = 0; at < attempts.length; at += size) {
+      const batch = attempts.slice(at, at + size).filter(({ type }) => !waiting.has(type));
+      await Promise.all(batch.map(sendOne));
+    }
     if (fault) {
       const fields = { kind: this.#definition.kind.kind, name: id.name, message: fault.message };
       trace.log('warn', 'a member cannot join or leave, so that is retried', fields);
     }
-    return isBusy;
+    return waiting.size > 0;
   }
 
   /** It is an ask, so that a state that defers it does not store it. */
@@ -199,6 +219,18 @@ class Presence {
     const event = { type: this.#definition.presence![type], caller };
     return new Promise((answer) => this.#host.deliverResult(id, event, { ...fields, answer }));
   }
+}
+
+/** Omits the joins for which the record has no room. Those that have failed less often get the room first. */
+function withinLimit(due: readonly Attempt[], members: readonly string[]): Attempt[] {
+  let freeBytes = PRESENCE_LIMITS.memberBytes - bytesOf(members);
+  return due
+    .toSorted((one, other) => one.failures - other.failures)
+    .filter(({ type, caller }) => {
+      if (type === 'left') return true;
+      freeBytes -= bytesOf(caller) + ','.length;
+      return freeBytes >= 0;
+    });
 }
 
 /** A credential may use only the subjects of its kinds, so the subject decides the kind. */

@@ -82,7 +82,7 @@ export class HostMembership {
   private lostAt: number | undefined;
   private stopStatus: () => void = () => {};
   /** The start of the period in which missing heartbeats count. */
-  private listeningSince: number;
+  listeningSince: number;
   /** The send time of the newest own heartbeat that this host has received, at most one interval before it arrived. */
   renewedAt: number;
   /** The time that this heartbeat took to return, up to `leaseMs`. It includes the queues of NATS and of this host. */

@@ -2,6 +2,8 @@
 import { defer, defineHandlers, defineKind, defineLog, refuse, stepCaller } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 import { z } from 'zod';
+import { Runtime } from '../../../actors/runtime/index.ts';
+import { silentTrace } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { PRESENCE_LIMITS } from '../../../messaging/presence.ts';
 import { PATCH } from '../../../schemas/custom/page-protocol.ts';
@@ -263,6 +265,83 @@ describe.each(['machine', 'mutations'] as const)('with %s', (sort) => {
     expect(online).toEqual([...new Set(tabs.map(({ user }) => user))].sort());
     expect(changes).toBeGreaterThan(0);
   });
+});
+
+test.each(range(5))(
+  'a replica that was cut off keeps the members who joined meanwhile (%i)',
+  async (phase) => {
+    const { web, stateIn, clock, network } = await start('machine');
+    const { join } = web();
+    const rooms = range(6).map((at) => `room${at}`);
+    const connect = (connected?: (name: string) => boolean) => {
+      Object.assign(network.faults, { connected });
+      network.refresh();
+    };
+    await clock.advance(EXPIRY_MS + 1_000 * phase);
+    connect((name) => name !== 'r1');
+    await clock.advance(10_000);
+    for (const room of rooms) join('ada', room);
+    await clock.advance(5_100);
+    connect();
+    await clock.advance(EXPIRY_MS);
+    for (const room of rooms) expect(await stateIn(0, room)).toEqual({ online: ['ada'], changes: 1 });
+  },
+);
+
+afterEach(() => jest.restoreAllMocks());
+
+/** One replica, with a machine that has these states. */
+async function startHall(states: object) {
+  const service = meteredService();
+  const machine = createMachine({ initial: 'open', states } as any);
+  const Hall: any = defineKind({ kind: 'Hall', presence, machine, limits: { mailbox: 8 } });
+  await service.run(service.start([Hall]));
+  const { follow } = webProcess(service, 'web', [Hall]);
+  const hall: any = service.client.actor(Hall, 'a');
+  return { ...service, hall, join: (user: string) => follow('halls/a/watch', user) };
+}
+
+test('a state that defers many leaves still gets a join', async () => {
+  const { join, clock, run, hall } = await startHall({
+    open: { on: { hold: 'held' } },
+    held: { on: { left: { actions: defer() }, joined: 'resumed' } },
+    resumed: {},
+  });
+  const tabs = range(10).map((at) => join(`u${at}`));
+  await clock.advance(1_000);
+  await run(hall.send({ type: 'hold' }));
+  for (const tab of tabs) tab.close();
+  await clock.advance(5_000);
+  join('ada');
+  await clock.advance(15_000);
+  expect((await run<any>(hall.get())).status.phase).toBe('resumed');
+});
+
+test('a refused leave is logged, and a refused join is not', async () => {
+  const log = jest.spyOn(silentTrace, 'log');
+  const warnings = () => log.mock.calls.filter(([, text]) => text.includes('cannot join or leave'));
+  const joined = { guard: () => stepCaller() === 'eve', actions: refuse('not welcome') };
+  const { join, clock } = await startHall({ open: { on: { joined, left: { actions: refuse('stay') } } } });
+  const [ada] = ['ada', 'eve'].map(join);
+  await clock.advance(5_000);
+  expect(warnings()).toEqual([]);
+  ada!.close();
+  await clock.advance(5_000);
+  expect(warnings()[0]).toMatchObject(['warn', expect.any(String), { name: 'a', message: 'stay' }]);
+});
+
+test('followers who wait for room in a full actor are not sent to it', async () => {
+  injectLimits(PRESENCE_LIMITS, { memberBytes: 14 });
+  const { join, clock } = await startHall({ open: { on: { joined: {}, left: {} } } });
+  const delivered = jest.spyOn(Runtime.prototype, 'deliverResult');
+  const joins = () => delivered.mock.calls.filter(([, { type }]) => type === 'joined').length;
+  const [first] = range(50).map((at) => join(`u${10 + at}`));
+  await clock.advance(70_000);
+  const before = joins();
+  expect(before).toBeLessThan(10);
+  first!.close();
+  await clock.advance(3_500);
+  expect(joins()).toBe(before + 1);
 });
 
 test('an actor that has ended still loses its members', async () => {
