@@ -16,12 +16,18 @@ static void ship(natsMsg *order) {
 }
 
 int main(int argc, char **argv) {
+  natsOptions *connection;
   natsConnection *nats;
   natsSubscription *orders;
   jsSubOptions options;
   bool isPull = strcmp(argv[1], "pull") == 0;
   hasId = argc < 3;
-  if (natsConnection_ConnectTo(&nats, getenv("NATS_URL")) || natsConnection_JetStream(&js, nats, NULL)) return 1;
+  // The proxies of all concurrent specs share one thread, so a handshake can exceed the default of 2 s.
+  if (natsOptions_Create(&connection) || natsOptions_SetURL(connection, getenv("NATS_URL")) || natsOptions_SetTimeout(connection, 30000) ||
+      natsConnection_Connect(&nats, connection) || natsConnection_JetStream(&js, nats, NULL)) {
+    nats_PrintLastErrorStack(stderr);
+    return 1;
+  }
   jsSubOptions_Init(&options);
   options.Config.Durable = "worker";
   if (isPull ? js_PullSubscribe(&orders, js, "orders.*", "worker", NULL, NULL, NULL) : js_SubscribeSync(&orders, js, "orders.*", NULL, &options, NULL))
