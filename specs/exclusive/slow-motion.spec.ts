@@ -1,6 +1,7 @@
 // Slow is not dead. The only host of three NATS servers gets a tenth of a core, hears from NATS after two seconds, or
 // both. `SLOW_MOTION=all` also runs each fault alone. The rollout is measured in the host's CPU seconds, because on a
 // busy computer the host can get less than its share.
+import { getPriority, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { cpuSeconds } from '../../bench/process-usage.ts';
 import { libraryClient } from '../../lab/history/api-client.ts';
@@ -32,13 +33,17 @@ const CASES = [
 
 const clock = systemClock();
 const relay = new SlowRelay();
+const priority = getPriority();
 let plane: ControlPlane;
 
 beforeAll(async () => {
+  // The servers and the host inherit it, so that other work on this computer does not add to the faults.
+  if (process.getuid?.() === 0) setPriority(-15);
   plane = await startControlPlane({ hosts: 1, nodes: 4, relay: (url) => relay.open(url) });
 }, 120_000);
 
 afterAll(async () => {
+  setPriority(priority);
   await plane?.remove();
   relay.close();
 }, 60_000);
