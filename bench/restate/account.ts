@@ -5,7 +5,7 @@ import type { Side } from './side.ts';
 
 export class Account {
   private readonly pids: Side['pids'];
-  private readonly seconds = { elapsed: 0, running: 0, runnable: 0, servers: 0, caller: 0 };
+  private readonly seconds = { elapsed: 0, running: 0, runnable: 0, servers: 0, rest: 0, caller: 0 };
   private operations = 0;
 
   constructor({ pids }: Side) {
@@ -21,12 +21,18 @@ export class Account {
     this.operations += operations;
   }
 
+  /** The servers' CPU time after a round, which the rate leaves out. */
+  addRest(seconds: number): void {
+    this.seconds.rest += seconds;
+  }
+
   toString(): string {
-    const { elapsed, running, runnable, servers, caller } = this.seconds;
+    const { elapsed, running, runnable, servers, rest, caller } = this.seconds;
     const each = (seconds: number): string => rounded((seconds * 1e6) / this.operations);
     const share = (seconds: number): string => `${Math.round((seconds * 100) / elapsed)}%`;
     return [
-      `µs of CPU time for each: thread ${each(running)}, servers ${each(servers)}, caller ${each(caller)};`,
+      `µs of CPU time for each: caller ${each(caller)}, thread ${each(running)},`,
+      `servers ${each(servers)} and ${each(rest)} afterwards;`,
       `the thread runs ${share(running)}, waits for a core ${share(runnable)}`,
       `and is idle ${share(elapsed - running - runnable)}`,
     ].join(' ');

@@ -1,6 +1,7 @@
 // The program that `versus-restate` runs in its network namespace. It prints each figure as soon as it has it.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
+import { cpuSeconds } from '../process-usage.ts';
 import { repeat } from '../repeat.ts';
 import { Account } from './account.ts';
 import { startRestate } from './restate-side.ts';
@@ -9,10 +10,12 @@ import { type Setup, startTroupe } from './troupe-side.ts';
 
 const SERVERS = Number(process.argv[3]);
 const ROUNDS = 3;
-const WARM_ROUND_MS = scaled(2_000);
 const COLD_ROUND_MS = scaled(3_000);
-/** Longer than the interval of compaction, so that no turn pays for the previous one. */
+/** Longer than the interval of compaction. */
 const REST_MS = scaled(1_200);
+const MAX_RESTS = 8;
+/** Servers that use more of a core than this still work off their round. */
+const IDLE_SHARE = 0.25;
 
 type SideName = Setup | 'restate';
 
@@ -27,18 +30,40 @@ interface Load {
   readonly inFlight: number;
   /** Operations on each side before the warm rounds, in addition to the earlier loads. */
   readonly warmUp: number;
+  /** The length of a warm round. */
+  readonly ms: number;
   /** Each has a row. Restate's load is the same for all, so they share its figure. */
   readonly setups: readonly Setup[];
 }
 
-const BASE = { unit: 'events/s', counters: 100, inFlight: 64, warmUp: 100, setups: ['serve'] } as const;
+const BASE = {
+  unit: 'events/s',
+  counters: 100,
+  inFlight: 64,
+  warmUp: 100,
+  ms: 2_000,
+  setups: ['serve'],
+} as const;
 const FORMS = ['serve', 'mutations', 'handlers'] as const;
-const COUNTERS: Load = { ...BASE, name: 'counters-100', warmUp: 10_000, setups: FORMS };
+const COUNTERS: Load = {
+  ...BASE,
+  name: 'counters-100',
+  warmUp: 10_000,
+  ms: 5_000,
+  setups: [...FORMS, 'http'],
+};
 const HOT: Load = { ...BASE, name: 'counter-hot', counters: 1, setups: FORMS };
 const SEQUENTIAL: Load = { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 };
-const SAGA: Load = { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 };
+const SAGA: Load = {
+  ...BASE,
+  name: 'saga',
+  unit: 'sagas/s',
+  warmUp: 1_500,
+  ms: 5_000,
+  setups: ['serve', 'local'],
+};
 const LOADS: readonly Load[] = [
-  { ...COUNTERS, setups: [...FORMS, 'http', 'cluster'] },
+  { ...COUNTERS, setups: [...COUNTERS.setups, 'cluster'] },
   HOT,
   SEQUENTIAL,
   SAGA,
@@ -74,7 +99,7 @@ async function compareWarm(loads: readonly Load[]): Promise<void> {
     for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });
     for (let round = 1; round <= ROUNDS; round += 1)
       for (const { side, rates, account } of round % 2 ? turns : turns.toReversed())
-        rates.push(await perSecond(side, load, round, { ms: WARM_ROUND_MS }, account));
+        rates.push(await perSecond(side, load, round, { ms: scaled(load.ms) }, account));
     for (const { name, rates, account } of turns)
       console.log(`# ${name}: rounds of ${rates.map(rounded).join(', ')}; ${account}`);
     const medians = turns.map(({ rates }) => quantile(rates, 0.5));
@@ -140,8 +165,22 @@ async function perSecond(
     if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
   };
   await Promise.all([...acknowledged].map(check));
-  await sleep(REST_MS);
+  const restSeconds = await untilIdle(side);
+  account?.addRest(restSeconds);
   return rate;
+}
+
+/** Keeps a turn from paying for the previous one. Resolves to the CPU time that the servers used meanwhile. */
+async function untilIdle({ pids }: Side): Promise<number> {
+  const seconds = (): number => pids.servers.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+  const start = seconds();
+  for (let rests = 1; rests <= MAX_RESTS; rests += 1) {
+    const before = seconds();
+    await sleep(REST_MS);
+    if (seconds() - before <= (IDLE_SHARE * REST_MS) / 1_000) break;
+    if (rests === MAX_RESTS) console.log('# the servers of a side are still busy after its round');
+  }
+  return seconds() - start;
 }
 
 // The servers are stopped on exit.

@@ -1,4 +1,4 @@
-// Troupe in five set-ups, each with its own nats-servers that sync every write.
+// Troupe in several set-ups, each with its own nats-servers that sync every write.
 import { Agent } from 'node:http';
 import { connect } from '../../library/connect.ts';
 import { CLUSTER, openReplicatedTestbed, openTestbed } from '../testbed.ts';
@@ -14,12 +14,18 @@ import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 /** The network namespace is new, so every port is free. */
 const HTTP_PORT = 3000;
 const ADD = { type: 'add' } as const;
-const COUNTER_KINDS = { serve: 'Counter', http: 'Counter', handlers: 'Tally', mutations: 'Score' } as const;
+const COUNTER_KINDS = {
+  serve: 'Counter',
+  http: 'Counter',
+  local: 'Counter',
+  handlers: 'Tally',
+  mutations: 'Score',
+} as const;
 
 /**
  * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
  * is a host, and a service with the counters in another process. `handlers` and `mutations` are `serve` with those
- * functions as counters.
+ * functions as counters, and `local` is `serve` with `localDelivery`.
  */
 export type Setup = keyof typeof COUNTER_KINDS | 'cluster';
 
@@ -30,7 +36,12 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
   if (setup === 'cluster') await testbed.spawn('retaining-host', 'h1');
   const replica = await (setup === 'cluster'
     ? testbed.spawn('counter-service', 's1')
-    : testbed.serve({ name: 'r1', kinds: [COUNTER_KINDS[setup], 'Order', 'Page', 'Chat'], port }));
+    : testbed.serve({
+        name: 'r1',
+        kinds: [COUNTER_KINDS[setup], 'Order', 'Page', 'Chat'],
+        port,
+        localDelivery: setup === 'local',
+      }));
   const client = await connect({ ...testbed.target, cluster: CLUSTER });
   const agent = new Agent({ keepAlive: true });
   const handlers: Counters = {
@@ -47,7 +58,7 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
     count: async (name) => (await client.actor(Counter, name).get())!.status!.context.count,
   };
   return {
-    ...{ serve: machines, http: machines, cluster: machines, handlers, mutations }[setup],
+    ...(setup === 'handlers' || setup === 'mutations' ? { handlers, mutations }[setup] : machines),
     pids: { code: replica.pid!, servers: testbed.servers.map(({ pid }) => pid) },
     pages: {
       add: (name) => client.actor(Page, name).send(ADD),
