@@ -44,7 +44,8 @@ export function gapsOf(run: Run, totals: Totals, hasFindings: boolean): Reported
   if (rested < runs)
     knowledge.warn(
       'rest',
-      `${runs - rested} of ${runs} runs ended before their timers and work had finished.`,
+      `${runs - rested} of ${runs} runs ended before their timers and work had finished. They skip atRest. ` +
+        'Use fewer ids or a lower depth, give polls a timer, or check the rule in whenIdle.',
     );
   const broken = [...knowledge.errors].flatMap(([name, thrown]) => {
     if (!thrown) return [];

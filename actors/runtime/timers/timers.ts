@@ -145,7 +145,9 @@ export class Timers {
     const first = this.heap.first;
     if (!first || (this.alarm && this.alarm.at <= first.at)) return;
     this.alarm?.timer.cancel();
-    const delayMs = Math.min(Math.max(first.at + this.delayMs() - this.clock.now(), 0), MAX_ALARM_MS);
+    // A simulation could not skip the idle time across each alarm.
+    const maxMs = this.clock.background ? Infinity : MAX_ALARM_MS;
+    const delayMs = Math.min(Math.max(first.at + this.delayMs() - this.clock.now(), 0), maxMs);
     const timer = this.clock.after(delayMs, () => {
       this.alarm = undefined;
       this.run();
