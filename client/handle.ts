@@ -24,6 +24,7 @@ import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { refuse } from '../schemas/options.ts';
 import { askUntil } from './ask-until.ts';
 import { type ActorDiagnosis, diagnoseActor } from './diagnosis.ts';
+import { withClientOptions } from './event-options.ts';
 import { type FollowLogOptions, followLog } from './follow-log.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
 import type { RawClient } from './raw-client.ts';
@@ -89,8 +90,16 @@ export class ActorRef<
 
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
   async send(event: Event, options?: EventOptions): Promise<boolean> {
-    const { headers } = await this.#rawClient.ask('send', this.id, { body: event, options, isMinimal: true });
-    return headers[HEADER.result] !== 'unchanged';
+    try {
+      const { headers } = await this.#rawClient.ask('send', this.id, {
+        body: event,
+        options,
+        isMinimal: true,
+      });
+      return headers[HEADER.result] !== 'unchanged';
+    } catch (error) {
+      throw withClientOptions(error, false);
+    }
   }
 
   /**
@@ -114,13 +123,17 @@ export class ActorRef<
   ): Promise<ClientReply<Replies, Type, Own>> {
     const called = this.#kind.functions?.get(event?.type);
     const [isQuery, isCall] = [called === 'query', called === 'handler'];
-    const { value } =
-      options?.until === undefined
-        ? await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })
-        : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
-    if (isReply(value) && value.isTicket)
-      throw appliedWithoutResult('its first attempt had until; repeat it with that');
-    return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
+    try {
+      const { value } =
+        options?.until === undefined
+          ? await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })
+          : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
+      if (isReply(value) && value.isTicket)
+        throw appliedWithoutResult('its first attempt had until; repeat it with that');
+      return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
+    } catch (error) {
+      throw withClientOptions(error, options?.until !== undefined);
+    }
   }
 
   /** Reads a range of the actor's log; its `next` reads the rest. It needs no service. Errors: `NOT_FOUND`, `GONE`. */

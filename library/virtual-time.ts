@@ -6,7 +6,7 @@ import type { Bus, Clock, Timer } from '../messaging/ports.ts';
 import { systemClock } from '../messaging/system/index.ts';
 import { settled } from '../messaging/system/settled.ts';
 import { refuse } from '../schemas/options.ts';
-import { parseDuration } from '../schemas/time.ts';
+import { daysAdvice, parseDuration } from '../schemas/time.ts';
 
 /** The step in which virtual time follows real time. */
 const TICK_MS = 10;
@@ -53,7 +53,7 @@ export class VirtualTime {
     if (ms === undefined || !Number.isFinite(ms) || ms < 0) {
       refuse(
         'advance',
-        `invalid duration "${duration}": use milliseconds, or a string such as "90s" or "1h30m"`,
+        `invalid duration "${duration}": use milliseconds, or a string such as "90s" or "1h30m"${daysAdvice(duration)}`,
       );
     }
     await this.waitClock.sleep(ms);

@@ -210,7 +210,7 @@ export function refuse(path: string, reason: string): never {
 const MAX_WARNINGS = 1_000;
 const warned = new Set<string>();
 
-function warnOnce(message: string): void {
+export function warnOnce(message: string): void {
   if (warned.has(message) || warned.size >= MAX_WARNINGS) return;
   warned.add(message);
   process.emitWarning(message, { code: 'TROUPE_OPTION' });

@@ -30,3 +30,11 @@ export function parseDuration(text: string): number | undefined {
   if (parts.length === 0 || parts.map(([part]) => part).join('') !== text) return undefined;
   return parts.reduce((sum, [, count, unit]) => sum + Number(count) * units[unit!]!, 0);
 }
+
+/** For a duration in days or weeks, the end of an error's message that gives it in hours. Otherwise it is empty. */
+export function daysAdvice(value: unknown): string {
+  const match = typeof value === 'string' && /^(\d+(?:\.\d+)?) ?(d|days?|w|weeks?)(\d.*)?$/.exec(value);
+  if (!match) return '';
+  const [, count, unit, rest = ''] = match;
+  return `; the largest unit is h, so write "${Number(count) * (unit![0] === 'd' ? 24 : 168)}h${rest}"`;
+}

@@ -118,7 +118,7 @@ export { formerStates, renameStates } from './upgrades/rename-states.ts';
 export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { counted, storedWaits } from './waits/stored-waits.ts';
-export { uidFrom } from './xstate/causes.ts';
+export { failedRunIn, uidFrom } from './xstate/causes.ts';
 export { type Charts, describes, type Microstep, nodesOf } from './xstate/charts.ts';
 export { UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';

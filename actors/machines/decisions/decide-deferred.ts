@@ -7,6 +7,7 @@ import type { AnyStateMachine } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { busyError, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.ts';
+import { unknownMethodAdvice } from '../handlers/unknown-method.ts';
 import { isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { messageOf, withFields } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
@@ -69,7 +70,7 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
-      return { entry, error: new TroupeError('CONFLICT', text) };
+      return { entry, error: new TroupeError('CONFLICT', text + unknownMethodAdvice(definition, type)) };
     } catch (error) {
       if (!isDeferral(error)) {
         const isRefusal = error instanceof TroupeError;

@@ -17,6 +17,7 @@ import {
   UPGRADE,
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { unknownMethodAdvice } from '../handlers/unknown-method.ts';
 import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent } from '../lifecycle/kernel-timers.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { hasOption, IS_OLDEST, RECALL } from '../record/stored-deferred.ts';
@@ -70,7 +71,8 @@ export function decideEvent(turn: DurableTurn, before: ActorRecord, event: AnyEv
   if (message.options?.mustHandle && !isQuery(definition, message.event) && !memberChangeOf(message)) {
     const { kind, metadata } = before.object;
     const what = `"${message.event.type}" in state ${JSON.stringify(step.value)}`;
-    throw new TroupeError('CONFLICT', `${kind} "${metadata.name}" does not handle ${what}`);
+    const advice = unknownMethodAdvice(definition, message.event.type);
+    throw new TroupeError('CONFLICT', `${kind} "${metadata.name}" does not handle ${what}${advice}`);
   }
   if (isUserEvent(message)) checkUnhandled(turn, message, before);
   return { ...noChange(), object: before.object, headers: { [HEADER.result]: 'unchanged' } };

@@ -1,7 +1,7 @@
 // Validates the options `expireAfter` and `schedules` of a user's kind.
 
 import type { AnyEventObject } from 'xstate';
-import { parseDuration } from '../../../schemas/time.ts';
+import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { parseSchedule } from '../../../schemas/workload/cron-grammar.ts';
 import { withoutMonthEnd } from '../../../schemas/workload/month-end.ts';
 import { isTimeZone } from '../../../schemas/workload/schedule.ts';
@@ -42,7 +42,9 @@ export function valueFor<Value extends Duration, State>(
 export function durationMs(value: Duration, path: string): number {
   const ms = typeof value === 'string' ? parseDuration(value) : value;
   if (ms !== undefined && Number.isFinite(ms) && ms >= 0) return ms;
-  throw new Error(`${path} must be milliseconds or a duration such as "90s" or "24h", not "${value}"`);
+  throw new Error(
+    `${path} must be milliseconds or a duration such as "90s" or "24h", not "${value}"${daysAdvice(value)}`,
+  );
 }
 
 /** Throws if the values are not a schedule. */

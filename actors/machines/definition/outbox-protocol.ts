@@ -59,8 +59,8 @@ export interface HandlerMessages {
   send(send: HandlerSend): void;
   /** Errors: `TOO_LARGE` if the actor has no room for these timers and the delayed sends. */
   checkTimers(changes: readonly TimerChange[]): void;
-  /** Resolves to the sends, if there are any, once the calls are stored. Errors: `TOO_LARGE`. */
-  end(): Promise<readonly HandlerSend[] | undefined>;
+  /** Resolves to the sends, if there are any, once the calls are stored. Errors: `TOO_LARGE`, `CONFLICT`. */
+  end(isMutation?: boolean): Promise<readonly HandlerSend[] | undefined>;
 }
 
 /** A message of `sendTo` or `publish` was refused or is undeliverable. */

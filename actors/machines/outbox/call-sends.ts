@@ -1,5 +1,6 @@
 // Collects the sends of one run of a handler or a mutation. A result that its commit refuses would leave the actor
 // stuck, so the limits are checked here, where they fail only the call. Pure.
+
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { taggedJson, withValues } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -7,6 +8,7 @@ import type { ActorRecord } from '../../runtime/index.ts';
 import type { HandlerSend, TimerChange } from '../record/stored-call.ts';
 import { bytesOf, SendBudget } from '../record/stored-outbox.ts';
 import { toJson } from '../xstate/json.ts';
+import { type EarlierCalls, withoutEarlierCalls } from './earlier-calls.ts';
 import { eventMessage } from './targets.ts';
 
 /** Each commit stores all timers and delayed sends of its actor. */
@@ -59,14 +61,15 @@ export class CallSends {
     checkDelayedBytes(this.delayedBytes + bytesOf([...events]) + events.size * TIMER_BYTES);
   }
 
-  /** Returns the sends, if there are any. Errors: `TOO_LARGE`. */
-  end(record: ActorRecord | undefined): readonly HandlerSend[] | undefined {
+  /** Returns the sends, if there are any. Errors: `TOO_LARGE`, `CONFLICT`. */
+  end(record: ActorRecord | undefined, earlier?: EarlierCalls): readonly HandlerSend[] | undefined {
     // A function that has caught the error must not commit only a part of its sends.
     if (this.sendLimit) throw this.sendLimit;
     // The last send has no comma after it.
     if (this.delayedBytes > 0)
       checkDelayedBytes(bytesOf([record?.actor.machine?.timers, []]) + this.delayedBytes - 1);
-    return this.sends.length > 0 ? this.sends : undefined;
+    if (this.sends.length === 0) return undefined;
+    return earlier ? withoutEarlierCalls(this.sends, this.sender, earlier) : this.sends;
   }
 }
 

@@ -31,7 +31,7 @@ export class HandlerCalls {
   private readonly outbox: Outbox;
   private readonly run: HandlerRun;
   /** The names of this run's calls. */
-  private readonly made = new Set<string>();
+  readonly made = new Set<string>();
   /** By a name without its number, how many calls have had it. */
   private readonly counts = new Map<string, number>();
   /** Each ends the wait of one call for the next to be made. */
@@ -102,7 +102,7 @@ export class HandlerCalls {
 }
 
 /** The name of a call is `GROUP.INPUT.NUMBER`. The number tells equal calls apart, and this is the rest. */
-function stemOf(message: EventMessage, key: string | undefined): string {
+export function stemOf(message: EventMessage, key: string | undefined): string {
   const group = callName(message);
   return key === undefined ? `${group}.${digestOf(stableText(message.event))}` : `${digestOf(group + key)}.`;
 }

@@ -1,9 +1,11 @@
 // What one attempt of a handler sends to other actors. Its calls leave at once, and its sends with its result.
+
 import type { AnyActorRef } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import { CallSends } from './call-sends.ts';
 import { HandlerCalls } from './handler-calls.ts';
 import type { Outbox } from './outbox.ts';
@@ -34,9 +36,17 @@ export function handlerMessages(owner: DurableOwner, outbox: Outbox, run: Handle
     call: (to, event, key) => calls.call(to, event, key),
     send: (send) => sends.send(send),
     checkTimers: (changes) => sends.checkTimers(owner.actor.current?.record, changes),
-    async end() {
+    async end(isMutation) {
       await calls.stored();
-      return sends.end(owner.actor.current?.record);
+      const record = owner.actor.current?.record;
+      const logs = outboxOf(record)?.calls?.[run.run];
+      // A later attempt of a handler can send on purpose, for example to undo the call.
+      const warn = ({ message }: Error) =>
+        owner.host.world.trace.log('warn', message, { actor: owner.actor.key });
+      return sends.end(
+        record,
+        logs && { logs, made: calls.made, onAmbiguous: isMutation ? undefined : warn },
+      );
     },
   };
 }

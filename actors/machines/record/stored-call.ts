@@ -81,6 +81,8 @@ export interface MutationRun {
   /** In its stored form. */
   readonly context: HandlersContext;
   readonly record: ActorRecord | undefined;
+  /** Set for a dead letter that is redelivered: the run in which it has failed as a handler. */
+  readonly failedRun?: string;
 }
 
 export type MutationEnd =

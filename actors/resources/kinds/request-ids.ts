@@ -1,6 +1,6 @@
 // The `requestIds` option of a user's kind.
 
-import { parseDuration } from '../../../schemas/time.ts';
+import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { DEFAULT_KEY_RETENTION, type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
 
 export interface RequestIdOptions {
@@ -22,7 +22,8 @@ export function keyRetentionOf(
   const retentionMs = typeof retention === 'string' ? parseDuration(retention) : retention;
   if (retentionMs === undefined || !Number.isFinite(retentionMs) || retentionMs < OUTCOME_WINDOW_MS)
     throw refuse(
-      `requestIds.retention must be a duration of at least "2m" in h, m or s, such as "24h", not "${retention}"`,
+      `requestIds.retention must be a duration of at least "2m" in h, m or s, such as "24h", not "${retention}"` +
+        daysAdvice(retention),
     );
   const { min, max } = ALLOWED_BYTES;
   if (!Number.isInteger(maxBytes) || maxBytes < min || maxBytes > max)

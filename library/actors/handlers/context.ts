@@ -13,8 +13,8 @@ import { currentWaiter, waitForActor } from '../../../messaging/system/waiter.ts
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
-import { checkArgument, fields, must, text } from '../../../schemas/options.ts';
-import { parseDuration } from '../../../schemas/time.ts';
+import { checkArgument, described, fields, text, warnOnce } from '../../../schemas/options.ts';
+import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { throwWithOwnFields } from './errors.ts';
 import type { AnyKind, HandlerScope, ScopeCallOptions, ScopeSendOptions } from './types.ts';
 
@@ -24,16 +24,26 @@ export const MAX_DELAY_MS = 100 * 365 * 24 * 3_600_000;
 
 export const msOf = (delay: unknown) => (typeof delay === 'string' ? parseDuration(delay) : delay);
 
+const DELAY = 'milliseconds or a duration such as "90s" or "24h", of at most 100 years';
+
 export const CALL_OPTIONS = fields<ScopeCallOptions>({ key: text });
 export const SEND_OPTIONS = fields<ScopeSendOptions>({
-  delay: must('milliseconds or a duration such as "90s" or "24h", of at most 100 years', (delay) => {
+  delay: described({ expected: DELAY }, (delay, path, findings) => {
     const ms = msOf(delay);
-    return typeof ms === 'number' && ms >= 0 && ms <= MAX_DELAY_MS;
+    if (!(typeof ms === 'number' && ms >= 0 && ms <= MAX_DELAY_MS))
+      findings.invalid(path, delay, `must be ${DELAY}${daysAdvice(delay)}`);
+    return delay;
   }),
 });
 
+/** Counts the results of `call` and `send` on which no method was called. */
+interface Unused {
+  count: number;
+}
+
 /** Belongs to one attempt of a handler. */
 export class OtherActors {
+  readonly unused: Unused = { count: 0 };
   private readonly open: () => HandlerMessages;
   private messages: HandlerMessages | undefined;
   /** Taken at the start, since a callback of the handler can lose its async context. */
@@ -66,22 +76,22 @@ export class OtherActors {
       // The handler may await it later or never, which must not end the process.
       result.catch(() => {});
       return result;
-    });
+    }, this.unused);
   };
 
-  readonly send = sendWith(() => this.use('send'));
+  readonly send = sendWith(() => this.use('send'), this.unused);
 
   /** Errors: `TOO_LARGE`. */
   checkTimers(changes: readonly TimerChange[]): void {
     this.use('set a timer').checkTimers(changes);
   }
 
-  /** Call it when the handler has returned. Resolves to what it has sent. Errors: `TOO_LARGE`. */
-  end(): Promise<readonly HandlerSend[] | undefined> | undefined {
+  /** Call it when the handler has returned. Resolves to what it has sent. Errors: `TOO_LARGE`, `CONFLICT`. */
+  end(isMutation: boolean): Promise<readonly HandlerSend[] | undefined> | undefined {
     this.hasEnded = true;
     // Its last calls may wait for room in the outbox, and their receivers for this permit.
     this.waiter?.finish();
-    return this.messages?.end();
+    return this.messages?.end(isMutation);
   }
 
   /** All calls beyond the limit share one promise, so that they cost less than those within it. */
@@ -103,6 +113,7 @@ export class OtherActors {
 /** The `send` of a handler or a mutation. `open` returns what collects the messages. */
 export function sendWith(
   open: () => Pick<HandlerMessages, 'send' | 'sendLimit'>,
+  unused: Unused,
 ): HandlerScope<unknown>['send'] {
   return (kind, id, options = {}) => {
     checkArgument(SEND_OPTIONS, options, 'send');
@@ -116,8 +127,15 @@ export function sendWith(
       // The receiver would refuse it only after this handler has committed.
       (kind as Partial<ActorDefinition>).decodeEvent?.(taggedJson(event));
       messages.send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
-    });
+    }, unused);
   };
+}
+
+/** It is no error, since a function can keep the methods and use them only in some cases. */
+export function warnOfNoMethod({ kind }: ActorDefinition, name: string): void {
+  warnOnce(
+    `${kind.kind}.${name}: send or call without a method does nothing; write send(Kind, id).method(input)`,
+  );
 }
 
 function targetFor(kind: AnyKind, id: ActorAddress): HandlerSend['to'] {
@@ -126,11 +144,17 @@ function targetFor(kind: AnyKind, id: ActorAddress): HandlerSend['to'] {
 }
 
 /** A method for every name, since a machine can handle events with a wildcard. */
-export function methods(run: (type: string, args: unknown[]) => unknown): never {
+export function methods(run: (type: string, args: unknown[]) => unknown, unused?: Unused): never {
+  let isUsed = false;
+  if (unused) unused.count += 1;
   const get = (_: object, name: string | symbol) =>
     typeof name === 'symbol' || name === 'then' || name === 'toJSON'
       ? undefined
-      : (...args: unknown[]) => run(name, args);
+      : (...args: unknown[]) => {
+          if (unused && !isUsed) unused.count -= 1;
+          isUsed = true;
+          return run(name, args);
+        };
   return new Proxy({}, { get }) as never;
 }
 

@@ -32,7 +32,7 @@ import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
-import { OtherActors } from './context.ts';
+import { OtherActors, warnOfNoMethod } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
 import { handlerLog } from './log.ts';
 import type { KindCode } from './mutations.ts';
@@ -92,7 +92,8 @@ function handlerLogic(code: KindCode) {
     const changes = end();
     const timers = timed.end();
     if (timers) others.checkTimers(timers);
-    const sends = await others.end();
+    if (others.unused.count > 0) warnOfNoMethod(code.kind(), event.type);
+    const sends = await others.end(handlers === code.mutations);
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     const result = plainJson(output);

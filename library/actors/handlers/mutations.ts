@@ -3,6 +3,7 @@ import {
   asDurable,
   CallSends,
   checkTimersOfState,
+  failedRunIn,
   fromJson,
   type Log,
   type MutationEnd,
@@ -14,7 +15,7 @@ import {
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { sendWith } from './context.ts';
+import { sendWith, warnOfNoMethod } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
 import { handlerLog } from './log.ts';
 import { namedTimers } from './timers.ts';
@@ -37,6 +38,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
   const { id, event, nowMs: now, context, record } = run;
   let sends: CallSends | undefined;
   let hasEnded = false;
+  const unused = { count: 0 };
   const open = (): CallSends => {
     if (hasEnded) throw new TroupeError('GONE', 'a mutation cannot send after it has returned');
     sends ??= new CallSends(run.actor);
@@ -56,7 +58,9 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       now,
       caller: stepCaller(),
       refuse,
-      send: sendWith(open),
+      send: sendWith(open, unused),
+      call: cannotCall,
+      progress: hasNoProgress,
       log: logged.log,
       timers: timed.timers,
     };
@@ -75,7 +79,15 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     if (timers) open().checkTimers(record, timers);
     const output = plainJson(result);
     storedForm(output, 'the result');
-    const returned = { state, output, timers, changes: logged.end(), sends: sends?.end(record) };
+    if (unused.count > 0) warnOfNoMethod(code.kind(), event.type);
+    const logs = run.failedRun === undefined ? undefined : failedRunIn(run.failedRun).calls;
+    const returned = {
+      state,
+      output,
+      timers,
+      changes: logged.end(),
+      sends: sends?.end(record, logs && { logs }),
+    };
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     return { returned, storedState };
@@ -84,4 +96,12 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
   } finally {
     hasEnded = true;
   }
+}
+
+function cannotCall(): never {
+  throw new TypeError('a mutation cannot call; use send, or move it from mutations to handlers');
+}
+
+function hasNoProgress(): never {
+  throw new TypeError('a mutation has no progress; move it from mutations to handlers');
 }

@@ -133,7 +133,7 @@ export interface CommonOptions<
     NoInfer<CallEvent<Names | MutationNames>>
   >['schedules'];
   /** The mutations that tell an actor who follows it. No sender may call them. Default: none. */
-  readonly presence?: PresenceEvents<Members>;
+  readonly presence?: PresenceEvents<Members> & NoInfer<PresenceEvents<MutationNames>>;
   /** Whether a mutation or a handler creates an actor that does not exist. Default: true. */
   readonly createOnMessage?: boolean;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
@@ -187,16 +187,38 @@ export interface HandlersOptions<
     >;
 }
 
+type Paths = Pick<KindOptions, 'kind' | 'selectableFields' | 'columns'>;
+
+const SELECTABLE_PATH = /^\.?(status\.phase$|status\.state\.|spec\.)/;
+const COLUMN_PATH = /^\.(status(\.(phase|state|conditions)\b|$)|(metadata|spec|kind|apiVersion)\b)/;
+
+/** Precedes the checks of `defineKind`, which do not know where the state is. They report values of a wrong type. */
+function checkPaths({ kind, selectableFields, columns }: Paths): void {
+  const problem = (option: string, path: string, root: string) => {
+    const field = path.replace(/^\.?(status\b\.?)?((state|context)\b\.?)*/, '') || 'FIELD';
+    return `${kind}: ${option}: "${path}" is not a field of the actor; for its state, write "${root}.${field}"`;
+  };
+  for (const path of [selectableFields].flat())
+    if (typeof path === 'string' && !SELECTABLE_PATH.test(path))
+      throw new TroupeError('INVALID', problem('selectableFields', path, 'status.state'));
+  for (const path of [columns].flat().map((column) => column?.path))
+    if (typeof path === 'string' && !COLUMN_PATH.test(path))
+      throw new TroupeError('INVALID', problem('columns', path, '.status.state'));
+}
+
 /** Errors: `INVALID`. */
-export function checkOptions(options: {
-  kind: string;
-  state: unknown;
-  handlers?: object;
-  mutations?: object;
-  queries?: object;
-  inputs?: object;
-  presence?: PresenceEvents;
-}): void {
+export function checkOptions(
+  options: {
+    kind: string;
+    state: unknown;
+    handlers?: object;
+    mutations?: object;
+    queries?: object;
+    inputs?: object;
+    presence?: PresenceEvents;
+  } & Paths,
+): void {
+  checkPaths(options ?? {});
   checkDefinition(HANDLERS_OPTIONS, options, options?.kind ?? 'defineHandlers');
   const refuse = (text: string) => new TroupeError('INVALID', `${options.kind}: ${text}`);
   try {

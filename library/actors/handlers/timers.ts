@@ -1,4 +1,5 @@
 // `timers` in the scope of a handler or a mutation. Its changes are committed with the result of that run.
+
 import { isDate } from 'node:util/types';
 import {
   fromJson,
@@ -10,6 +11,7 @@ import {
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { daysAdvice } from '../../../schemas/time.ts';
 import { MAX_DELAY_MS, methods, msOf } from './context.ts';
 import type { Timers } from './types.ts';
 
@@ -75,7 +77,7 @@ function timeOf(when: unknown, nowMs: number): Pick<TimerChange, 'delayMs' | 'at
   const delayMs = msOf(when);
   if (typeof delayMs !== 'number' || !(delayMs >= 0 && delayMs <= MAX_DELAY_MS))
     throw invalid(
-      'the time must be a Date, milliseconds or a duration such as "90s" or "24h", within 100 years',
+      `the time must be a Date, milliseconds or a duration such as "90s" or "24h", within 100 years${daysAdvice(when)}`,
     );
   // `now + 1_000` would wait for decades.
   if (typeof when === 'number' && when >= MIN_TIMESTAMP)
