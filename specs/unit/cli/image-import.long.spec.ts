@@ -30,14 +30,15 @@ let received: { images: string[]; files: Record<string, Buffer> } | undefined;
 beforeAll(async () => {
   rig = await Rig.start();
   // An image store that keeps nothing. specs/system/image-delivery.spec.ts has a real one.
-  const reply = (subject: string) =>
-    subject.includes('MSG.GET')
-      ? { error: { code: 404, err_code: 10037 } }
-      : { seq: 1, config: {}, state: { bytes: 0 } };
+  const reply = ({ subject, data }: { subject: string; data: Uint8Array }) => {
+    if (!subject.includes('MSG.GET')) return { seq: 1, config: {}, state: { bytes: 0 } };
+    // An import checks that its first chunk is still there.
+    return Buffer.from(data).toString() === '{"seq":1}'
+      ? { message: { subject: 'chunk', seq: 1, data: '' } }
+      : { error: { code: 404, err_code: 10037 } };
+  };
   for (const subjects of ['$JS.API.STREAM.>', 'troupe.dev.images.>'])
-    rig.network
-      .bus('jetstream')
-      .subscribe(subjects, (message) => message.respond(encode(reply(message.subject))));
+    rig.network.bus('jetstream').subscribe(subjects, (message) => message.respond(encode(reply(message))));
   rig.network
     .bus('jetstream')
     .subscribe('$JS.API.INFO', (message) => message.respond(encode({ limits: {} })));
