@@ -92,6 +92,6 @@ test('the dead letter of a timer says that its method is gone', async () => {
   await serve('s2', [payer({ mutations: { pay() {} } })]);
   await world.clock.advance(120_000);
   expect((await run(api.list('deadletters'))).items).toMatchObject([
-    { spec: { message: expect.stringMatching(/"old" is not handled.*a deploy.*the methods are pay$/) } },
+    { spec: { message: expect.stringMatching(/"old" is not handled.*a deploy has removed the method$/) } },
   ]);
 });

@@ -50,7 +50,7 @@ test('an error says what to write', async () => {
   await expect(tab.mutate(undefined, typo)).rejects.toThrow('requestId, caller, withinMs, signal');
   await expect(actor.send({ type: 'mutate' }, typo)).rejects.toThrow('requestId, caller');
   await expect(actor.ask({ type: 'typo' } as never)).rejects.toThrow(
-    /does not handle "typo" in state "idle": .* the methods are handle, mutate$/,
+    /does not handle "typo" in state "idle": the name is wrong, or a deploy has removed the method$/,
   );
 });
 
