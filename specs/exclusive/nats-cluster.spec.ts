@@ -1,6 +1,6 @@
 // Reads, writes and watches on a cluster of three nats-servers while one server is killed, paused or partitioned. No
 // acknowledged write is lost, no watch has a gap, and no consumer leaks.
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startHost } from '../../actors/host.ts';
@@ -13,6 +13,7 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { clock, observe, text } from '../conformance/worlds.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { pauseProcess } from '../support/pause-process.ts';
 import { partitionProcess } from '../support/process-partition.ts';
 import { steadyReader } from '../support/steady-reader.ts';
 import { expectGapless, expectStored, retryUntilClustered, steadyWriter } from '../support/steady-writer.ts';
@@ -261,11 +262,7 @@ async function injectFault(server: NatsServer, how: (typeof FAULTS)[number]): Pr
     return () => server.restart();
   }
   if (how === 'cut off') return partitionProcess(server.pid, routePorts(server));
-  process.kill(server.pid, 'SIGSTOP');
-  // Each thread stops only when it is next scheduled, and until then the server can still reply.
-  const tasks = `/proc/${server.pid}/task`;
-  const isStopped = (thread: string) => /\) T /.test(readFileSync(`${tasks}/${thread}/stat`, 'utf8'));
-  while (!readdirSync(tasks).every(isStopped)) await clock.sleep(5);
+  await pauseProcess(server.pid);
   return async () => void process.kill(server.pid, 'SIGCONT');
 }
 

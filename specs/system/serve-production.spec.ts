@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { hostKinds, startCluster } from 'troupe';
 import { connectApp, defineHandlers, serve } from 'troupe/actors';
 import { freePort } from '../../daemon/nats-server/process.ts';
+import { pauseProcess } from '../support/pause-process.ts';
 import { startRealCluster, until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
 
@@ -166,7 +167,7 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
     // The gauges of an upgrade and of expiry exist only while there is one.
     for (const name of new Set(rules.match(/troupe_(?!upgrade|dead_letters_expiry)\w+/g))) await holds(name);
     await holds('absent(ALERTS)');
-    process.kill(pid, 'SIGSTOP');
+    await pauseProcess(pid);
     for (const one of [app, web]) expect(await one.health()).toMatchObject({ live: true, ready: false });
     await holds('ALERTS{alertname="TroupeReplicaNotReady"}');
     process.kill(pid, 'SIGCONT');
