@@ -40,6 +40,11 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
 ];
 
+/** The later examples of the guide to logs continue its first program. */
+const GIVEN_TO_LOGS = `const actor = app.actor(Room, 'lobby');
+  declare const log: import('troupe/actors').HandlerScope<object, { from: string; text: string }>['log'];
+  declare let answer: string, shown: { position: number }[];`;
+
 let folder: string;
 const fileOf = (document: string, suffix: string) => join(folder, document.replace(/\W/g, '-') + suffix);
 
@@ -92,9 +97,13 @@ test('all programs compile', async () => {
         'README.md': 2,
         'docs/guides/presence.md': 2,
         'docs/guides/handlers.md': 3,
+        'docs/guides/actor-logs.md': 4,
       }[document] ?? 1,
     );
-    for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
+    const whole = document.endsWith('actor-logs.md')
+      ? [programs.toSpliced(1, 0, GIVEN_TO_LOGS).join('')]
+      : programs;
+    for (const [index, text] of whole.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
   await compile(['*.ts']);
 }, 180_000);
