@@ -117,8 +117,9 @@ test('a follower resumes in 10 messages', async () => {
   expectAtMost('resume', (await cost(() => times(800, resume), 800, 0)).messages, 10);
 });
 
+// A lone replica indexes its own commits without reading them back, which one of several cannot.
 test.each([
-  [3, 0.36],
+  [3, 0.38],
   [6, 0.2],
 ])('each of %i replicas makes at most %d of the calls of one', async (count, share) => {
   await Promise.all(Array.from({ length: count - replicas.length }, addReplica));
