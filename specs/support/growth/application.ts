@@ -138,6 +138,8 @@ export async function startApplication(sizes: Sizes) {
   };
   const handler = createHandler(parts, {
     authorize: ({ headers }) => ({ caller: headers.get('user') ?? 'ann' }),
+    // These followers do not resume, so they would leave during some other operation.
+    limits: { streamMs: 3_600_000 },
   });
   const http = (path: string, init?: RequestInit) =>
     handler(new Request(`http://localhost/actors/notes/${path}`, init));

@@ -328,7 +328,14 @@ export const OPERATIONS: Record<string, Operation> = {
       expect(await client.actors(Peer, { all: true }).send(ADD)).toMatchObject({ succeeded: sizes.senders });
     },
   },
-  'end the event streams': { run: async (app) => app.endStreams() },
+  'end the event streams': {
+    grows: { followers: ALL },
+    async run({ endStreams, clock, client }) {
+      endStreams();
+      await clock.sleep(30_000);
+      expect(await Room.of(client, 'main').online()).toBe(0);
+    },
+  },
   'start a replica': { grows: REPLICA, run: (app) => app.start() },
   'stop a replica': { grows: REPLICA, run: (app) => app.stop() },
   'take over after a crash': {
