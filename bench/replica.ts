@@ -19,7 +19,6 @@ export interface ReplicaOptions {
   readonly kinds: readonly (keyof typeof KINDS)[];
   /** Also serves the actors over HTTP on this port of loopback. */
   readonly port?: number;
-  readonly localDelivery?: boolean;
 }
 
 export type Reading = keyof typeof READINGS;

@@ -3,15 +3,32 @@
 // Any member of a queue group may receive a message, so choosing the member in this process changes no result. Other
 // subscribers of the subject do not see such a request. A local request cannot be lost, so the client sends no
 // copy beside it. For a while after one has failed, every request goes through NATS, so that another member can answer.
+import { TroupeError } from '../schemas/errors.ts';
+import { checkHeaders, checkSize, checkSubject } from './checks.ts';
 import { HEADER } from './envelope.ts';
-import { type Handler, LocalRequests, overriding } from './local-requests.ts';
 import { SubjectTree } from './memory/subject-tree.ts';
-import type { Bus, Clock, Message, ReplyChannel, RequestOptions, Subscription, World } from './ports.ts';
+import type {
+  Bus,
+  Clock,
+  Headers,
+  Message,
+  ReplyChannel,
+  RequestOptions,
+  Subscription,
+  Timer,
+  World,
+} from './ports.ts';
 import { streamReplies } from './reply-stream.ts';
 
+/** The reply subject of a local request. */
+export const LOCAL_REPLY = 'local';
+/** A timeout is counted in steps, so that a stall of this process, which also stalls the service, counts as one. */
+const STEP_MS = 1_000;
 const BYPASS_MS = 1_000;
 /** A larger reply arrives in the next turn of the event loop, so that the pages of a list cannot block the process. */
 const LARGE_BYTES = 64 * 1024;
+
+type Handler = (message: Message) => void;
 
 /** Returns the ports of a host, and those of a gateway that calls it directly. */
 export function withLocalCalls(world: World): { world: World; gatewayWorld: World } {
@@ -25,18 +42,22 @@ export class LocalBus {
   readonly client: Bus;
   readonly #bus: Bus;
   readonly #clock: Clock;
-  readonly #requests: LocalRequests;
   readonly #members = new SubjectTree<Handler>();
   /** The open streams of local requests, by reply subject. All their messages stay local, to keep their order. */
   readonly #streams = new Map<string, Handler>();
   /** The IDs of the local requests that have no reply yet. */
   readonly #pending = new Set<string>();
+  /** Each fails a call that waits for its reply. Its timer would keep the process alive after the bus is closed. */
+  readonly #waiting = new Set<(why: string) => void>();
   #bypassUntil = Number.NEGATIVE_INFINITY;
 
   constructor(bus: Bus, clock: Clock) {
     this.#bus = bus;
     this.#clock = clock;
-    this.#requests = new LocalRequests(bus, clock);
+    bus.onStatus((status) => {
+      if (status !== 'closed') return;
+      for (const fail of this.#waiting) fail('the bus was closed before the response arrived');
+    });
     this.services = overriding(bus, {
       subscribe: (subject, onMessage, options) => {
         const subscription = bus.subscribe(subject, onMessage, options);
@@ -49,9 +70,7 @@ export class LocalBus {
         ),
       request: (subject, data, options) => {
         const stream = this.#streams.get(subject);
-        return stream
-          ? this.#requests.send(stream, subject, data, options)
-          : bus.request(subject, data, options);
+        return stream ? this.#call(stream, subject, data, options) : bus.request(subject, data, options);
       },
     });
     this.client = overriding(bus, {
@@ -90,7 +109,7 @@ export class LocalBus {
     if (!member) return this.#bus.request(subject, data, options);
     this.#pending.add(id!);
     try {
-      const reply = await this.#requests.send(member, subject, data, options);
+      const reply = await this.#call(member, subject, data, options);
       if (Number(reply.headers[HEADER.serviceErrorCode]) >= 500) this.#bypass();
       if (reply.data.length >= LARGE_BYTES) await this.#clock.sleep(0);
       return reply;
@@ -100,6 +119,30 @@ export class LocalBus {
     } finally {
       this.#pending.delete(id!);
     }
+  }
+
+  #call(handler: Handler, subject: string, data: Uint8Array, options: RequestOptions): Promise<Message> {
+    const { timeoutMs, headers } = options;
+    return new Promise((resolve, reject) => {
+      const message = this.#message(subject, data, headers, LOCAL_REPLY, (reply) => {
+        timer.cancel();
+        this.#waiting.delete(fail);
+        resolve(reply);
+      });
+      const fail = (why: string): void => {
+        timer.cancel();
+        this.#waiting.delete(fail);
+        reject(new TroupeError('TIMEOUT', `${subject}: ${why}`));
+      };
+      const wait = (leftMs: number): Timer =>
+        this.#clock.after(Math.min(leftMs, STEP_MS), () => {
+          if (leftMs > STEP_MS) timer = wait(leftMs - STEP_MS);
+          else fail(`no response within ${timeoutMs} ms`);
+        });
+      let timer = wait(timeoutMs);
+      this.#waiting.add(fail);
+      handler(message);
+    });
   }
 
   /** The reply subject is a real one, since a service can forward the request to another process. */
@@ -117,7 +160,7 @@ export class LocalBus {
         const member = this.#memberFor(subject);
         if (!member) return channel.send();
         this.#streams.set(reply, receive);
-        member(this.#requests.message(subject, data, headers, reply, receive));
+        member(this.#message(subject, data, headers, reply, receive));
       },
       close: () => {
         this.#streams.delete(reply);
@@ -126,7 +169,51 @@ export class LocalBus {
     };
   }
 
+  /** Applies the checks of a real bus, so that a request does not succeed only because it stayed local. */
+  #message(
+    subject: string,
+    data: Uint8Array,
+    headers: Headers | undefined,
+    reply: string,
+    onReply: Handler,
+  ): Message {
+    const checked = (body: Uint8Array, given: Headers | undefined) => {
+      if (given) checkHeaders(given);
+      checkSize(body, given, this.#bus.maxPayloadBytes, subject);
+      return { data: body, headers: given ?? {} };
+    };
+    checkSubject(subject);
+    return {
+      subject,
+      reply,
+      ...checked(data, headers),
+      respond: (body, given) =>
+        onReply({ subject: reply, reply: undefined, ...checked(body, given), respond() {} }),
+    };
+  }
+
   #bypass(): void {
     this.#bypassUntil = this.#clock.monotonic() + BYPASS_MS;
   }
+}
+
+function overriding(bus: Bus, methods: Partial<Bus>): Bus {
+  return {
+    get maxPayloadBytes() {
+      return bus.maxPayloadBytes;
+    },
+    get status() {
+      return bus.status;
+    },
+    publish: bus.publish.bind(bus),
+    request: bus.request.bind(bus),
+    stream: bus.stream.bind(bus),
+    channel: bus.channel.bind(bus),
+    subscribe: bus.subscribe.bind(bus),
+    serve: bus.serve.bind(bus),
+    onStatus: bus.onStatus.bind(bus),
+    flush: bus.flush.bind(bus),
+    close: bus.close.bind(bus),
+    ...methods,
+  };
 }

@@ -60,7 +60,6 @@ const SAGA: Load = {
   unit: 'sagas/s',
   warmUp: 1_500,
   ms: 5_000,
-  setups: ['serve', 'local'],
 };
 const LOADS: readonly Load[] = [
   { ...COUNTERS, setups: [...COUNTERS.setups, 'cluster'] },

@@ -17,7 +17,6 @@ const ADD = { type: 'add' } as const;
 const COUNTER_KINDS = {
   serve: 'Counter',
   http: 'Counter',
-  local: 'Counter',
   handlers: 'Tally',
   mutations: 'Score',
 } as const;
@@ -25,7 +24,7 @@ const COUNTER_KINDS = {
 /**
  * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
  * is a host, and a service with the counters in another process. `handlers` and `mutations` are `serve` with those
- * functions as counters, and `local` is `serve` with `localDelivery`.
+ * functions as counters.
  */
 export type Setup = keyof typeof COUNTER_KINDS | 'cluster';
 
@@ -40,7 +39,6 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
         name: 'r1',
         kinds: [COUNTER_KINDS[setup], 'Order', 'Page', 'Chat'],
         port,
-        localDelivery: setup === 'local',
       }));
   const client = await connect({ ...testbed.target, cluster: CLUSTER });
   const agent = new Agent({ keepAlive: true });

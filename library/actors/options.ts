@@ -87,11 +87,6 @@ export interface ServeOptions {
   /** Overrides the default limits. Give every replica the same timings. */
   readonly limits?: ServeLimits | undefined;
   /**
-   * Delivers messages between the actors of this replica without NATS, so that NATS subscribers do not see them. With a
-   * limited credential it only logs a warning. Default: false.
-   */
-  readonly localDelivery?: boolean | undefined;
-  /**
    * For development servers. The call replaces an earlier one in this process that had this option, the same `cluster`,
    * and one of these kinds or the same `name`. Default: false.
    */
@@ -131,7 +126,6 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
     checkedRetention(retention as Retention),
   ),
   limits: fields<ServeLimits>(LIMITS),
-  localDelivery: ofType('boolean'),
   hotReload: ofType('boolean'),
 });
 

@@ -1,7 +1,5 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { withLocalDelivery } from '../../messaging/local-delivery.ts';
-import type { Bus } from '../../messaging/ports.ts';
 import { currentContext, detached } from '../../messaging/system/detached.ts';
 import { checkArgument } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
@@ -77,18 +75,8 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
     isStoreExternal,
     skipsTime: options.time === 'virtual',
     historyRetention,
-    world: { ...given.world, bus: busOf(options, given), onError: options.onError },
+    world: { ...given.world, onError: options.onError },
     drainMs: drainMsOf(options.drain),
     limits: limitsOf(options),
   });
-}
-
-function busOf({ localDelivery }: ServeOptions, { world, cluster, credential }: ReplicaOptions): Bus {
-  if (!localDelivery) return world.bus;
-  if (!credential) return withLocalDelivery(world, cluster);
-  world.trace.log(
-    'warn',
-    'localDelivery has no effect, because a host checks each message of a limited credential',
-  );
-  return world.bus;
 }

@@ -3,7 +3,7 @@
 // requests of limited NATS credentials take seats. All but nodes and the host's own gateway wait for CPU time.
 import { HEADER } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
-import { LOCAL_REPLY } from '../../../messaging/local-requests.ts';
+import { LOCAL_REPLY } from '../../../messaging/local-bus.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { userOf } from '../../../messaging/user-header.ts';

@@ -170,10 +170,6 @@ export const CALLERS: Record<Cell['caller'], Caller> = {
     },
     ...UNWRAPPED,
   },
-  'local delivery': {
-    call: ({ client, Relay }, call) => Relay.of(client, randomUUID()).call(call, waitLimit(60_000)),
-    ...UNWRAPPED,
-  },
   NATS: { call: overNats },
   HTTP: { call: overHttp, ...OVER_HTTP },
   remoteActor: { call: fromPage, ...OVER_HTTP },

@@ -11,7 +11,6 @@ export const AXES = {
     'askActor',
     "handler's call",
     "handler's send",
-    'local delivery',
     'NATS',
     'HTTP',
     'remoteActor',
@@ -38,7 +37,7 @@ export type Cell = { readonly [Name in Axis]: (typeof AXES)[Name][number] };
 type Gap = { readonly [Name in Axis]?: readonly Cell[Name][] } & { readonly why: string };
 
 const ONE_WAY = ["handler's send", 'stream'] as const;
-const IN_TROUPE = ['askActor', "handler's call", 'local delivery', ...ONE_WAY] as const;
+const IN_TROUPE = ['askActor', "handler's call", ...ONE_WAY] as const;
 
 export const GAPS: readonly Gap[] = [
   {
@@ -61,22 +60,12 @@ export const GAPS: readonly Gap[] = [
     outcome: ['repeat', 'repeat with another type'],
     why: 'Troupe chooses their IDs, and repeats their requests itself in the cells with a crash.',
   },
-  {
-    caller: ["handler's call", 'local delivery', ...ONE_WAY],
-    outcome: ['timeout'],
-    why: 'They wait without a limit.',
-  },
+  { caller: ["handler's call", ...ONE_WAY], outcome: ['timeout'], why: 'They wait without a limit.' },
   {
     caller: ONE_WAY,
     sort: ['handlers'],
     outcome: ['deleted actor'],
     why: 'The message was delivered, and nobody waits for its handler.',
-  },
-  {
-    caller: ['local delivery'],
-    sort: ['machine', 'mutations'],
-    disturbance: ['crash before the commit'],
-    why: 'The caller shares its batches with the lost commits, so it sends nothing. See local-delivery.long.spec.ts.',
   },
   {
     caller: ['own replica'],

@@ -2,7 +2,7 @@
 // make it lose what it writes to NATS, so that many requests stop at the same point.
 import { connect } from '@nats-io/transport-node';
 import { type App, serve } from '../../../library/actors/index.ts';
-import { kindsOf, REASON, relayOf, SECRET } from './kinds.ts';
+import { kindsOf, REASON, SECRET } from './kinds.ts';
 import { type Call, libraryCall } from './library-call.ts';
 
 export interface Losses {
@@ -12,7 +12,7 @@ export interface Losses {
 }
 
 const OUTCOME = new RegExp(`"paid":\\d+,"by"|${REASON}|${SECRET}`);
-const { nats, url, replica, release, localDelivery } = JSON.parse(process.argv[2]!);
+const { nats, url, replica, release } = JSON.parse(process.argv[2]!);
 const checkpoint = (id: string) => fetch(`${url}/checkpoint/${id}`).catch(() => {});
 const kinds = kindsOf({ replica, release, checkpoint });
 let losses: Losses = {};
@@ -32,8 +32,7 @@ const COMMANDS: Record<string, (input: any) => unknown> = {
       publish(subject, data, options);
     };
     const logger = { debug() {}, info() {}, warn() {}, error() {} };
-    const all = [...Object.values(kinds), ...(localDelivery ? [relayOf(kinds)] : [])];
-    app = await serve({ nats: connection, name: replica, kinds: all, localDelivery, logger });
+    app = await serve({ nats: connection, name: replica, kinds: Object.values(kinds), logger });
     return true;
   },
   lose: (given: Losses) => (losses = given),

@@ -53,8 +53,6 @@ export class Round {
   /** By ID of the receiver, the reason of a dead letter. */
   readonly deadLetters = new Map<string, any>();
   readonly disturbance: Cell['disturbance'];
-  /** The owner has this option, and only it runs `Relay`. */
-  readonly localDelivery: boolean;
   readonly disturbed = new Latch();
   natsUrl!: string;
   url!: string;
@@ -72,8 +70,7 @@ export class Round {
   readonly #peerShards = new Set<string>();
   #ids = 0;
 
-  constructor(disturbance: Cell['disturbance'], localDelivery: boolean) {
-    this.localDelivery = localDelivery;
+  constructor(disturbance: Cell['disturbance']) {
     this.disturbance = disturbance;
   }
 
@@ -82,8 +79,7 @@ export class Round {
     const nats = server.url;
     const close = (one: { close(): unknown }) => one.close();
     const logger = { debug() {}, info() {}, warn() {}, error() {} };
-    const { localDelivery } = this;
-    const kinds = [...Object.values(this.kinds), this.Asker, ...(localDelivery ? [] : [this.Relay])];
+    const kinds = [...Object.values(this.kinds), this.Asker, this.Relay];
     const streams = { PAYMENTS: ['payments.>'] };
     this.natsUrl = nats;
     this.peer = this.#keep(await serve({ nats, name: 'peer', kinds, streams, logger }), close);
@@ -91,7 +87,7 @@ export class Round {
     this.web = this.#keep(await connectApp({ nats, kinds, logger }), close);
     this.webUrl = await this.#listen(this.web);
     const spawn = (replica: string, release: number) =>
-      this.#keep(new Owner({ nats, url: this.url, replica, release, localDelivery }), (one) => one.stop());
+      this.#keep(new Owner({ nats, url: this.url, replica, release }), (one) => one.stop());
     this.owner = spawn('owner', 1);
     if (this.disturbance === 'deploy') this.#successor = spawn('newer', 2);
     else if (this.disturbance !== 'undisturbed') this.#successor = spawn('owner', 1);

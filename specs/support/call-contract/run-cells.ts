@@ -164,13 +164,12 @@ export async function runCells(
   cells: readonly Cell[],
   scripts: Record<Cell['outcome'], Script>,
 ): Promise<CellRun[]> {
-  const rounds: Round[] = [];
-  const runs = cells.map((cell) => {
-    const isLocal = cell.caller === 'local delivery';
-    const fits = (round: Round) => round.disturbance === cell.disturbance && round.localDelivery === isLocal;
-    if (!rounds.some(fits)) rounds.push(new Round(cell.disturbance, isLocal));
-    return new CellRun(rounds.find(fits)!, cell, scripts[cell.outcome]);
-  });
+  const rounds = [...new Set(cells.map((cell) => cell.disturbance))].map((one) => new Round(one));
+  const runs = rounds.flatMap((round) =>
+    cells
+      .filter((cell) => cell.disturbance === round.disturbance)
+      .map((cell) => new CellRun(round, cell, scripts[cell.outcome])),
+  );
   try {
     for (const round of rounds) {
       await round.start();

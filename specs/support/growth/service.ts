@@ -2,7 +2,6 @@
 import { clientOf } from '../../../client/index.ts';
 import type { ActorDefinition } from '../../../library/actors/index.ts';
 import { Replica } from '../../../library/actors/replica.ts';
-import { withLocalDelivery } from '../../../messaging/local-delivery.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { meteredNetwork } from './meter.ts';
 
@@ -18,12 +17,10 @@ export function meteredService(idleRecordBytes = 16_000) {
   const replicas: { name: string; replica: Replica }[] = [];
   let started = 0;
 
-  async function start(definitions: readonly ActorDefinition[], { localDelivery = false } = {}) {
+  async function start(definitions: readonly ActorDefinition[]) {
     const name = `r${++started}`;
     const limits = { idleRecordBytes, shards: 4 };
-    const ports = world(name);
-    const own = localDelivery ? { ...ports, bus: withLocalDelivery(ports, 'dev') } : ports;
-    const options = { world: own, cluster: 'dev', name, definitions, credential: undefined, limits };
+    const options = { world: world(name), cluster: 'dev', name, definitions, credential: undefined, limits };
     replicas.push({ name, replica: await Replica.start(options) });
   }
 
