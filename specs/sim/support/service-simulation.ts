@@ -59,7 +59,11 @@ export class ServiceSimulation {
       const process = this.process(name);
       const startedAt = clock.now();
       const options = { world: process.world, cluster: CLUSTER, name, definitions, limits: this.limits };
-      const hosts: KindHosts | undefined = await start(options).catch(() => undefined);
+      const hosts: KindHosts | undefined = await start(options).catch((cause) => {
+        if (startedAt > untilMs + 120_000)
+          throw new Error(`${name} does not start without faults`, { cause });
+        return undefined;
+      });
       while (hosts) {
         await clock.sleep(3_000 + random.below(12_000));
         if (startedAt < crashAt && clock.now() >= crashAt) break;
