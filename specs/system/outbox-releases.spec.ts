@@ -1,6 +1,7 @@
 // The seeded simulation of messages between actors, with services that run the code of the last release.
 // `SEEDS=20` runs more seeds.
 import { execFileSync } from 'node:child_process';
+import { realpathSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
@@ -27,7 +28,7 @@ const importsFrom = (dist: string): Plugin => ({
 
 beforeAll(async () => {
   const checkout = execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() });
-  const dist = join(String(checkout).trim(), 'dist');
+  const dist = realpathSync(join(String(checkout).trim(), 'dist'));
   const outfile = resolve('node_modules/.cache/former-outbox-service.cjs');
   const filename = join(dist, 'library/index.js');
   const meta = { filename, dirname: join(dist, 'library'), url: pathToFileURL(filename) };
