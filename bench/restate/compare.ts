@@ -87,24 +87,48 @@ function start(name: SideName): Promise<Side> {
 }
 
 /** The sides run throughout and take turns, so that a change in the computer's load affects all of them. */
-async function compareWarm(loads: readonly Load[]): Promise<void> {
+async function compareWarm(): Promise<void> {
   const sides = new Map<SideName, Side>();
-  for (const name of new Set(loads.flatMap(sidesOf))) sides.set(name, await start(name));
-  for (const load of loads) {
-    const turns = sidesOf(load).map((name) => {
-      const side = sides.get(name)!;
-      return { name, side, rates: [] as number[], account: new Account(side) };
-    });
-    for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });
-    for (let round = 1; round <= ROUNDS; round += 1)
-      for (const { side, rates, account } of round % 2 ? turns : turns.toReversed())
-        rates.push(await perSecond(side, load, round, { ms: scaled(load.ms) }, account));
-    for (const { name, rates, account } of turns)
-      console.log(`# ${name}: rounds of ${rates.map(rounded).join(', ')}; ${account}`);
-    const medians = turns.map(({ rates }) => quantile(rates, 0.5));
-    print(load, 'warm', medians);
-  }
+  for (const name of new Set(LOADS.flatMap(sidesOf))) sides.set(name, await start(name));
+  for (const load of LOADS)
+    print(
+      load,
+      'warm',
+      await warmRates(
+        load,
+        sidesOf(load).map((name) => [name, sides.get(name)!]),
+      ),
+    );
   for (const side of sides.values()) await side[Symbol.asyncDispose]();
+}
+
+/** Each side runs alone, because even idle clusters take a good part of a core. */
+async function compareReplicated(): Promise<void> {
+  for (const load of [COUNTERS, SAGA]) {
+    const rates: number[] = [];
+    for (const name of sidesOf(load)) {
+      await using side = await start(name);
+      rates.push(...(await warmRates(load, [[name, side]])));
+    }
+    print(load, 'warm', rates);
+  }
+}
+
+/** The median rate of each side. */
+async function warmRates(load: Load, sides: readonly (readonly [SideName, Side])[]): Promise<number[]> {
+  const turns = sides.map(([name, side]) => ({
+    name,
+    side,
+    rates: [] as number[],
+    account: new Account(side),
+  }));
+  for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });
+  for (let round = 1; round <= ROUNDS; round += 1)
+    for (const { side, rates, account } of round % 2 ? turns : turns.toReversed())
+      rates.push(await perSecond(side, load, round, { ms: scaled(load.ms) }, account));
+  for (const { name, rates, account } of turns)
+    console.log(`# ${name}: rounds of ${rates.map(rounded).join(', ')}; ${account}`);
+  return turns.map(({ rates }) => quantile(rates, 0.5));
 }
 
 /** Each figure is the first round of new processes. */
@@ -184,7 +208,7 @@ async function untilIdle({ pids }: Side): Promise<number> {
 
 // The servers are stopped on exit.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(event, () => process.exit(1));
-await compareWarm(SERVERS > 1 ? [COUNTERS, HOT, SEQUENTIAL, SAGA] : LOADS);
+await (SERVERS > 1 ? compareReplicated() : compareWarm());
 // The cold rows come last, so that they do not measure the warm-up of this program.
 if (SERVERS === 1) await compareCold();
 process.send!('done', () => process.exit(0));
