@@ -70,6 +70,8 @@ export interface EffectScope<Own = KubeObject> {
     body: unknown,
     options?: Pick<Sender, 'withinMs' | 'callerRetries'> & DeprecatedRequestOptions,
   ): Promise<unknown>;
+  /** @internal The machine's context in its stored form. */
+  readonly storedContext?: unknown;
   /** @internal Sends an event through the outbox. Only for a user's kind. */
   readonly callActor?: CallActor;
   /** @internal Only for a user's kind. */

@@ -157,6 +157,7 @@ export class EffectRunner {
           callerRetries,
         });
       },
+      storedContext: record.actor.context,
       callActor: this.hooks?.callsOf(record, effect, traceparent),
       handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
       readLog: this.hooks && ((log, query) => this.hooks!.readLog(record, log, query)),
