@@ -2,8 +2,9 @@
 // OpenAPI and `explain` are generated from that tree, and no other code inspects codecs. It supports Troupe's shapes
 // and io-ts' own types.
 import type * as t from 'io-ts';
-import { type Meta, metaOf } from './meta.ts';
+import { type Meta, meta, metaOf } from './meta.ts';
 import { ListShape, MapShape, ScalarShape, StructShape } from './shape.ts';
+import { UNSUPPORTED_FIELDS } from './unsupported-fields.ts';
 
 export interface Description extends Meta {
   /** `object`, `array`, `map`, `string`, `integer`, `boolean`, `int-or-string`, `union`, `any`… */
@@ -36,7 +37,7 @@ type PartialDescription = Partial<Description> & { readonly type: string };
 
 function shapeOf(codec: t.Any, inside: ReadonlySet<t.Any>): PartialDescription | undefined {
   if (codec instanceof StructShape) {
-    return object({ ...codec.required, ...codec.optional }, Object.keys(codec.required), inside);
+    return object(fieldsOf(codec), Object.keys(codec.required), inside);
   }
   if (codec instanceof ListShape) return { type: 'array', items: walk(codec.items, inside) };
   if (codec instanceof MapShape) return { type: 'map', items: walk(codec.values, inside) };
@@ -44,6 +45,17 @@ function shapeOf(codec: t.Any, inside: ReadonlySet<t.Any>): PartialDescription |
   const part: PartialDescription = { type: codec.type };
   const format = codec.format === 'may-be-empty' ? {} : codec.format && { format: codec.format };
   return { ...part, ...(format || {}), ...(codec.values && { enum: codec.values }) };
+}
+
+/** An unsupported field without a description of its own is described by its warning. */
+function fieldsOf({ name, required, optional }: StructShape<unknown>): Record<string, t.Any> {
+  const fields: Record<string, t.Any> = { ...required, ...optional };
+  for (const [field, { warning }] of Object.entries(UNSUPPORTED_FIELDS[name] ?? {})) {
+    const codec = fields[field];
+    if (codec !== undefined)
+      fields[field] = meta(codec, metaOf(codec).description ?? `Stored, but ${warning}.`);
+  }
+  return fields;
 }
 
 function object(

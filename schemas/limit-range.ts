@@ -23,7 +23,11 @@ const item = struct(
     min: meta(map(quantity), 'The smallest allowed amounts.'),
   },
 );
-const rangeSpec = struct('LimitRangeSpec', {}, { limits: list(item) });
+const rangeSpec = struct(
+  'LimitRangeSpec',
+  {},
+  { limits: meta(list(item), 'Bounds and defaults for containers, pods and claims in the namespace.') },
+);
 
 export type LimitRangeItem = t.TypeOf<typeof item>;
 export type LimitRange = KubeObject<t.TypeOf<typeof rangeSpec>, never>;

@@ -21,7 +21,7 @@ const port = struct(
   {
     endPort: meta(int32, 'The last port of a range that starts at port.'),
     port: meta(intOrString, 'A number, or the name of a port of the destination pod. Default: all ports.'),
-    protocol: meta(choice('TCP', 'UDP', 'SCTP'), { default: 'TCP' }),
+    protocol: meta(choice('TCP', 'UDP', 'SCTP'), { description: 'The protocol to allow.', default: 'TCP' }),
   },
 );
 
@@ -29,7 +29,14 @@ const peer = struct(
   'NetworkPolicyPeer',
   {},
   {
-    ipBlock: meta(struct('IPBlock', { cidr: text }, { except: list(text) }), 'A range of addresses.'),
+    ipBlock: meta(
+      struct(
+        'IPBlock',
+        { cidr: meta(text, 'The addresses to allow, such as 10.0.0.0/16.') },
+        { except: meta(list(text), 'Ranges within cidr to leave out.') },
+      ),
+      'A range of addresses.',
+    ),
     namespaceSelector: meta(labelSelector, "Selects namespaces. Default: the policy's namespace."),
     podSelector: meta(labelSelector, 'Selects pods in those namespaces. Default: all pods.'),
   },

@@ -1,6 +1,6 @@
 // The types and codecs that all Kubernetes objects share: the object itself and its metadata. Nothing here depends on a
 // particular kind.
-import { meta } from './meta.ts';
+import { meta, metaOf } from './meta.ts';
 import { anyText, anything, flag, int64, text, time } from './scalars.ts';
 import { list, map, type Shape, struct } from './shape.ts';
 
@@ -120,7 +120,11 @@ export const objectMeta: Shape<ObjectMeta> = meta(
 ) as Shape<ObjectMeta>;
 
 /** The metadata of a template, in which the name is optional. */
-export const templateMeta = struct('ObjectMeta', {}, { name: text, ...optionalMeta });
+export const templateMeta = struct(
+  'ObjectMeta',
+  {},
+  { name: meta(text, 'Used only in the claim templates of a StatefulSet.'), ...optionalMeta },
+);
 
 /** A codec for a kind: the four fields of every object, with this spec and status. */
 export function objectOf<S, St>(kind: string, apiVersion: string, spec: Shape<S>, status?: Shape<St>) {
@@ -130,8 +134,8 @@ export function objectOf<S, St>(kind: string, apiVersion: string, spec: Shape<S>
       apiVersion: meta(text, `Always ${apiVersion}.`),
       kind: meta(text, `Always ${kind}.`),
       metadata: objectMeta,
-      spec,
+      spec: meta(spec, metaOf(spec).description ?? 'The desired state.'),
     },
-    status === undefined ? {} : { status },
+    status === undefined ? {} : { status: meta(status, metaOf(status).description ?? 'The observed state.') },
   ) as Shape<KubeObject<S, St>>;
 }

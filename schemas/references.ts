@@ -26,27 +26,34 @@ export const objectReference = meta(
     'ObjectReference',
     {},
     {
-      apiVersion: text,
+      apiVersion: meta(text, 'Group and version of the object.'),
       fieldPath: meta(text, 'A part of the object, as spec.containers{name}.'),
-      kind: text,
-      name: text,
-      namespace: text,
-      resourceVersion: text,
-      uid: text,
+      kind: meta(text, 'Kind of the object.'),
+      name: meta(text, 'Name of the object.'),
+      namespace: meta(text, 'Its namespace, if it has one.'),
+      resourceVersion: meta(text, 'The version of the object that is meant.'),
+      uid: meta(text, 'Distinguishes the object from others that have had its name.'),
     },
   ),
   ATOMIC_MAP,
 );
 
 export const typedLocalObjectReference = meta(
-  struct('TypedLocalObjectReference', { kind: text, name: text }, { apiGroup: text }),
+  struct(
+    'TypedLocalObjectReference',
+    { kind: meta(text, 'Kind of the object.'), name: meta(text, 'Name of an object in the same namespace.') },
+    { apiGroup: meta(text, 'API group of the object; absent for the core group.') },
+  ),
   ATOMIC_MAP,
 );
 
 export const typedObjectReference = struct(
   'TypedObjectReference',
-  { kind: text, name: text },
-  { apiGroup: text, namespace: text },
+  { kind: meta(text, 'Kind of the object.'), name: meta(text, 'Name of the object.') },
+  {
+    apiGroup: meta(text, 'API group of the object; absent for the core group.'),
+    namespace: meta(text, 'Its namespace, if that is another one.'),
+  },
 );
 
 export const labelSelectorRequirement = struct(

@@ -15,8 +15,11 @@ import { list, map, struct } from './shape.ts';
 
 const requirement = struct(
   'ScopedResourceSelectorRequirement',
-  { operator: meta(text, 'In, NotIn, Exists or DoesNotExist.'), scopeName: text },
-  { values: list(text) },
+  {
+    operator: meta(text, 'In, NotIn, Exists or DoesNotExist.'),
+    scopeName: meta(text, 'The scope to test, such as PriorityClass.'),
+  },
+  { values: meta(list(text), 'For In and NotIn: the names of classes.') },
 );
 
 const quotaSpec = struct(
@@ -24,10 +27,22 @@ const quotaSpec = struct(
   {},
   {
     hard: meta(map(quantity), 'The limit for each resource, such as requests.cpu or count/jobs.batch.'),
-    scopeSelector: meta(struct('ScopeSelector', {}, { matchExpressions: list(requirement) }), {
-      description: 'Counts only objects that match all expressions.',
-      mapType: 'atomic',
-    }),
+    scopeSelector: meta(
+      struct(
+        'ScopeSelector',
+        {},
+        {
+          matchExpressions: meta(
+            list(requirement),
+            'Requirements that an object must all meet to be counted.',
+          ),
+        },
+      ),
+      {
+        description: 'Counts only objects that match all expressions.',
+        mapType: 'atomic',
+      },
+    ),
     scopes: meta(list(text), 'Counts only objects that are in all of these scopes, such as BestEffort.'),
   },
 );

@@ -13,25 +13,51 @@ export const REQUESTS_METRIC = 'nats_requests_per_second';
 
 export const reference = struct(
   'CrossVersionObjectReference',
-  { kind: text, name: text },
-  { apiVersion: text },
+  {
+    kind: meta(text, 'Kind of the object, such as Deployment.'),
+    name: meta(text, 'Name of an object in the same namespace.'),
+  },
+  { apiVersion: meta(text, 'Group and version of the object, such as apps/v1.') },
 );
-const metric = struct('MetricIdentifier', { name: text }, { selector: labelSelector });
+const metric = meta(
+  struct('MetricIdentifier', { name: meta(text, 'Name of the metric.') }, { selector: labelSelector }),
+  'Identifies the metric.',
+);
 const type = choice('ContainerResource', 'External', 'Object', 'Pods', 'Resource');
 const amounts = {
   averageUtilization: meta(int32, "Usage as a percentage of the pods' requests."),
   averageValue: meta(quantity, 'The value per pod.'),
   value: meta(quantity, 'The total value.'),
 };
-const target = struct('MetricTarget', { type: choice('Utilization', 'Value', 'AverageValue') }, amounts);
+const target = meta(
+  struct(
+    'MetricTarget',
+    {
+      type: meta(
+        choice('Utilization', 'Value', 'AverageValue'),
+        'Which of the other fields holds the target.',
+      ),
+    },
+    amounts,
+  ),
+  'The value that scaling should keep the metric at.',
+);
 const current = struct('MetricValueStatus', {}, amounts);
 
 export const metricSpec = struct(
   'MetricSpec',
-  { type },
+  { type: meta(type, 'Which of the other fields holds the metric.') },
   {
     containerResource: meta(
-      struct('ContainerResourceMetricSource', { container: text, name: text, target }, {}),
+      struct(
+        'ContainerResourceMetricSource',
+        {
+          container: meta(text, 'Name of the container.'),
+          name: meta(text, 'The resource: cpu or memory.'),
+          target,
+        },
+        {},
+      ),
       'The cpu or memory of one container in each pod.',
     ),
     external: meta(
@@ -39,12 +65,16 @@ export const metricSpec = struct(
       'jetstream_consumer_backlog with the labels stream and consumer, or nats_requests_per_second with service.',
     ),
     object: meta(
-      struct('ObjectMetricSource', { describedObject: reference, metric, target }, {}),
+      struct(
+        'ObjectMetricSource',
+        { describedObject: meta(reference, 'The object that the metric is about.'), metric, target },
+        {},
+      ),
       'Not supported.',
     ),
     pods: meta(struct('PodsMetricSource', { metric, target }, {}), 'Not supported.'),
     resource: meta(
-      struct('ResourceMetricSource', { name: text, target }, {}),
+      struct('ResourceMetricSource', { name: meta(text, 'The resource: cpu or memory.'), target }, {}),
       'The cpu or memory of each pod.',
     ),
   },
@@ -71,13 +101,21 @@ const scalingRules = struct(
       list(
         struct(
           'HPAScalingPolicy',
-          { periodSeconds: int32, type: choice('Percent', 'Pods'), value: int32 },
+          {
+            periodSeconds: meta(int32, 'The period that the limit applies to, at most 1800.'),
+            type: meta(choice('Percent', 'Pods'), 'Whether value is a number of pods or a percentage.'),
+            value: meta(int32, 'The largest change in one period.'),
+          },
           {},
         ),
       ),
       'The largest change allowed in a period.',
     ),
-    selectPolicy: meta(choice('Disabled', 'Max', 'Min'), { default: 'Max' }),
+    selectPolicy: meta(choice('Disabled', 'Max', 'Min'), {
+      description:
+        'Max follows the policy that allows the largest change, and Min the smallest. Disabled allows none.',
+      default: 'Max',
+    }),
     stabilizationWindowSeconds: meta(
       int32,
       'How long a change must stay recommended. Default: 0 up, 300 down.',
@@ -89,14 +127,20 @@ const scalingRules = struct(
 export const behavior = struct(
   'HorizontalPodAutoscalerBehavior',
   {},
-  { scaleDown: scalingRules, scaleUp: scalingRules },
+  {
+    scaleDown: meta(scalingRules, 'Limits on removing pods.'),
+    scaleUp: meta(scalingRules, 'Limits on adding pods.'),
+  },
 );
 
 export const autoscalerSpec = struct(
   'HorizontalPodAutoscalerSpec',
-  { maxReplicas: int32, scaleTargetRef: meta(reference, 'An object with the scale subresource.') },
   {
-    behavior,
+    maxReplicas: meta(int32, 'The most pods to scale to.'),
+    scaleTargetRef: meta(reference, 'An object with the scale subresource.'),
+  },
+  {
+    behavior: meta(behavior, 'How fast the number of pods may change.'),
     metrics: meta(list(metricSpec), 'The metric that needs the most replicas decides. Default: 80% CPU.'),
     minReplicas: meta(int32, { description: 'May be 0 with an External metric.', default: 1 }),
   },

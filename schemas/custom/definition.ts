@@ -27,49 +27,137 @@ export const CHECKED_RELEASE = 'troupe.dev/release';
 
 const names = struct(
   'CustomResourceDefinitionNames',
-  { plural: text, kind: text },
-  { singular: text, listKind: text, shortNames: list(text), categories: list(text) },
+  {
+    plural: meta(text, 'The lowercase name in URLs and subjects, such as orders.'),
+    kind: meta(text, 'The name in manifests, such as Order.'),
+  },
+  {
+    singular: meta(text, 'A further name for commands. Default: the kind in lowercase.'),
+    listKind: meta(text, 'The kind of a list. Default: the kind followed by List.'),
+    shortNames: meta(list(text), 'Abbreviations for commands.'),
+    categories: meta(list(text), 'Names such as all, under which get lists this kind with others.'),
+  },
 );
 
 const column = struct(
   'CustomResourceColumnDefinition',
-  { name: text, type: choice('integer', 'number', 'string', 'boolean', 'date'), jsonPath: text },
-  { description: text, format: text, priority: int32 },
+  {
+    name: meta(text, 'The heading.'),
+    type: meta(
+      choice('integer', 'number', 'string', 'boolean', 'date'),
+      'The type of the value. A date is shown as an age.',
+    ),
+    jsonPath: meta(text, 'The field to show, such as .status.phase.'),
+  },
+  {
+    description: meta(text, 'What the column shows.'),
+    format: meta(text, 'An OpenAPI format that refines the type, such as int32.'),
+    priority: meta(int32, 'Above 0, the column appears only with -o wide.'),
+  },
 );
 
 const scale = struct(
   'CustomResourceSubresourceScale',
-  { specReplicasPath: text, statusReplicasPath: text },
-  { labelSelectorPath: text },
+  {
+    specReplicasPath: meta(text, 'The field with the desired number, such as .spec.replicas.'),
+    statusReplicasPath: meta(text, 'The field with the current number, such as .status.replicas.'),
+  },
+  {
+    labelSelectorPath: meta(text, 'The field with the selector of the pods as text, which autoscalers need.'),
+  },
 );
 
 const version = struct(
   'CustomResourceDefinitionVersion',
-  { name: text, schema: struct('CustomResourceValidation', { openAPIV3Schema: jsonSchema }, {}) },
+  {
+    name: meta(text, 'The version, such as v1.'),
+    schema: meta(
+      struct(
+        'CustomResourceValidation',
+        {
+          openAPIV3Schema: meta(
+            jsonSchema,
+            'Validates each object, fills in its defaults and removes unknown fields.',
+          ),
+        },
+        {},
+      ),
+      'The fields that objects of this version can have.',
+    ),
+  },
   {
     served: meta(flag, 'Whether the API serves this version.'),
     storage: meta(flag, 'Whether objects are stored in this version. True for exactly one version.'),
-    deprecated: flag,
-    deprecationWarning: text,
-    subresources: struct(
-      'CustomResourceSubresources',
-      {},
-      { status: struct('CustomResourceSubresourceStatus', {}, {}), scale },
+    deprecated: meta(flag, 'If true, requests for this version get a warning.'),
+    deprecationWarning: meta(text, 'Your own text for that warning.'),
+    subresources: meta(
+      struct(
+        'CustomResourceSubresources',
+        {},
+        {
+          status: meta(
+            struct('CustomResourceSubresourceStatus', {}, {}),
+            'If present, status is written only through its own subresource.',
+          ),
+          scale: meta(scale, 'Lets the scale command and autoscalers set the number of replicas.'),
+        },
+      ),
+      'Turns on the status and scale subresources.',
     ),
-    additionalPrinterColumns: list(column),
-    selectableFields: list(struct('SelectableField', { jsonPath: text }, {})),
+    additionalPrinterColumns: meta(list(column), 'The columns that get prints after the name.'),
+    selectableFields: meta(
+      list(
+        struct(
+          'SelectableField',
+          { jsonPath: meta(text, 'A string, integer or boolean field, such as .spec.customer.') },
+          {},
+        ),
+      ),
+      'Fields that field selectors can use.',
+    ),
   },
 );
 
-const webhook = struct('WebhookConversion', { clientConfig, conversionReviewVersions: list(text) }, {});
+const webhook = struct(
+  'WebhookConversion',
+  {
+    clientConfig: meta(clientConfig, 'How to reach the service.'),
+    conversionReviewVersions: meta(
+      list(text),
+      'The versions of ConversionReview that it understands, the preferred one first.',
+    ),
+  },
+  {},
+);
 export type ConversionWebhook = t.TypeOf<typeof webhook>;
 
 const spec = struct(
   'CustomResourceDefinitionSpec',
-  { group: text, names, scope: choice('Namespaced', 'Cluster'), versions: list(version) },
   {
-    conversion: struct('CustomResourceConversion', {}, { strategy: choice('None', 'Webhook'), webhook }),
-    preserveUnknownFields: flag,
+    group: meta(text, 'The API group, such as shop.example.com.'),
+    names: meta(names, 'What the kind is called in manifests, URLs and commands.'),
+    scope: meta(choice('Namespaced', 'Cluster'), 'Whether each object is in a namespace.'),
+    versions: meta(list(version), 'The versions of the kind. Exactly one is stored.'),
+  },
+  {
+    conversion: meta(
+      struct(
+        'CustomResourceConversion',
+        {},
+        {
+          strategy: meta(
+            choice('None', 'Webhook'),
+            'None changes only apiVersion. Webhook asks your service.',
+          ),
+          webhook: meta(webhook, 'The service that converts objects.'),
+        },
+      ),
+      'How an object is converted between versions.',
+    ),
+    preserveUnknownFields: meta(
+      flag,
+      'Must be false. Use x-kubernetes-preserve-unknown-fields in the schema.',
+    ),
   },
 );
 

@@ -93,7 +93,13 @@ const paramRef = struct(
 
 const bindingSpec = struct(
   'ValidatingAdmissionPolicyBindingSpec',
-  { policyName: text, validationActions: list(choice('Audit', 'Deny', 'Warn')) },
+  {
+    policyName: text,
+    validationActions: meta(
+      list(choice('Audit', 'Deny', 'Warn')),
+      'Whether a request that fails the policy is denied or gets a warning. Audit has no effect.',
+    ),
+  },
   { matchResources, paramRef: meta(paramRef, ATOMIC_MAP) },
 );
 

@@ -13,12 +13,21 @@ export const REVIEW_VERSIONS: readonly string[] = ['v1', 'v1beta1'];
 
 export const caBundle = meta(base64, "PEM certificates that verify the server. Default: the system's.");
 
+const service = struct(
+  'ServiceReference',
+  { name: meta(text, 'Name of the Service.'), namespace: meta(text, 'Its namespace.') },
+  {
+    path: meta(text, 'The path of each request.'),
+    port: meta(int32, 'A port of the Service. Default: 443.'),
+  },
+);
+
 export const clientConfig = struct(
   'WebhookClientConfig',
   {},
   {
     caBundle,
-    service: struct('ServiceReference', { name: text, namespace: text }, { path: text, port: int32 }),
+    service: meta(service, 'A Service in the cluster, instead of url.'),
     url: meta(text, 'An https URL that every host can reach.'),
   },
 );

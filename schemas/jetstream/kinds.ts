@@ -45,18 +45,18 @@ export type JetStreamObject = KubeObject<
 >;
 
 const STREAM_STATE = {
-  messages: int64,
-  bytes: int64,
-  first_seq: int64,
-  last_seq: int64,
-  consumer_count: int64,
+  messages: meta(int64, 'The number of stored messages.'),
+  bytes: meta(int64, 'Their size.'),
+  first_seq: meta(int64, 'The sequence number of the oldest message.'),
+  last_seq: meta(int64, 'The sequence number of the newest message.'),
+  consumer_count: meta(int64, 'The number of its consumers.'),
   lag: meta(int64, 'The messages that it has yet to copy from its mirror or sources.'),
 };
 const CONSUMER_STATE = {
   lag: meta(int64, 'The messages that are undelivered or unacknowledged.'),
-  num_pending: int64,
-  num_ack_pending: int64,
-  num_redelivered: int64,
+  num_pending: meta(int64, 'The messages that are not delivered yet.'),
+  num_ack_pending: meta(int64, 'The messages that are delivered and not acknowledged.'),
+  num_redelivered: meta(int64, 'The unacknowledged messages that were delivered more than once.'),
 };
 
 interface Description<Spec> {

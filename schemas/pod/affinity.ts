@@ -50,7 +50,10 @@ export const nodeSelector = meta(
 
 const preferredSchedulingTerm = struct(
   'PreferredSchedulingTerm',
-  { preference: nodeSelectorTerm, weight: meta(int32, 'From 1 to 100.') },
+  {
+    preference: meta(nodeSelectorTerm, 'The nodes that get the weight.'),
+    weight: meta(int32, 'From 1 to 100.'),
+  },
   {},
 );
 
@@ -74,29 +77,56 @@ export const podAffinityTerm = struct(
   { topologyKey: meta(anyText, 'Node label that defines the topology domain.') },
   {
     labelSelector,
-    matchLabelKeys: meta(list(text), atomic),
-    mismatchLabelKeys: meta(list(text), atomic),
+    matchLabelKeys: meta(list(text), {
+      description: 'Selects only pods that have the same values as this pod for these labels.',
+      ...atomic,
+    }),
+    mismatchLabelKeys: meta(list(text), {
+      description: 'Selects only pods that have other values than this pod for these labels.',
+      ...atomic,
+    }),
     namespaceSelector: labelSelector,
-    namespaces: meta(list(text), atomic),
+    namespaces: meta(list(text), {
+      description:
+        'Where to look for the pods. Without this and namespaceSelector, in the namespace of this pod.',
+      ...atomic,
+    }),
   },
 );
 
 const weightedPodAffinityTerm = struct(
   'WeightedPodAffinityTerm',
-  { podAffinityTerm, weight: meta(int32, 'From 1 to 100.') },
+  {
+    podAffinityTerm: meta(podAffinityTerm, 'The pods and the topology that the weight applies to.'),
+    weight: meta(int32, 'From 1 to 100.'),
+  },
   {},
 );
 
 const podTerms = {
-  requiredDuringSchedulingIgnoredDuringExecution: meta(list(podAffinityTerm), atomic),
-  preferredDuringSchedulingIgnoredDuringExecution: meta(list(weightedPodAffinityTerm), atomic),
+  requiredDuringSchedulingIgnoredDuringExecution: meta(list(podAffinityTerm), {
+    description: 'Terms that a node must all meet when the pod is scheduled.',
+    ...atomic,
+  }),
+  preferredDuringSchedulingIgnoredDuringExecution: meta(list(weightedPodAffinityTerm), {
+    description: 'Each term adds its weight to the nodes that meet it.',
+    ...atomic,
+  }),
 };
 
 export const podAffinity = struct('PodAffinity', {}, podTerms);
 export const podAntiAffinity = struct('PodAntiAffinity', {}, podTerms);
 
 export const affinity = meta(
-  struct('Affinity', {}, { nodeAffinity, podAffinity, podAntiAffinity }),
+  struct(
+    'Affinity',
+    {},
+    {
+      nodeAffinity: meta(nodeAffinity, 'Chooses nodes by their labels.'),
+      podAffinity: meta(podAffinity, 'Places the pod near other pods.'),
+      podAntiAffinity: meta(podAntiAffinity, 'Keeps the pod away from other pods.'),
+    },
+  ),
   'Scheduling constraints based on node labels and on other pods.',
 );
 
@@ -131,14 +161,26 @@ export const topologySpreadConstraint = struct(
   {
     maxSkew: meta(int32, 'Maximum difference in pod count between domains.'),
     topologyKey: meta(anyText, 'Node label whose values are the domains to spread over.'),
-    whenUnsatisfiable: choice('DoNotSchedule', 'ScheduleAnyway'),
+    whenUnsatisfiable: meta(
+      choice('DoNotSchedule', 'ScheduleAnyway'),
+      'Whether a pod that would exceed maxSkew stays pending, or goes where the skew is smallest.',
+    ),
   },
   {
     labelSelector,
-    matchLabelKeys: meta(list(text), atomic),
-    minDomains: int32,
-    nodeAffinityPolicy: choice('Honor', 'Ignore'),
-    nodeTaintsPolicy: choice('Honor', 'Ignore'),
+    matchLabelKeys: meta(list(text), {
+      description: 'Counts only pods that have the same values as this pod for these labels.',
+      ...atomic,
+    }),
+    minDomains: meta(int32, 'With fewer eligible domains than this, the skew is measured from zero pods.'),
+    nodeAffinityPolicy: meta(
+      choice('Honor', 'Ignore'),
+      "With Honor, the default, only nodes that match the pod's node affinity and selector count.",
+    ),
+    nodeTaintsPolicy: meta(
+      choice('Honor', 'Ignore'),
+      'With Honor, nodes whose taints the pod does not tolerate do not count. Default: Ignore.',
+    ),
   },
 );
 

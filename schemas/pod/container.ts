@@ -97,30 +97,68 @@ export const volumeMount = struct(
     mountPath: meta(text, 'Mount path in the container.'),
   },
   {
-    mountPropagation: choice('None', 'HostToContainer', 'Bidirectional'),
+    mountPropagation: meta(
+      choice('None', 'HostToContainer', 'Bidirectional'),
+      'Whether later mounts below this path pass from the node to the container, or in both directions.',
+    ),
     readOnly: meta(flag, 'If true, the mount is read-only.'),
-    recursiveReadOnly: choice('Disabled', 'IfPossible', 'Enabled'),
+    recursiveReadOnly: meta(
+      choice('Disabled', 'IfPossible', 'Enabled'),
+      'Whether readOnly also covers the mounts below this one. Enabled is not supported.',
+    ),
     subPath: meta(text, 'A path in the volume, instead of its root.'),
     subPathExpr: meta(text, 'Like subPath, with environment variables expanded.'),
   },
 );
 
-const volumeDevice = struct('VolumeDevice', { devicePath: text, name: text }, {});
+const volumeDevice = struct(
+  'VolumeDevice',
+  {
+    devicePath: meta(text, 'Where the device appears in the container.'),
+    name: meta(text, 'A volume of the pod whose claim has volumeMode Block.'),
+  },
+  {},
+);
 
 const resizePolicy = struct(
   'ContainerResizePolicy',
-  { resourceName: choice('cpu', 'memory'), restartPolicy: choice('NotRequired', 'RestartContainer') },
+  {
+    resourceName: meta(choice('cpu', 'memory'), 'The resource that the policy is for: cpu or memory.'),
+    restartPolicy: meta(
+      choice('NotRequired', 'RestartContainer'),
+      'Whether a change of this resource restarts the container.',
+    ),
+  },
   {},
 );
 
 const restartRule = struct(
   'ContainerRestartRule',
-  { action: choice('Restart', 'RestartAllContainers') },
   {
-    exitCodes: struct(
-      'ContainerRestartRuleOnExitCodes',
-      { operator: choice('In', 'NotIn') },
-      { values: meta(list(int32), { listType: 'set', patchStrategy: 'replace' }) },
+    action: meta(
+      choice('Restart', 'RestartAllContainers'),
+      'What happens when the rule matches. Only Restart is supported.',
+    ),
+  },
+  {
+    exitCodes: meta(
+      struct(
+        'ContainerRestartRuleOnExitCodes',
+        {
+          operator: meta(
+            choice('In', 'NotIn'),
+            'Whether the exit code must be among the values, or must not.',
+          ),
+        },
+        {
+          values: meta(list(int32), {
+            description: 'The exit codes to compare with.',
+            listType: 'set',
+            patchStrategy: 'replace',
+          }),
+        },
+      ),
+      'The exit codes that match the rule.',
     ),
   },
 );
@@ -158,7 +196,11 @@ const containerFields = {
     listType: 'map',
     mergeKey: 'mountPath',
   }),
-  volumeDevices: meta(list(volumeDevice), { listType: 'map', mergeKey: 'devicePath' }),
+  volumeDevices: meta(list(volumeDevice), {
+    description: 'Block volumes that appear in the container as devices.',
+    listType: 'map',
+    mergeKey: 'devicePath',
+  }),
   livenessProbe: meta(probe, 'The container is restarted when this probe fails.'),
   readinessProbe: meta(probe, 'The pod receives no Service traffic while this probe fails.'),
   startupProbe: meta(probe, 'Until it succeeds, the other probes wait.'),
@@ -167,7 +209,11 @@ const containerFields = {
     description: 'File whose content becomes the termination message.',
     default: '/dev/termination-log',
   }),
-  terminationMessagePolicy: meta(choice('FallbackToLogsOnError', 'File'), { default: 'File' }),
+  terminationMessagePolicy: meta(choice('FallbackToLogsOnError', 'File'), {
+    description:
+      'With FallbackToLogsOnError, a failed container that wrote no message reports the end of its log.',
+    default: 'File',
+  }),
   securityContext: meta(securityContext, "Overrides the pod's settings."),
   stdin: meta(flag, 'True keeps the standard input open.'),
   stdinOnce: meta(flag, 'True closes the standard input after the first client.'),

@@ -20,7 +20,14 @@ export const hostAlias = struct(
   { hostnames: meta(list(text), { description: 'Hostnames for the address.', ...atomic }) },
 );
 
-const dnsOption = struct('PodDNSConfigOption', {}, { name: text, value: text });
+const dnsOption = struct(
+  'PodDNSConfigOption',
+  {},
+  {
+    name: meta(text, 'An option of resolv.conf, such as ndots.'),
+    value: meta(text, 'Its value, if it takes one.'),
+  },
+);
 
 export const dnsConfig = struct(
   'PodDNSConfig',
@@ -54,13 +61,25 @@ const placementFields = {
     listMapKeys: ['topologyKey', 'whenUnsatisfiable'],
   }),
   schedulerName: meta(text, { description: 'Name of the scheduler.', default: 'default-scheduler' }),
-  schedulingGates: meta(list(struct('PodSchedulingGate', { name: text }, {})), {
-    description: 'The pod is not scheduled while any gate remains.',
-    ...byName,
-  }),
+  schedulingGates: meta(
+    list(
+      struct(
+        'PodSchedulingGate',
+        { name: meta(text, 'Identifies the gate to the controller that will remove it.') },
+        {},
+      ),
+    ),
+    {
+      description: 'The pod is not scheduled while any gate remains.',
+      ...byName,
+    },
+  ),
   priority: meta(int32, 'Scheduling priority of the pod.'),
   priorityClassName: meta(text, 'Names the class the priority is taken from.'),
-  preemptionPolicy: choice('PreemptLowerPriority', 'Never'),
+  preemptionPolicy: meta(
+    choice('PreemptLowerPriority', 'Never'),
+    'Whether pods of lower priority may be removed to make room. Set from the PriorityClass.',
+  ),
   overhead: meta(quantities, 'What the runtime class adds to the requests.'),
   runtimeClassName: meta(text, 'Names a RuntimeClass; the default runtime when absent.'),
   resourceClaims: meta(list(claim), retained),
@@ -71,7 +90,10 @@ const networkFields = {
   hostname: meta(text, 'Host name in the pod; the name of the pod when absent.'),
   hostnameOverride: text,
   subdomain: meta(text, 'With it, the pod has the name hostname.subdomain.namespace.svc.'),
-  setHostnameAsFQDN: flag,
+  setHostnameAsFQDN: meta(
+    flag,
+    'If true, the hostname includes the subdomain, namespace and cluster domain.',
+  ),
   hostNetwork: meta(flag, "True uses the node's network."),
   hostAliases: meta(list(hostAlias), {
     description: 'Entries for /etc/hosts.',
@@ -82,7 +104,7 @@ const networkFields = {
     description: 'Where DNS settings come from.',
     default: 'ClusterFirst',
   }),
-  dnsConfig,
+  dnsConfig: meta(dnsConfig, 'Resolver settings to add to those of dnsPolicy.'),
   enableServiceLinks: meta(flag, {
     description: 'If true, injects Services as environment variables.',
     default: true,
@@ -94,12 +116,21 @@ const processFields = {
   hostIPC: meta(flag, "True uses the node's IPC."),
   hostUsers: meta(flag, 'If false, the pod gets its own user namespace.'),
   shareProcessNamespace: meta(flag, 'If true, the containers share one PID namespace.'),
-  securityContext: podSecurityContext,
+  securityContext: meta(
+    podSecurityContext,
+    'Users, groups and confinement for all containers. A container can override them.',
+  ),
   serviceAccountName: meta(text, "Name of the pod's ServiceAccount."),
   serviceAccount: meta(text, 'Former name of serviceAccountName.'),
-  automountServiceAccountToken: flag,
+  automountServiceAccountToken: meta(
+    flag,
+    'Whether containers get a token for the API. Overrides the setting of the ServiceAccount.',
+  ),
   imagePullSecrets: meta(list(localObjectReference), { description: 'Secrets for registries.', ...byName }),
-  os: struct('PodOS', { name: choice('linux', 'windows') }, {}),
+  os: meta(
+    struct('PodOS', { name: meta(choice('linux', 'windows'), 'Nodes run only linux.') }, {}),
+    'The operating system that the containers need.',
+  ),
 };
 
 export const podSpec = meta(
@@ -111,7 +142,11 @@ export const podSpec = meta(
         description: 'Containers that run in order before the main containers.',
         ...byName,
       }),
-      ephemeralContainers: meta(list(ephemeralContainer), byName),
+      ephemeralContainers: meta(list(ephemeralContainer), {
+        description:
+          'Containers for debugging, added to a running pod through its ephemeralcontainers subresource.',
+        ...byName,
+      }),
       volumes: meta(list(volume), { description: 'Volumes that containers can mount.', ...retained }),
       restartPolicy: meta(choice('Always', 'OnFailure', 'Never'), {
         description: 'When terminated containers are restarted.',
@@ -122,10 +157,21 @@ export const podSpec = meta(
         default: 30,
       }),
       activeDeadlineSeconds: meta(int64, 'Seconds after which the pod is failed.'),
-      readinessGates: meta(list(struct('PodReadinessGate', { conditionType: text }, {})), {
-        description: 'Conditions that must be true for the pod to be ready.',
-        ...atomic,
-      }),
+      readinessGates: meta(
+        list(
+          struct(
+            'PodReadinessGate',
+            {
+              conditionType: meta(text, 'A condition of the pod that must be True before the pod is ready.'),
+            },
+            {},
+          ),
+        ),
+        {
+          description: 'Conditions that must be true for the pod to be ready.',
+          ...atomic,
+        },
+      ),
       workloadRef: struct('WorkloadReference', { name: text, podGroup: text }, { podGroupReplicaKey: text }),
       ...placementFields,
       ...networkFields,

@@ -26,7 +26,10 @@ export const httpGetAction = struct(
   { port: meta(intOrString, 'Number or name of a container port.') },
   {
     host: meta(text, 'Host to send the request to; defaults to the pod IP.'),
-    httpHeaders: meta(list(httpHeader), { listType: 'atomic' }),
+    httpHeaders: meta(list(httpHeader), {
+      description: 'Headers to send with the request.',
+      listType: 'atomic',
+    }),
     path: meta(text, { description: 'Path to request.', default: '/' }),
     scheme: meta(choice('HTTP', 'HTTPS'), { description: 'Protocol.', default: 'HTTP' }),
   },
@@ -82,7 +85,12 @@ export const probe = meta(
 export const lifecycleHandler = struct(
   'LifecycleHandler',
   {},
-  { exec: execAction, httpGet: httpGetAction, tcpSocket: tcpSocketAction, sleep: sleepAction },
+  {
+    exec: meta(execAction, 'Runs a command in the container.'),
+    httpGet: meta(httpGetAction, 'Sends a GET request to the container.'),
+    tcpSocket: tcpSocketAction,
+    sleep: meta(sleepAction, 'Waits, for example until traffic has moved to other pods.'),
+  },
 );
 
 export const lifecycle = struct(

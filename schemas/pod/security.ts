@@ -7,7 +7,12 @@ import { list, struct } from '../shape.ts';
 export const seLinuxOptions = struct(
   'SELinuxOptions',
   {},
-  { level: text, role: text, type: text, user: text },
+  {
+    level: meta(text, 'The level in the label, such as s0:c1,c2.'),
+    role: meta(text, 'The role in the label.'),
+    type: meta(text, 'The type in the label, such as container_t.'),
+    user: meta(text, 'The user in the label.'),
+  },
 );
 
 const profileType = choice('Localhost', 'RuntimeDefault', 'Unconfined');
@@ -46,9 +51,9 @@ const identity = {
   runAsUser: meta(int64, 'User id of the first process.'),
   runAsGroup: meta(int64, 'Group id of the first process.'),
   runAsNonRoot: meta(flag, 'True refuses to start as user 0.'),
-  seLinuxOptions,
-  seccompProfile,
-  appArmorProfile,
+  seLinuxOptions: meta(seLinuxOptions, 'The SELinux label of the processes.'),
+  seccompProfile: meta(seccompProfile, 'Limits the system calls that the processes can make.'),
+  appArmorProfile: meta(appArmorProfile, 'The AppArmor profile to run under.'),
   windowsOptions,
 };
 
@@ -58,14 +63,24 @@ export const securityContext = struct(
   {
     ...identity,
     allowPrivilegeEscalation: meta(flag, 'False sets no_new_privs.'),
-    capabilities,
+    capabilities: meta(capabilities, 'Linux capabilities to add to the default set, or to drop from it.'),
     privileged: meta(flag, 'True gives the container the rights of root on the node.'),
-    procMount: choice('Default', 'Unmasked'),
+    procMount: meta(
+      choice('Default', 'Unmasked'),
+      'Default hides the sensitive parts of /proc. Unmasked is not supported.',
+    ),
     readOnlyRootFilesystem: meta(flag, 'True makes the root file system read-only.'),
   },
 );
 
-const sysctl = struct('Sysctl', { name: text, value: anyText }, {});
+const sysctl = struct(
+  'Sysctl',
+  {
+    name: meta(text, 'A kernel parameter, such as net.ipv4.tcp_syncookies.'),
+    value: meta(anyText, 'Its value in the pod.'),
+  },
+  {},
+);
 
 export const podSecurityContext = struct(
   'PodSecurityContext',
@@ -73,10 +88,16 @@ export const podSecurityContext = struct(
   {
     ...identity,
     fsGroup: meta(int64, 'Group that owns the volumes.'),
-    fsGroupChangePolicy: choice('OnRootMismatch', 'Always'),
+    fsGroupChangePolicy: meta(
+      choice('OnRootMismatch', 'Always'),
+      'With OnRootMismatch, a volume whose top directory already has the right group and mode is left alone.',
+    ),
     seLinuxChangePolicy: choice('MountOption', 'Recursive'),
     supplementalGroups: meta(list(int64), { description: 'Supplemental groups.', listType: 'atomic' }),
-    supplementalGroupsPolicy: choice('Merge', 'Strict'),
+    supplementalGroupsPolicy: meta(
+      choice('Merge', 'Strict'),
+      'Merge adds the groups that the image gives the user. Strict is not supported.',
+    ),
     sysctls: meta(list(sysctl), { description: 'Kernel parameters of the sandbox.', listType: 'atomic' }),
   },
 );

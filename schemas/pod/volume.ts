@@ -22,7 +22,11 @@ const keyToPath = struct(
 const downwardFile = struct(
   'DownwardAPIVolumeFile',
   { path: meta(text, 'Relative path of the file.') },
-  { fieldRef: fieldSelector, resourceFieldRef: resourceFieldSelector, mode },
+  {
+    fieldRef: meta(fieldSelector, 'The field of the pod that the file holds.'),
+    resourceFieldRef: meta(resourceFieldSelector, 'The request or limit of a container that the file holds.'),
+    mode,
+  },
 );
 
 const items = meta(list(keyToPath), {
@@ -34,17 +38,17 @@ const optional = meta(flag, 'True when the object or its keys may be missing.');
 export const configMapVolume = struct(
   'ConfigMapVolumeSource',
   {},
-  { name: text, defaultMode: mode, items, optional },
+  { name: meta(text, 'A ConfigMap in the namespace of the pod.'), defaultMode: mode, items, optional },
 );
 export const secretVolume = struct(
   'SecretVolumeSource',
   {},
-  { secretName: text, defaultMode: mode, items, optional },
+  { secretName: meta(text, 'A Secret in the namespace of the pod.'), defaultMode: mode, items, optional },
 );
 export const downwardVolume = struct(
   'DownwardAPIVolumeSource',
   {},
-  { defaultMode: mode, items: meta(list(downwardFile), atomic) },
+  { defaultMode: mode, items: meta(list(downwardFile), { description: 'The files to create.', ...atomic }) },
 );
 
 export const emptyDirVolume = struct(
@@ -78,8 +82,14 @@ export const hostPathVolume = struct(
 
 const tokenProjection = struct(
   'ServiceAccountTokenProjection',
-  { path: text },
-  { audience: text, expirationSeconds: meta(int64, { default: 3600 }) },
+  { path: meta(text, 'The file, relative to the mount point.') },
+  {
+    audience: meta(text, 'The service that should accept the token. Default: the API.'),
+    expirationSeconds: meta(int64, {
+      description: 'How long each token is valid; at least 600.',
+      default: 3600,
+    }),
+  },
 );
 
 const trustBundle = struct(
@@ -105,46 +115,92 @@ export const volumeProjection = struct(
   {},
   {
     clusterTrustBundle: trustBundle,
-    configMap: struct('ConfigMapProjection', {}, { name: text, items, optional }),
-    downwardAPI: struct('DownwardAPIProjection', {}, { items: meta(list(downwardFile), atomic) }),
+    configMap: meta(
+      struct(
+        'ConfigMapProjection',
+        {},
+        { name: meta(text, 'A ConfigMap in the namespace of the pod.'), items, optional },
+      ),
+      'Files from the keys of a ConfigMap.',
+    ),
+    downwardAPI: meta(
+      struct(
+        'DownwardAPIProjection',
+        {},
+        { items: meta(list(downwardFile), { description: 'The files to create.', ...atomic }) },
+      ),
+      'Files from the fields of the pod.',
+    ),
     podCertificate: certificateProjection,
-    secret: struct('SecretProjection', {}, { name: text, items, optional }),
-    serviceAccountToken: tokenProjection,
+    secret: meta(
+      struct(
+        'SecretProjection',
+        {},
+        { name: meta(text, 'A Secret in the namespace of the pod.'), items, optional },
+      ),
+      'Files from the keys of a Secret.',
+    ),
+    serviceAccountToken: meta(
+      tokenProjection,
+      "A file with a token of the pod's ServiceAccount, which is renewed before it expires.",
+    ),
   },
 );
 
 export const projectedVolume = struct(
   'ProjectedVolumeSource',
   {},
-  { defaultMode: mode, sources: meta(list(volumeProjection), atomic) },
+  {
+    defaultMode: mode,
+    sources: meta(list(volumeProjection), {
+      description: 'The sources whose files share the directory.',
+      ...atomic,
+    }),
+  },
 );
 
-export const nfsVolume = struct('NFSVolumeSource', { path: text, server: text }, { readOnly: flag });
+export const nfsVolume = struct(
+  'NFSVolumeSource',
+  { path: meta(text, 'The exported directory.'), server: meta(text, 'Name or address of the server.') },
+  { readOnly: meta(flag, 'If true, containers cannot write to the volume.') },
+);
 
 const sources = {
   configMap: meta(configMapVolume, 'Files from a ConfigMap.'),
-  csi: struct(
-    'CSIVolumeSource',
-    { driver: text },
-    {
-      fsType: text,
-      nodePublishSecretRef: localObjectReference,
-      readOnly: flag,
-      volumeAttributes: map(anyText),
-    },
+  csi: meta(
+    struct(
+      'CSIVolumeSource',
+      { driver: meta(text, 'Name of the CSI driver.') },
+      {
+        fsType: meta(text, 'The file system, such as ext4. Without it, the driver chooses.'),
+        nodePublishSecretRef: meta(
+          localObjectReference,
+          'A Secret that the driver gets when it mounts the volume.',
+        ),
+        readOnly: meta(flag, 'If true, containers cannot write to the volume.'),
+        volumeAttributes: meta(map(anyText), 'Settings that the driver defines.'),
+      },
+    ),
+    'A volume that a CSI driver provides for the life of the pod, without a claim.',
   ),
   downwardAPI: meta(downwardVolume, 'Files from fields of the pod.'),
   emptyDir: meta(emptyDirVolume, 'A directory that lives as long as the pod.'),
-  ephemeral: struct(
-    'EphemeralVolumeSource',
-    {},
-    {
-      volumeClaimTemplate: struct(
-        'PersistentVolumeClaimTemplate',
-        { spec: claimSpec },
-        { metadata: templateMeta },
-      ),
-    },
+  ephemeral: meta(
+    struct(
+      'EphemeralVolumeSource',
+      {},
+      {
+        volumeClaimTemplate: meta(
+          struct(
+            'PersistentVolumeClaimTemplate',
+            { spec: meta(claimSpec, 'The storage that the claim asks for.') },
+            { metadata: meta(templateMeta, 'Labels and annotations for the claim.') },
+          ),
+          'The claim to create. Its name joins those of the pod and the volume.',
+        ),
+      },
+    ),
+    'A claim that is created for the pod and deleted with it.',
   ),
   hostPath: meta(hostPathVolume, 'A path of the node.'),
   image: struct(
@@ -152,8 +208,15 @@ const sources = {
     {},
     { reference: text, pullPolicy: choice('Always', 'IfNotPresent', 'Never') },
   ),
-  nfs: nfsVolume,
-  persistentVolumeClaim: struct('PersistentVolumeClaimVolumeSource', { claimName: text }, { readOnly: flag }),
+  nfs: meta(nfsVolume, 'A directory of an NFS server.'),
+  persistentVolumeClaim: meta(
+    struct(
+      'PersistentVolumeClaimVolumeSource',
+      { claimName: meta(text, 'A claim in the namespace of the pod.') },
+      { readOnly: meta(flag, 'If true, containers cannot write to the volume.') },
+    ),
+    'The volume of an existing claim, which outlives the pod.',
+  ),
   projected: meta(projectedVolume, 'Files from several sources in one directory.'),
   secret: meta(secretVolume, 'Files from a Secret.'),
 };

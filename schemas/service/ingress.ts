@@ -12,26 +12,59 @@ import { choice, int32, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { protocol } from './spec.ts';
 
-const backendPort = meta(struct('ServiceBackendPort', {}, { name: text, number: int32 }), ATOMIC_MAP);
+const backendPort = meta(
+  struct(
+    'ServiceBackendPort',
+    {},
+    {
+      name: meta(text, 'Name of the port, instead of number.'),
+      number: meta(int32, 'Number of the port, instead of name.'),
+    },
+  ),
+  ATOMIC_MAP,
+);
 const backend = struct(
   'IngressBackend',
   {},
   {
-    resource: typedLocalObjectReference,
-    service: struct('IngressServiceBackend', { name: text }, { port: backendPort }),
+    resource: meta(
+      typedLocalObjectReference,
+      'An object that the ingress controller serves, instead of a Service.',
+    ),
+    service: meta(
+      struct(
+        'IngressServiceBackend',
+        { name: meta(text, 'A Service in the same namespace.') },
+        { port: meta(backendPort, 'A port of that Service, by name or by number.') },
+      ),
+      'The Service that gets the requests.',
+    ),
   },
 );
 const httpPath = struct(
   'HTTPIngressPath',
-  { backend, pathType: choice('Exact', 'ImplementationSpecific', 'Prefix') },
-  { path: text },
+  {
+    backend: meta(backend, 'Where matching requests go.'),
+    pathType: meta(
+      choice('Exact', 'ImplementationSpecific', 'Prefix'),
+      'Exact matches the whole path, and Prefix its first segments. Otherwise the ingress controller decides.',
+    ),
+  },
+  { path: meta(text, 'The path to match, such as /api.') },
 );
 const rule = struct(
   'IngressRule',
   {},
   {
     host: meta(text, 'A DNS name, optionally starting with "*.". Default: every host.'),
-    http: struct('HTTPIngressRuleValue', { paths: list(httpPath) }, {}),
+    http: meta(
+      struct(
+        'HTTPIngressRuleValue',
+        { paths: meta(list(httpPath), 'The paths, each with its backend.') },
+        {},
+      ),
+      'The routes of this host.',
+    ),
   },
 );
 const ingressSpec = struct(
@@ -40,8 +73,20 @@ const ingressSpec = struct(
   {
     defaultBackend: meta(backend, 'Receives the requests that match no rule.'),
     ingressClassName: meta(text, 'Selects the controller. Default: the default IngressClass.'),
-    rules: list(rule),
-    tls: list(struct('IngressTLS', {}, { hosts: list(text), secretName: text })),
+    rules: meta(list(rule), 'Routes requests to backends by host and path.'),
+    tls: meta(
+      list(
+        struct(
+          'IngressTLS',
+          {},
+          {
+            hosts: meta(list(text), 'The names that the certificate covers.'),
+            secretName: meta(text, 'A Secret in the same namespace with tls.crt and tls.key.'),
+          },
+        ),
+      ),
+      'The certificates with which the ingress controller serves HTTPS.',
+    ),
   },
 );
 

@@ -23,15 +23,18 @@ const affinityConfig = struct(
   'SessionAffinityConfig',
   {},
   {
-    clientIP: struct(
-      'ClientIPConfig',
-      {},
-      {
-        timeoutSeconds: meta(int32, {
-          description: 'How long a client stays with its pod after its last connection.',
-          default: 10_800,
-        }),
-      },
+    clientIP: meta(
+      struct(
+        'ClientIPConfig',
+        {},
+        {
+          timeoutSeconds: meta(int32, {
+            description: 'How long a client stays with its pod after its last connection.',
+            default: 10_800,
+          }),
+        },
+      ),
+      'Applies when sessionAffinity is ClientIP.',
     ),
   },
 );
@@ -98,7 +101,7 @@ export const serviceSpec = struct(
       description: 'ClientIP: connections from one address go to the same pod.',
       default: 'None',
     }),
-    sessionAffinityConfig: affinityConfig,
+    sessionAffinityConfig: meta(affinityConfig, 'How long a client stays with one pod.'),
     trafficDistribution: meta(
       text,
       'Which endpoints are preferred: PreferSameZone, PreferSameNode, PreferClose.',

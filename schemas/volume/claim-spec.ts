@@ -13,9 +13,28 @@ export const claimSpec = struct(
       description: 'Requested access modes: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
       listType: 'atomic',
     }),
-    dataSource: meta(unlessEmpty(typedLocalObjectReference), metaOf(typedLocalObjectReference)),
-    dataSourceRef: typedObjectReference,
-    resources: struct('VolumeResourceRequirements', {}, { limits: quantities, requests: quantities }),
+    dataSource: meta(unlessEmpty(typedLocalObjectReference), {
+      description: 'A VolumeSnapshot or another claim whose data the new volume starts with.',
+      ...metaOf(typedLocalObjectReference),
+    }),
+    dataSourceRef: meta(
+      typedObjectReference,
+      'Like dataSource, but it can name an object of any kind that a volume populator reads.',
+    ),
+    resources: meta(
+      struct(
+        'VolumeResourceRequirements',
+        {},
+        {
+          limits: meta(quantities, 'The largest acceptable size, under the key storage.'),
+          requests: meta(
+            quantities,
+            'The smallest acceptable size, such as storage: 1Gi. Raise it to expand the volume.',
+          ),
+        },
+      ),
+      'The size that the volume must have.',
+    ),
     selector: meta(labelSelector, 'Labels that the volume must have.'),
     storageClassName: meta(
       anyText,

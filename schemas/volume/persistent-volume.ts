@@ -18,14 +18,29 @@ const csi = struct(
   'CSIPersistentVolumeSource',
   { driver: meta(text, 'The driver.'), volumeHandle: meta(text, "The driver's ID for the volume.") },
   {
-    controllerExpandSecretRef: secretReference,
-    controllerPublishSecretRef: secretReference,
-    fsType: text,
-    nodeExpandSecretRef: secretReference,
-    nodePublishSecretRef: secretReference,
-    nodeStageSecretRef: secretReference,
-    readOnly: flag,
-    volumeAttributes: map(anyText),
+    controllerExpandSecretRef: meta(
+      secretReference,
+      'A Secret that the driver gets when it expands the volume.',
+    ),
+    controllerPublishSecretRef: meta(
+      secretReference,
+      'A Secret that the driver gets when it attaches or detaches the volume.',
+    ),
+    fsType: meta(text, 'The file system, such as ext4. Without it, the driver chooses.'),
+    nodeExpandSecretRef: meta(
+      secretReference,
+      'A Secret that the driver gets when it expands the file system on a node.',
+    ),
+    nodePublishSecretRef: meta(
+      secretReference,
+      'A Secret that the driver gets when it mounts the volume for a pod.',
+    ),
+    nodeStageSecretRef: meta(
+      secretReference,
+      'A Secret that the driver gets when it prepares the volume on a node.',
+    ),
+    readOnly: meta(flag, 'If true, containers cannot write to the volume.'),
+    volumeAttributes: meta(map(anyText), 'Settings that the driver defines.'),
   },
 );
 
@@ -33,7 +48,11 @@ const sources = {
   csi: meta(csi, 'A volume of a CSI driver.'),
   hostPath: meta(hostPathVolume, 'A path of whichever node the pod is on.'),
   local: meta(
-    struct('LocalVolumeSource', { path: meta(text, 'A directory or device.') }, { fsType: text }),
+    struct(
+      'LocalVolumeSource',
+      { path: meta(text, 'A directory or device.') },
+      { fsType: meta(text, 'The file system, if the path is a block device.') },
+    ),
     'Storage of one node, which nodeAffinity has to name.',
   ),
   nfs: meta(nfsVolume, 'An export of an NFS server.'),
@@ -58,7 +77,11 @@ export const volumeSpec = struct(
     ),
     mountOptions: meta(list(text), { description: 'Mount options.', listType: 'atomic' }),
     nodeAffinity: meta(
-      struct('VolumeNodeAffinity', {}, { required: nodeSelector }),
+      struct(
+        'VolumeNodeAffinity',
+        {},
+        { required: meta(nodeSelector, 'The nodes that can reach the volume.') },
+      ),
       'Nodes with access to the volume; all when absent.',
     ),
     persistentVolumeReclaimPolicy: meta(choice('Delete', 'Recycle', 'Retain'), {

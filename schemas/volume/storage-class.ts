@@ -29,8 +29,17 @@ const topology = struct(
   {},
   {
     matchLabelExpressions: meta(
-      list(struct('TopologySelectorLabelRequirement', { key: text, values: list(text) }, {})),
-      { listType: 'atomic' },
+      list(
+        struct(
+          'TopologySelectorLabelRequirement',
+          {
+            key: meta(text, 'A label of nodes, such as topology.kubernetes.io/zone.'),
+            values: meta(list(text), 'The values that it may have.'),
+          },
+          {},
+        ),
+      ),
+      { description: 'Requirements on the labels of a node, which must all hold.', listType: 'atomic' },
     ),
   },
 );

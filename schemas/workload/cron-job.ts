@@ -18,7 +18,11 @@ import { checkSchedule, isTimeZone } from './schedule.ts';
 /** Leaves room for the suffix of its Jobs' names: a hyphen and ten digits. */
 const MAX_NAME = 52;
 
-const jobTemplate = struct('JobTemplateSpec', { spec: jobSpec }, { metadata: templateMeta });
+const jobTemplate = struct(
+  'JobTemplateSpec',
+  { spec: meta(jobSpec, 'What each Job runs.') },
+  { metadata: meta(templateMeta, 'Labels and annotations for each Job.') },
+);
 
 const cronJobSpec = struct(
   'CronJobSpec',

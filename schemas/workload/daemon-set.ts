@@ -35,7 +35,7 @@ const updateStrategy = struct(
   'DaemonSetUpdateStrategy',
   {},
   {
-    rollingUpdate,
+    rollingUpdate: meta(rollingUpdate, 'How many nodes a rolling update changes at a time.'),
     type: meta(choice('RollingUpdate', 'OnDelete'), {
       description: 'Whether outdated pods are replaced automatically or only when deleted.',
       default: 'RollingUpdate',
@@ -56,7 +56,7 @@ const daemonSetSpec = struct(
       default: 10,
     }),
     selector: meta(labelSelector, 'Selects the owned pods; required and immutable.'),
-    updateStrategy,
+    updateStrategy: meta(updateStrategy, 'How pods are replaced when the template changes.'),
   },
 );
 

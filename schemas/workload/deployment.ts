@@ -42,7 +42,7 @@ const strategy = struct(
   'DeploymentStrategy',
   {},
   {
-    rollingUpdate,
+    rollingUpdate: meta(rollingUpdate, 'How many pods a rolling update replaces at a time.'),
     type: meta(choice('RollingUpdate', 'Recreate'), {
       description: 'Whether pods are replaced gradually, or all terminate before new ones are created.',
       default: 'RollingUpdate',
@@ -64,7 +64,10 @@ const deploymentSpec = struct(
       description: 'Number of old ReplicaSets to retain for rollback.',
       default: 10,
     }),
-    strategy: meta(strategy, { patchStrategy: 'retainKeys' }),
+    strategy: meta(strategy, {
+      description: 'How pods are replaced when the template changes.',
+      patchStrategy: 'retainKeys',
+    }),
   },
 );
 

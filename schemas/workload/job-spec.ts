@@ -8,14 +8,25 @@ import { podTemplate } from './pod-template.ts';
 
 const onExitCodes = struct(
   'PodFailurePolicyOnExitCodesRequirement',
-  { operator: choice('In', 'NotIn'), values: meta(list(int32), { listType: 'set' }) },
+  {
+    operator: meta(choice('In', 'NotIn'), 'Whether the exit code must be among the values, or must not.'),
+    values: meta(list(int32), {
+      description: 'The exit codes to compare with, in ascending order.',
+      listType: 'set',
+    }),
+  },
   { containerName: meta(text, 'The container that the rule applies to; any when absent.') },
 );
 
 const onPodConditions = struct(
   'PodFailurePolicyOnPodConditionsPattern',
-  { type: text },
-  { status: meta(choice('True', 'False', 'Unknown'), { default: 'True' }) },
+  { type: meta(text, 'A condition of the pod, such as DisruptionTarget.') },
+  {
+    status: meta(choice('True', 'False', 'Unknown'), {
+      description: 'The status that the condition must have.',
+      default: 'True',
+    }),
+  },
 );
 
 const failureRule = struct(
@@ -28,7 +39,10 @@ const failureRule = struct(
   },
   {
     onExitCodes: meta(onExitCodes, 'Matches these exit codes, or nonzero codes other than these.'),
-    onPodConditions: meta(list(onPodConditions), { listType: 'atomic' }),
+    onPodConditions: meta(list(onPodConditions), {
+      description: 'Matches a failed pod that has any of these conditions.',
+      listType: 'atomic',
+    }),
   },
 );
 

@@ -16,7 +16,11 @@ import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { struct } from '../shape.ts';
 
 export const podTemplate = meta(
-  struct('PodTemplateSpec', { spec: podSpec }, { metadata: templateMeta }),
+  struct(
+    'PodTemplateSpec',
+    { spec: podSpec },
+    { metadata: meta(templateMeta, 'Labels and annotations for each pod.') },
+  ),
   'Template for each pod.',
 );
 export type PodTemplate = t.TypeOf<typeof podTemplate>;

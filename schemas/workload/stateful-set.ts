@@ -34,7 +34,7 @@ const updateStrategy = struct(
   'StatefulSetUpdateStrategy',
   {},
   {
-    rollingUpdate,
+    rollingUpdate: meta(rollingUpdate, 'Which pods a rolling update replaces, and how many at a time.'),
     type: meta(choice('RollingUpdate', 'OnDelete'), {
       description: 'Whether outdated pods are replaced automatically or only when deleted.',
       default: 'RollingUpdate',
@@ -47,7 +47,16 @@ const policy = choice('Retain', 'Delete');
 const claimTemplate = struct(
   'PersistentVolumeClaim',
   {},
-  { apiVersion: text, kind: text, metadata: templateMeta, spec: claimSpec, status: claimStatus },
+  {
+    apiVersion: meta(text, 'Optional in a template: v1.'),
+    kind: meta(text, 'Optional in a template: PersistentVolumeClaim.'),
+    metadata: meta(
+      templateMeta,
+      'The name that volume mounts use, and labels and annotations for each claim.',
+    ),
+    spec: meta(claimSpec, 'The storage that each claim asks for.'),
+    status: claimStatus,
+  },
 );
 
 const { availableReplicas, readyReplicas, observedGeneration, replicas } = replicatedStatus;
@@ -57,18 +66,24 @@ const statefulSetSpec = struct(
   { template: podTemplate },
   {
     ...replicated,
-    ordinals: struct(
-      'StatefulSetOrdinals',
-      {},
-      { start: meta(int32, { description: 'Ordinal of the first pod.', default: 0 }) },
+    ordinals: meta(
+      struct(
+        'StatefulSetOrdinals',
+        {},
+        { start: meta(int32, { description: 'Ordinal of the first pod.', default: 0 }) },
+      ),
+      'How the pods are numbered.',
     ),
-    persistentVolumeClaimRetentionPolicy: struct(
-      'StatefulSetPersistentVolumeClaimRetentionPolicy',
-      {},
-      {
-        whenDeleted: meta(policy, 'What happens to the claims when the set is deleted.'),
-        whenScaled: meta(policy, 'What happens to the claims when the set is scaled down.'),
-      },
+    persistentVolumeClaimRetentionPolicy: meta(
+      struct(
+        'StatefulSetPersistentVolumeClaimRetentionPolicy',
+        {},
+        {
+          whenDeleted: meta(policy, 'What happens to the claims when the set is deleted.'),
+          whenScaled: meta(policy, 'What happens to the claims when the set is scaled down.'),
+        },
+      ),
+      'Whether claims are deleted when the set shrinks or is deleted.',
     ),
     podManagementPolicy: meta(choice('OrderedReady', 'Parallel'), {
       description: 'Whether each pod waits until those before it are available.',
@@ -79,7 +94,7 @@ const statefulSetSpec = struct(
       default: 10,
     }),
     serviceName: meta(anyText, 'The headless Service under which each pod gets a DNS name.'),
-    updateStrategy,
+    updateStrategy: meta(updateStrategy, 'How pods are replaced when the template changes.'),
     volumeClaimTemplates: meta(list(claimTemplate), {
       description: "Each pod gets one claim per template, mounted by the template's name.",
       listType: 'atomic',
