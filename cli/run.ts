@@ -147,7 +147,12 @@ function addGlobals(program: Command): void {
       new Option('--server <url>', 'NATS server URL (TROUPE_SERVER; NATS_URL if no cluster is up here)'),
     )
     .addOption(new Option('--user <name>', 'NATS username; set the password in TROUPE_PASSWORD'))
-    .addOption(new Option('--context-file <path>', "file with the cluster's URL and credentials"))
+    .addOption(
+      new Option(
+        '--context-file <path>',
+        "file with the cluster's URL and credentials, or a local store's directory",
+      ),
+    )
     .addOption(new Option('-n, --namespace <name>', 'namespace of this request (default "default")'))
     .addOption(new Option('--request-timeout <duration>', 'timeout for each request, such as 5s'));
   declareConnectionFlags(program);
@@ -181,11 +186,12 @@ async function runInSession(session: Session, work: () => ReturnType<Action<unkn
       throw error;
     const text = session.server && unreachableText(session.cluster, session.server, error);
     if (!text) throw error;
-    session.warn(text);
+    const local = session.localStore?.directory;
+    session.warn(local ? `No program serves the actors in ${local}: start yours, and try again` : text);
     throw new AlreadyReportedError();
   } finally {
     signal.removeEventListener('abort', onAbort);
-    await session.close();
+    await session.close().finally(() => session.leaveStore());
   }
 }
 

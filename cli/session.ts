@@ -3,12 +3,16 @@
 
 // Commands read the columns and schemas of the kinds that the client finds.
 import '../schemas/built-in-kinds.ts';
+import { resolve } from 'node:path';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
+import type { LocalStore } from '../messaging/nats-server/local-store.ts';
 import type { Bus, Clock, Store } from '../messaging/ports.ts';
+import { silentTrace } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
+import { chooseLocalStore } from './local-store.ts';
 import { parseDuration } from './print/time.ts';
 
 /** An open connection to a cluster. */
@@ -50,6 +54,7 @@ export class Session {
   readonly #world: CliWorld;
   #context: Context | undefined;
   #connection: Promise<Connection> | undefined;
+  #localStore: LocalStore | undefined;
   #closed: Promise<void> | undefined;
   #hasWarnedWaiting = false;
   #unansweredSince: number | undefined;
@@ -85,6 +90,41 @@ export class Session {
     this.io.stderr.write(`${line}\n`);
   }
 
+  /** Set once `context` has chosen a local store. */
+  get localStore(): LocalStore | undefined {
+    return this.#localStore;
+  }
+
+  /**
+   * The servers that the command addresses, given its `--directory`. The server of a local store is started if
+   * necessary, and runs at least until `leaveStore`.
+   */
+  async context(directory?: string): Promise<Context> {
+    const { globals, clock } = this;
+    const { env } = this.io;
+    const chosen = chooseLocalStore(globals, env, directory);
+    if (!chosen) {
+      const contextFile = globals.contextFile ?? (directory && resolve(directory, 'context.json'));
+      return chooseContext({ ...globals, contextFile }, env);
+    }
+    const { openLocalStore } = await import('../messaging/nats-server/local-store.ts');
+    const opened = await openLocalStore({
+      directory: chosen.directory,
+      clock,
+      trace: silentTrace,
+      environment: env,
+    });
+    const earlier = this.#localStore;
+    this.#localStore = opened;
+    await earlier?.close();
+    return { cluster: chosen.cluster, server: opened.url, ...opened.credentials };
+  }
+
+  /** Call when the command has ended. It is not part of `close`, since a command can use the store after Ctrl-C. */
+  async leaveStore(): Promise<void> {
+    await this.#localStore?.close();
+  }
+
   /** Connects on the first call. Errors: `SETUP`, `UNAVAILABLE`, `UNAUTHORIZED`. */
   async client(): Promise<Client> {
     return (await this.connection()).client;
@@ -93,7 +133,7 @@ export class Session {
   async connection(): Promise<Connection> {
     if (!this.#connection) {
       const requestTimeoutMs = this.#requestTimeoutMs();
-      this.#context = await chooseContext(this.globals, this.io.env);
+      this.#context = await this.context();
       this.#connection = this.#world.connect(this.#context, {
         requestTimeoutMs,
         onWarning: (warning) => this.warn(`Warning: ${warning}`),
@@ -126,6 +166,10 @@ export class Session {
     this.#unansweredSince = reason.details?.noResponders ? (this.#unansweredSince ?? now) : undefined;
     if (this.#hasWarnedWaiting || (!isTty && now - (this.#unansweredSince ?? now) < QUIET_WAIT_MS)) return;
     this.#hasWarnedWaiting = true;
+    if (this.#localStore) {
+      this.warn(`Waiting for a program to serve the actors in ${this.#localStore.directory}`);
+      return;
+    }
     const more = isTty ? 'press Ctrl-C to cancel' : 'NATS is up, but no Troupe process serves the cluster';
     this.warn(`Waiting for the cluster "${this.cluster}" to respond; ${more}`);
   }

@@ -12,9 +12,9 @@ import {
   pickSettings,
   readCaFile,
 } from '../messaging/nats/settings.ts';
+import { writeDurably } from '../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { absolutePath, loadNatsContext, type NatsContext, natsEnvironment } from './nats-context.ts';
-import { writeDurably } from './nats-server/durable-file.ts';
 
 /** The connection settings of a cluster. */
 export interface Context extends NatsSettings {

@@ -3,8 +3,8 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { mergeSettings, type NatsSettings, pickSettings, readCaFile } from '../messaging/nats/settings.ts';
+import { writeDurably } from '../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { writeDurably } from './nats-server/durable-file.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

@@ -2,10 +2,10 @@
 // process belongs to the cluster only if its arguments name the state directory.
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { HAS_PROC, isTrackedAlive, trackedPids } from '../messaging/nats-server/tracked-process.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { packageFile } from '../messaging/system/index.ts';
 import { isRunning } from '../messaging/system/process-state.ts';
-import { HAS_PROC, isTrackedAlive, trackedPids } from './nats-server/tracked-process.ts';
 
 /** `up`: the supervisor. `demo`: the mirror of the public registry. */
 export type Role = 'up' | 'host' | 'node' | 'demo';

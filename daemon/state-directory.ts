@@ -12,10 +12,10 @@ import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
+import { writeDurablySync } from '../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Taint } from '../schemas/pod/affinity.ts';
 import type { AuditOptions } from './audit/options.ts';
-import { writeDurablySync } from './nats-server/durable-file.ts';
 import { stateFiles } from './state-files.ts';
 import type { BackupSchedule } from './store/backup-schedule.ts';
 

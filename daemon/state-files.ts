@@ -1,8 +1,10 @@
 // The files that Troupe creates in a state directory. Only these are ever removed, and a cluster is not created
 // where one of the names is taken. A fixed list, unlike a manifest, also covers directories of earlier releases.
+
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { isLocalStore } from '../messaging/nats-server/local-directory.ts';
 import { TroupeError } from '../schemas/errors.ts';
 
 /** The part of a plan that decides which files a computer has. */
@@ -104,6 +106,12 @@ export function stateFiles(
 
 /** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
 export function checkNamesAreFree(directory: string, plan: ComputerMembership): void {
+  if (isLocalStore(directory))
+    throw new TroupeError(
+      'SETUP',
+      `${directory} holds the local store of a program. ` +
+        'Choose another --directory, and move the actors with a backup.',
+    );
   const needed = plannedFiles(plan);
   const taken = stateFiles(directory)
     .unmanaged.filter((path) => SHARED_FOLDERS.includes(path) || matches(path, needed))

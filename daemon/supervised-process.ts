@@ -3,6 +3,7 @@
 
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
+import { spawnTracked } from '../messaging/nats-server/tracked-process.ts';
 import type { Member } from '../messaging/permissions.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
@@ -10,7 +11,6 @@ import { readMembership } from './members/list.ts';
 import type { MemberSupervision } from './members/supervision.ts';
 import { diskSpace } from './nats-server/disk-space.ts';
 import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
-import { spawnTracked } from './nats-server/tracked-process.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 import { DiskGuard } from './store/disk-guard.ts';

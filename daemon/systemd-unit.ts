@@ -5,8 +5,8 @@ import { chmod, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { systemPath } from '../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
+import { syncPath, writeDurably } from '../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { syncPath, writeDurably } from './nats-server/durable-file.ts';
 import { programPath, roleArguments, SUPERVISE } from './roles.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 

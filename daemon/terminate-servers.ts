@@ -1,7 +1,8 @@
 // The planned stop of a computer's nats-server. A member's server hands over its leadership first.
+
+import { serverPaths } from '../messaging/nats-server/configuration.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { previousDirectory } from './members/store-change.ts';
-import { serverPaths } from './nats-server/configuration.ts';
 import { stepDown } from './nats-server/lame-duck.ts';
 import { isAlive, serverProcesses, terminateProcesses } from './roles.ts';
 import { checkDirectories } from './store/scratch-directory.ts';

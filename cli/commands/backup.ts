@@ -1,7 +1,7 @@
 // `troupe backup FILE`: saves the objects and streams of a running cluster. `troupe backup verify FILE` checks one.
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
@@ -25,7 +25,10 @@ export const command: CommandDefinition<BackupFlags> = {
     on
       .argument('<file>', 'the backup file to write, or "verify" to check an existing one')
       .argument('[existing]', 'verify: the backup file to check')
-      .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
+      .option(
+        '--directory <path>',
+        'the state directory of the cluster, if it is not the default, or a local store',
+      )
       .option('--keys', "include the cluster's keys, so that kubeconfigs and nodes work after a restore")
       .option('--no-streams', 'save only the objects: no streams, buckets, consumers or stored facts')
       .option(
@@ -41,7 +44,7 @@ export const command: CommandDefinition<BackupFlags> = {
     if (file === 'verify') session.warn('writing a backup named "verify"; to check one, pass its file too');
     if (file === '-') throw new UsageError('a backup cannot be written to standard output', 'backup');
     const contextFile = globals.contextFile ?? (directory && statePaths(directory).context);
-    const { cluster, server, ...credentials } = await chooseContext({ ...globals, contextFile }, io.env);
+    const { cluster, server, ...credentials } = await session.context(directory);
     // The administrator's credentials are in the private server's directory.
     const ownKey = () => (credentials.creds ? storeKey(dirname(credentials.creds)) : undefined);
     const key = encryptionKeyFile === undefined ? ownKey() : readKeyFile(encryptionKeyFile);

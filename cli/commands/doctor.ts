@@ -1,5 +1,6 @@
 // `troupe doctor`: checks this computer and its NATS servers for missing or unsafe settings, and prints one line per
 // check with a fix.
+
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { realProbe } from '../../daemon/checks/probe.ts';
@@ -8,7 +9,9 @@ import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { allChecksPass, formatChecks, runDoctorChecks } from '../doctor/doctor.ts';
 import { installMissingPackages } from '../doctor/fix.ts';
+import { localStoreChecks } from '../doctor/local-store-checks.ts';
 import { UsageError } from '../errors.ts';
+import { chooseLocalStore } from '../local-store.ts';
 import { parseOutputFormat } from '../print/output.ts';
 
 interface DoctorFlags {
@@ -24,7 +27,10 @@ export const command: CommandDefinition<DoctorFlags> = {
       .option('-o, --output <format>', 'output format: json')
       .option('--fix', 'first install missing programs with apt-get, after printing the commands')
       .option('-y, --yes', 'with --fix: do not ask for confirmation on a terminal')
-      .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)'),
+      .option(
+        '--directory <path>',
+        'state directory or local store (default for root: /var/lib/troupe/<cluster>)',
+      ),
   run: async ({ io, clock, globals }, _args, flags) => {
     const format = parseOutputFormat(flags.output, ['json']);
     const { fix = false, yes = false } = flags;
@@ -39,16 +45,12 @@ export const command: CommandDefinition<DoctorFlags> = {
     const isLocal = contextFile !== undefined || existsSync(contextPath(cluster, env));
     const isRemote = !isLocal && (env.TROUPE_SERVER || env.NATS_URL || env.NATS_CONTEXT);
     const isChosen = isRemote || globals.server || givenConnectionFlag(globals);
+    const local = fix ? undefined : chooseLocalStore(globals, env, flags.directory);
     const chosen = isChosen ? await chooseContext({ ...globals, contextFile }, env) : undefined;
-    const checks = await runDoctorChecks(realProbe(), {
-      cluster,
-      directory,
-      contextFile,
-      explicitContext: chosen,
-      env,
-      clock,
-      signal,
-    });
+    const input = { cluster, directory, contextFile, explicitContext: chosen, env, clock, signal };
+    const checks = local
+      ? await localStoreChecks(realProbe(), { ...local, env, clock })
+      : await runDoctorChecks(realProbe(), input);
     const passed = allChecksPass(checks);
     io.stdout.write(
       format === 'json'

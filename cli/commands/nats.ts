@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { chooseContext, DEFAULT_CLUSTER } from '../../daemon/context.ts';
+import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { readKeyDirectory, saveKeyContext } from '../../daemon/keys.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
 import {
@@ -14,7 +14,6 @@ import {
   installedVersion,
   renewServers,
 } from '../../daemon/nats-server/index.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -75,12 +74,11 @@ function actionNamed(name: string): Action {
   throw new UsageError(`unknown action "${name}": use create, renew or context`, 'nats', { verb: name });
 }
 
-const context: Action = async ({ io, globals }, [given, ...extra], { directory }) => {
+const context: Action = async (session, [given, ...extra], { directory }) => {
   if (extra.length > 0) throw new UsageError('context takes at most one name', 'nats');
-  const contextFile = globals.contextFile ?? (directory && statePaths(directory).context);
-  const chosen = await chooseContext({ ...globals, contextFile }, io.env);
+  const chosen = await session.context(directory);
   const name = given ?? `troupe-${chosen.cluster}`;
-  const path = await saveNatsContext(name, chosen, io.env);
+  const path = await saveNatsContext(name, chosen, session.io.env);
   return [`# Wrote ${path}. Try:`, `nats --context ${quoted(name)} micro ls`];
 };
 

@@ -1,4 +1,5 @@
 // `troupe restore FILE`: replaces the objects of a stopped cluster or of running members, and restores their streams.
+
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
@@ -6,7 +7,6 @@ import { checkQuorum } from '../../daemon/members/health.ts';
 import { readMembership } from '../../daemon/members/list.ts';
 import { restoreMembers } from '../../daemon/members/restore.ts';
 import { recoverStoreChange } from '../../daemon/members/store-change.ts';
-import { readSavedSettings } from '../../daemon/nats-server/configuration.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { isLoopback, type NatsServer, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
@@ -30,7 +30,9 @@ import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts'
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { type SavedStream, streamList, streamSummary } from '../../daemon/store/saved-stream.ts';
 import { isStandalone, loadSnapshot, refuseRunningHosts } from '../../daemon/store/snapshot.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { readSavedSettings } from '../../messaging/nats-server/configuration.ts';
+import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
@@ -52,7 +54,10 @@ export const command: CommandDefinition<RestoreFlags> = {
   declare: (on: Command) =>
     on
       .argument('<file>', 'a file written by "troupe backup"')
-      .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
+      .option(
+        '--directory <path>',
+        'the state directory of the cluster, if it is not the default, or a local store',
+      )
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
@@ -149,7 +154,11 @@ function restoreExternal(
   flags: RestoreFlags,
 ): Promise<{ readonly streams: readonly SavedStream[]; readonly lost?: LostNodes }> {
   return withConnection({ cluster: backup.cluster, clock: session.clock }, external, async (access) => {
-    await refuseRunningHosts(access);
+    await refuseRunningHosts(access).catch((error: unknown) => {
+      const local = session.localStore?.directory;
+      if (!local || !hasCode(error, 'CONFLICT')) throw error;
+      throw new TroupeError('SETUP', `a program serves the actors in ${local}: stop it first`);
+    });
     const isNew = !plan && !(await existingBucket(access));
     const lost = isNew ? await offerToRemoveNodes(session, backup, flags) : undefined;
     await using accounts = new BackupAccounts(access, external, plan?.natsSigner);
@@ -232,10 +241,12 @@ async function applyKeys(
 type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
 
 /** Undefined if the target is the private server of the directory. */
-async function externalServer(
-  { globals, io }: Session,
-  paths: StateDirectory,
-): Promise<ExternalServer | undefined> {
+async function externalServer(session: Session, paths: StateDirectory): Promise<ExternalServer | undefined> {
+  const { globals, io } = session;
+  if (isLocalStore(globals.contextFile ?? paths.directory)) {
+    const { cluster, server, ...credentials } = await session.context(paths.directory);
+    return { cluster, url: server, credentials };
+  }
   const plan = readPlan(paths);
   let choice = globals;
   if (!globals.server && !globals.context && !globals.contextFile && !io.env.TROUPE_SERVER) {

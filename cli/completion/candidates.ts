@@ -23,7 +23,7 @@ export async function complete(program: Command, words: readonly string[], world
     for (const [word, description] of new Map(candidates.map(([one, text = '']) => [one, text])))
       if (word.startsWith(typed)) session.print(`${word}\t${description.split('\n')[0]}`);
   } finally {
-    await session.close();
+    await session.close().finally(() => session.leaveStore());
   }
 }
 

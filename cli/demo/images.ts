@@ -3,11 +3,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
-import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 import { isAlive } from '../../daemon/roles.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { spawnRole } from '../../daemon/supervised-process.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Progress } from '../up/progress.ts';

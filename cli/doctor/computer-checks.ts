@@ -166,7 +166,7 @@ async function ipvsCheck(probe: ComputerProbe): Promise<Check> {
   return ok('ip_vs', 'proxies Services for the first node on this machine; other nodes use nftables');
 }
 
-async function diskCheck(probe: ComputerProbe, directory: string): Promise<Check> {
+export async function diskCheck(probe: ComputerProbe, directory: string): Promise<Check> {
   const free = await probe.freeBytes(directory);
   if (free === undefined) return warning('disk', `free space at ${directory} is not known`);
   const text = `${(free / GIB).toFixed(1)} GiB free at ${directory}`;

@@ -78,7 +78,7 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
   const natsDirectory = explicitContext ? undefined : paths.nats;
   const connectOptions = {
     contextFile,
-    explicitContext,
+    chosen: explicitContext,
     name: 'troupe doctor',
     clock,
     trace: silentTrace,

@@ -1,9 +1,10 @@
 // Prepares a cluster for another member: records the inviting member's flags in the member list. A standalone cluster
 // first records its address, and creates the list.
+
+import { isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeKey } from '../nats-server/encryption.ts';
 import { hostPort, type NatsServer } from '../nats-server/index.ts';
-import { isPortFree } from '../nats-server/process.ts';
 import type { ClusterPlan } from '../state-directory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { type MemberList, type Membership, serverUrls, writeMembership } from './list.ts';

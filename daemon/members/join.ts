@@ -5,6 +5,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { isPortFree } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -18,7 +19,6 @@ import {
   serverPaths,
   writePrivate,
 } from '../nats-server/index.ts';
-import { isPortFree } from '../nats-server/process.ts';
 import { directoryFlag } from '../printed-command.ts';
 import type { Progress } from '../reporting.ts';
 import { serverProcesses } from '../roles.ts';

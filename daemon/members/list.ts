@@ -4,9 +4,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { SelfIssued } from '../../actors/cluster/joining/key-holder.ts';
+import { hostPort, isLoopback } from '../../messaging/nats-server/configuration.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { hostPort, isLoopback } from '../nats-server/configuration.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import { directoryFlag } from '../printed-command.ts';
 import type { ClusterPlan } from '../state-directory.ts';
 

@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { RESERVED_NAME } from '../../schemas/jetstream/reach.ts';
-import { syncTree } from '../nats-server/durable-file.ts';
 import { fetchServerInfo, serverPaths } from '../nats-server/index.ts';
 import { checkCopy, checkIsComplete, folderOf, streamsOnDisk } from '../store/copy.ts';
 import {

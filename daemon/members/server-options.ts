@@ -3,8 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { compareVersions } from '../../messaging/nats/features.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
+import { freePort, isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import {
   findServer,
   hostPort,
@@ -12,7 +13,6 @@ import {
   natsServerVersion,
   newCredentials,
 } from '../nats-server/index.ts';
-import { freePort, isPortFree } from '../nats-server/process.ts';
 import { type ClusterMember, type Membership, ownEntry } from './list.ts';
 
 const OLDEST_REPLICATING = '2.11.0';

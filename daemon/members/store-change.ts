@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncPath } from '../nats-server/durable-file.ts';
+import { syncPath } from '../../messaging/nats-server/durable-file.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { serverProcesses, terminateProcesses } from '../roles.ts';
 import { REPLICA_CHECKPOINT } from '../store/checkpoint.ts';

@@ -4,8 +4,8 @@
 import { hkdfSync } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from './durable-file.ts';
 
 const MIN_KEY_BYTES = 32;
 const MAX_KEY_BYTES = 4_096;

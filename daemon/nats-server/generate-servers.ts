@@ -3,8 +3,14 @@
 // nothing.
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  configurationText,
+  hostPort,
+  newCredentials,
+  serverPaths,
+  writePrivate,
+} from '../../messaging/nats-server/configuration.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { configurationText, hostPort, newCredentials, serverPaths, writePrivate } from './configuration.ts';
 import { prepareTls, prepareTrust } from './trust-files.ts';
 
 export interface ServerFilesOptions {

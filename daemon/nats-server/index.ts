@@ -1,5 +1,5 @@
 // Runs private nats-servers, as a single server or as a cluster.
-export { findServer, installedVersion, natsServerVersion } from './binary.ts';
+export { findServer, installedVersion, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 export {
   type ClusterSettings,
   type Credentials,
@@ -9,14 +9,14 @@ export {
   type Password,
   serverPaths,
   writePrivate,
-} from './configuration.ts';
+} from '../../messaging/nats-server/configuration.ts';
+export { fetchServerInfo } from '../../messaging/nats-server/process.ts';
 export { hasFreeDiskSpace } from './disk-space.ts';
 export { type GeneratedServerFiles, generateServerFiles } from './generate-servers.ts';
 export { type KeyFiles, readKeyFiles, saveKeyFiles } from './key-files.ts';
 export { checkCanServeLeafNodes } from './leaf-nodes.ts';
 export { type NatsCluster, type NatsClusterOptions, startNatsCluster } from './nats-cluster.ts';
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-export { fetchServerInfo } from './process.ts';
 export { renewServers } from './renew-servers.ts';
 export { canSyncAlways, syncsByDefault } from './sync.ts';
 export {

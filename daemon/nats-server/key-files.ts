@@ -2,8 +2,8 @@
 // running one, and derives the rest from it: its server certificate, its credentials and the API's certificates.
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from './durable-file.ts';
 
 /** The NKey seeds, the NATS certificate authority (absent on loopback), and the password of the routes. */
 const KEY_FILES = ['trust.json', 'ca.crt', 'ca.key', 'route.key'];

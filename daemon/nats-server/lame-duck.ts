@@ -1,10 +1,10 @@
 // A planned stop of a clustered nats-server starts with lame duck mode. The server steps down in every Raft group
 // that it leads, refuses to lead again, and tells its clients to move. Its peers need not wait for an election timeout.
 import { existsSync, readFileSync } from 'node:fs';
+import type { ServerPaths } from '../../messaging/nats-server/configuration.ts';
+import { polling, sendSignal } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
-import type { ServerPaths } from './configuration.ts';
-import { polling, sendSignal } from './process.ts';
 
 /** The server allows 1 s for the transfers before it notifies its clients, and they move within 1 s more. */
 const LAME_DUCK_MS = 3_000;

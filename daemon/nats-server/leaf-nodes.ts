@@ -1,7 +1,7 @@
 // Checks that this computer's nats-server can carry a node's traffic over a leaf node connection.
 import { compareVersions } from '../../messaging/nats/features.ts';
+import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { findServer, natsServerVersion } from './binary.ts';
 
 /**
  * Hosts subscribe to the subjects of all nodes with a wildcard. Debian 12's nats-server does not forward such a

@@ -6,20 +6,20 @@ import { join } from 'node:path';
 import { decode } from '../../messaging/envelope.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import type { Login } from '../../messaging/nats/options.ts';
-import type { Member } from '../../messaging/permissions.ts';
-import type { Clock } from '../../messaging/ports.ts';
-import { poll, retry } from '../../messaging/retry.ts';
-import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import {
   type Credentials,
   newCredentials,
   type Password,
   serverPaths,
   writePrivate,
-} from './configuration.ts';
+} from '../../messaging/nats-server/configuration.ts';
+import { fetchServerInfo, freePort, polling } from '../../messaging/nats-server/process.ts';
+import type { Member } from '../../messaging/permissions.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { poll, retry } from '../../messaging/retry.ts';
+import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-import { fetchServerInfo, freePort, polling } from './process.ts';
 import { issueTrust, prepareTrust } from './trust-files.ts';
 
 const READY_MS = 30_000;

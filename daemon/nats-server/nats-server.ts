@@ -1,15 +1,9 @@
 // Runs a private nats-server with JetStream, for users who have no NATS of their own. It has its own directory and
 // credentials, and listens on loopback, or with TLS on an address that other computers can reach. A server that is
 // already running from the same directory is adopted instead of started again.
-import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Member } from '../../messaging/permissions.ts';
-import type { Clock } from '../../messaging/ports.ts';
-import { poll, retry } from '../../messaging/retry.ts';
-import { systemClock } from '../../messaging/system/clock.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { findServer, natsServerVersion } from './binary.ts';
+import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import {
   type ClusterSettings,
   type ConfigurationInput,
@@ -25,26 +19,25 @@ import {
   type ServerPaths,
   serverPaths,
   writeConfiguration,
-} from './configuration.ts';
-import { syncTree } from './durable-file.ts';
-import { storeKeyEnvironment } from './encryption.ts';
-import { stepDown } from './lame-duck.ts';
+} from '../../messaging/nats-server/configuration.ts';
+import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import {
-  fetchServerInfo,
   freePort,
   hasExited,
-  loggedFailure,
   polling,
   runningServerPid,
   sendSignal,
-} from './process.ts';
-import { spawnTracked } from './tracked-process.ts';
+} from '../../messaging/nats-server/process.ts';
+import { becomesReady, type SpawnedServer, spawnServer } from '../../messaging/nats-server/spawn.ts';
+import type { Member } from '../../messaging/permissions.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { poll, retry } from '../../messaging/retry.ts';
+import { systemClock } from '../../messaging/system/clock.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { storeKeyEnvironment } from './encryption.ts';
+import { stepDown } from './lame-duck.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
-/** JetStream reads its whole store before it responds. */
-const READY_MS = 20_000;
-/** With a `GOGC` of 50, Go collects when the heap has grown by half instead of doubled. */
-const SERVER_ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', GOGC: '50' };
 const TERM_MS = 5_000;
 const KILL_MS = 5_000;
 const PORT_ATTEMPTS = 5;
@@ -124,13 +117,6 @@ type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
 
 const LOOPBACK = '127.0.0.1';
 
-/** The state of one server process. */
-interface ProcessState {
-  /** Undefined for an adopted process. */
-  readonly child?: ChildProcess;
-  exited: boolean;
-}
-
 class PrivateServer implements NatsServer {
   readonly version: string;
   readonly syncAlways: boolean;
@@ -143,7 +129,8 @@ class PrivateServer implements NatsServer {
   readonly #paths: ServerPaths;
   readonly #host: string;
   readonly #clock: Clock;
-  #state: ProcessState = { exited: false };
+  /** Undefined for an adopted process. */
+  #child: SpawnedServer | undefined;
   #access: Access = {};
 
   constructor(options: NatsServerOptions, program: string, version: string) {
@@ -199,10 +186,7 @@ class PrivateServer implements NatsServer {
       fixed === undefined && hasCode(error, 'SETUP') && error.details.isPortTaken === true;
     await retry({ maxAttempts: PORT_ATTEMPTS, retryIf }, undefined, async () => {
       this.port = fixed ?? (await freePort(this.#host));
-      const reason = await this.#spawn();
-      if (reason === undefined) return;
-      const details = { isPortTaken: reason.includes('address already in use') };
-      throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`, { details });
+      await this.#spawn();
     });
     // The server does not sync the account JWTs that it has stored, and the next start fails on an empty one.
     if (existsSync(this.#paths.accounts)) await syncTree(this.#paths.accounts);
@@ -262,7 +246,7 @@ class PrivateServer implements NatsServer {
     const fits = !saved || ((saved.host ?? LOOPBACK) === this.#host && usesTrust === wantsTrust);
     if (fits && !isMaintenance(this.#paths)) return;
     this.pid = pid;
-    this.#state = { exited: false };
+    this.#child = undefined;
     await this.stop();
   }
 
@@ -273,7 +257,7 @@ class PrivateServer implements NatsServer {
     if (this.#options.maintenance)
       throw new TroupeError('SETUP', `nats-server (pid ${pid}) is using the store`);
     this.pid = pid;
-    this.#state = { exited: false };
+    this.#child = undefined;
     this.port = saved.port;
     this.adopted = true;
     if (await this.#isReady()) return true;
@@ -283,8 +267,8 @@ class PrivateServer implements NatsServer {
     );
   }
 
-  /** Starts the process. Resolves to the reason if it fails to become ready. */
-  async #spawn(): Promise<string | undefined> {
+  /** Starts the process. Errors: `SETUP` if it fails to become ready. */
+  async #spawn(): Promise<void> {
     const keys = storeKeyEnvironment(this.#paths.directory);
     writeConfiguration(this.#paths, {
       encrypted: 'TROUPE_STORE_KEY' in keys,
@@ -300,46 +284,22 @@ class PrivateServer implements NatsServer {
       ...this.#access,
     });
     this.adopted = false;
-    const log = openSync(this.#paths.log, 'w', 0o600);
-    const child = spawnTracked(this.#paths.directory, 'nats-server', (stdin) =>
-      spawn(this.#program, ['--config', this.#paths.configuration], {
-        detached: this.#options.detached ?? false,
-        stdio: [stdin, log, log],
-        env: { ...SERVER_ENVIRONMENT, ...keys },
-      }),
-    );
-    closeSync(log);
-    const state: ProcessState = { child, exited: false };
-    this.#state = state;
-    let failure: string | undefined;
-    child.on('error', (error) => {
-      failure = error.message;
-      state.exited = true;
-    });
-    child.on('exit', () => {
-      state.exited = true;
-    });
-    child.unref();
-    this.pid = child.pid ?? 0;
-    if (await this.#isReady()) return undefined;
-    const reason = failure ?? loggedFailure(this.#paths);
-    if (!state.exited) await this.kill();
-    return reason;
+    const detached = this.#options.detached ?? false;
+    const child = spawnServer(this.#paths, { command: [this.#program], detached, environment: keys });
+    this.#child = child;
+    this.pid = child.pid;
+    if (await this.#isReady()) return;
+    const failure = child.failure();
+    await this.kill();
+    throw failure;
   }
 
   #isReady(): Promise<boolean> {
-    return poll(polling(this.#clock, READY_MS), undefined, async () => {
-      if (this.#state.exited) return true;
-      const info = await fetchServerInfo(this.#host, this.port);
-      // Another server may respond on a port that this one failed to bind.
-      return info?.jetstream === true && this.#isAlive();
-    }).then((ended) => ended && this.#isAlive());
+    return becomesReady({ host: this.#host, port: this.port }, () => this.#isAlive(), this.#clock);
   }
 
   #isAlive(): boolean {
-    const { child, exited } = this.#state;
-    // A child counts as alive until its exit event, because only then are its port and files released.
-    if (child) return !exited;
+    if (this.#child) return this.#child.isAlive();
     return this.pid > 1 && !hasExited(this.pid, this.#paths, this.#program);
   }
 

@@ -3,8 +3,8 @@
 // JetStream data.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { bracketed, serverPaths, writePrivate } from '../../messaging/nats-server/configuration.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { bracketed, serverPaths, writePrivate } from './configuration.ts';
 import { renewTls } from './trust-files.ts';
 
 export interface RenewServersOptions {

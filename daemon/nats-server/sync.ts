@@ -2,8 +2,8 @@
 // can, and an existing cluster keeps its setting.
 import { existsSync, readFileSync } from 'node:fs';
 import { compareVersions } from '../../messaging/nats/features.ts';
-import { installedVersion } from './binary.ts';
-import { SYNC_ALWAYS_SETTING, serverPaths } from './configuration.ts';
+import { installedVersion } from '../../messaging/nats-server/binary.ts';
+import { SYNC_ALWAYS_SETTING, serverPaths } from '../../messaging/nats-server/configuration.ts';
 
 /**
  * False only if this computer's nats-server is known to be too old. A missing server is reported when it is started.

@@ -17,6 +17,13 @@ import {
   type TrustConfig,
   userJwt,
 } from '../../messaging/nats/trust.ts';
+import {
+  isLoopback,
+  prepareDirectory,
+  type ServerPaths,
+  serverPaths,
+  writePrivate,
+} from '../../messaging/nats-server/configuration.ts';
 import { type Member, permissionsOf, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
@@ -25,13 +32,6 @@ import {
   newAuthority,
   newServerCertificate,
 } from './certificate.ts';
-import {
-  isLoopback,
-  prepareDirectory,
-  type ServerPaths,
-  serverPaths,
-  writePrivate,
-} from './configuration.ts';
 import type { Keyring, NatsAuthority } from './keyring.ts';
 
 const DAY_MS = 86_400_000;

@@ -8,12 +8,12 @@ import type { SigningOptions } from '../../actors/cluster/joining/signing-option
 import { readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.ts';
 import { asTroupeError, decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { newSealKey, sealText } from '../../messaging/nats/trust.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../messaging/retry.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readMembership } from '../members/list.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import { readSeeds, serverPaths } from '../nats-server/index.ts';
 import type { Keyring, KeyringKey } from '../nats-server/keyring.ts';
 import { parseCertificates, type Validity, validityOf } from '../nats-server/pem.ts';

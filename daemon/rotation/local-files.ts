@@ -3,11 +3,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { SelfIssued } from '../../actors/cluster/joining/key-holder.ts';
 import { credsText, newUser, readCreds, systemJwt, userJwt } from '../../messaging/nats/trust.ts';
+import { sendSignal } from '../../messaging/nats-server/process.ts';
 import { permissionsOf, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { loadContext, saveContext } from '../context.ts';
 import { readSeeds, serverPaths, writePrivate } from '../nats-server/index.ts';
 import { serverNamesIn } from '../nats-server/pem.ts';
-import { sendSignal } from '../nats-server/process.ts';
 import { prepareTls, readAuthority } from '../nats-server/trust-files.ts';
 import type { StateDirectory } from '../state-directory.ts';
 import { namesIn } from '../state-files.ts';

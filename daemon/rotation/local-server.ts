@@ -2,12 +2,12 @@
 // it again with the current keys.
 import { existsSync, readFileSync } from 'node:fs';
 import { buildTrustConfig, operatorTrust } from '../../messaging/nats/trust.ts';
+import { isMaintenance, readSavedSettings } from '../../messaging/nats-server/configuration.ts';
+import { fetchServerInfo, sendSignal } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { isMaintenance, readSavedSettings } from '../nats-server/configuration.ts';
 import { readSeeds, serverPaths } from '../nats-server/index.ts';
 import { stepDown } from '../nats-server/lame-duck.ts';
-import { fetchServerInfo, sendSignal } from '../nats-server/process.ts';
 import { isAlive, roleProcesses, serverProcesses } from '../roles.ts';
 import { readPlan, type StateDirectory } from '../state-directory.ts';
 

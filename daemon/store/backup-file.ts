@@ -4,8 +4,8 @@ import { createCipheriv, createDecipheriv, createHash, createHmac, randomBytes }
 import { type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { checkKey } from '../../messaging/checks.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
 import {
   CHECKSUM_BYTES,

@@ -2,8 +2,8 @@
 // keys, and the ports that clients know.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import { isKeyFile, readKeyFiles } from '../nats-server/key-files.ts';
 import { readPlan, type StateDirectory } from '../state-directory.ts';
 

@@ -2,8 +2,8 @@
 // files, because nats-server drops what it cannot read and then reports a healthy stream.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { isReplicated } from '../members/list.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import { clusterKey } from './object-stream.ts';
 import type { Snapshot } from './snapshot.ts';
 

@@ -2,8 +2,8 @@
 // is replaced atomically, so an interrupted conversion continues at the next start.
 import { readdir, readFile } from 'node:fs/promises';
 import { join, sep } from 'node:path';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writeDurably } from '../nats-server/durable-file.ts';
 import {
   type EncryptionKey,
   previousStoreKey,

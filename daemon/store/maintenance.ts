@@ -4,11 +4,11 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connectNats } from '../../messaging/nats/index.ts';
+import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
-import { syncTree } from '../nats-server/durable-file.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { type StoreAccess, streamName } from './object-stream.ts';
 

@@ -1,7 +1,7 @@
 // The file in which a user completes the samples that `explore` cannot generate. Its keys are `Kind.type` for the
 // fields of an event, and `Kind` for an input.
 import { readFile } from 'node:fs/promises';
-import { writeDurably } from '../../daemon/nats-server/durable-file.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { refuse } from '../../schemas/options.ts';
 

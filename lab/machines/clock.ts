@@ -3,7 +3,7 @@
 // set. Go programs (nats-server and containerd) read the system clock directly and are not affected.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 
 /** How often programs reread the offset. */
 const OFFSET_POLL_MS = 200;

@@ -2,10 +2,10 @@
 // chosen address ranges.
 import { mkdirSync } from 'node:fs';
 import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
-import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 import { checkCanServeLeafNodes } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { overlaps } from '../../schemas/ipv4-range.ts';

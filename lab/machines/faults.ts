@@ -2,7 +2,7 @@
 // again. Each change applies the whole file.
 import { readFileSync } from 'node:fs';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { setClock } from './clock.ts';

@@ -1,5 +1,6 @@
 // Finds the app that a reloaded module replaces. A development server can evaluate a module once for each route and
 // keep using all results, so the earlier apps stay usable: they share one connection and the newest tier.
+import { resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { App } from './app.ts';
@@ -45,6 +46,8 @@ function isSameApp(one: ServeOptions, other: ServeOptions): boolean {
 }
 
 function isSameTarget(...both: readonly ServeOptions[]): boolean {
+  const [first, second] = both.map(({ directory }) => directory && resolve(directory));
+  if (first !== second) return false;
   const [one, other] = both.map(({ nats }) => (nats === undefined ? undefined : natsTargetOf(nats)));
   return one?.connection || other?.connection ? one?.connection === other?.connection : sameJson(one, other);
 }

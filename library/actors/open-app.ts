@@ -1,8 +1,7 @@
 // Connects an app, starts its tier, and ends both at `close` or at a signal.
 import { clientOf } from '../../client/index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
-import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
+import { seededRandom } from '../../messaging/memory/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
@@ -11,23 +10,18 @@ import { onTermination } from '../../messaging/system/termination.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ClusterStreams } from '../cluster-streams.ts';
 import { traceOf, warningHandler } from '../logger.ts';
-import { resolveTarget } from '../nats-target.ts';
-import { PodConnection } from '../pod/connection.ts';
-import { podIdentityFor } from '../pod/identity.ts';
 import { Projections } from '../projection/projections.ts';
 import { applicationTracing, type Tracing } from '../tracing.ts';
 import { VirtualTime } from '../virtual-time.ts';
 import { App } from './app.ts';
 import { AppClient } from './app-client.ts';
+import { type Connection, connect } from './connection.ts';
 import { FoldedLog } from './folded-log.ts';
-import { natsTargetOf, type ServeOptions } from './options.ts';
+import { isDurable, type ServeOptions } from './options.ts';
 import type { ReplicaOptions } from './replica.ts';
 import { SkippingClock } from './skipping-clock.ts';
 import { healthOf, metricsOf, type Tier } from './tier.ts';
 
-type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
-type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> &
-  Partial<Pick<PodConnection, 'cluster' | 'namespace'>>;
 export type StartTier = (options: ReplicaOptions) => Promise<Tier>;
 
 /** Shared by the apps that replace each other in a hot reload. It is empty once the newest is closed. */
@@ -84,7 +78,8 @@ function surroundingsOf({ time: mode, seed, logger }: ServeOptions) {
   return { skipping, time, log, inTime, ports: { clock, random, trace: log.with({}) } };
 }
 
-function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: Slot): App {
+function appOf(options: ServeOptions, started: Started, slot: Slot): App {
+  const { kinds, replicas } = options;
   const { skipping, time, log, inTime, connection, cluster, tracing, tier } = started;
   const ports = { ...started.ports, bus: connection.bus, store: connection.store };
   const { clock, trace, bus, store } = ports;
@@ -117,7 +112,7 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
       trace.log('error', 'the handover failed', { error }),
     );
   };
-  const ignoreSignals = nats === undefined ? undefined : onTermination(terminate);
+  const ignoreSignals = isDurable(options) ? onTermination(terminate) : undefined;
   const retire = () => {
     ignoreSignals?.();
     void projections.close();
@@ -135,18 +130,6 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
   };
   const { namespace } = connection;
   return new App({ client, kinds, streams, projections, time, http, close, namespace, ...probes });
-}
-
-async function connect({ nats }: ServeOptions, ports: Ports, name: string): Promise<Connection> {
-  if (nats === undefined) {
-    const network = memoryNetwork({ ...ports, deliveriesPerTurn: 1_000 });
-    const bus = network.bus(name);
-    return { bus, store: network.store(name), close: () => bus.close() };
-  }
-  const identity = podIdentityFor(natsTargetOf(nats));
-  if (identity) return PodConnection.open(identity, { ...ports, name });
-  const target = await resolveTarget(natsTargetOf(nats));
-  return { ...(await connectNats({ ...target, ...ports, name })), cluster: target.cluster };
 }
 
 /** Code that the command line shares names a setting as `--js-domain (jsDomain)`. An app has only the option. */

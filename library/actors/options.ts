@@ -47,9 +47,14 @@ export interface ServeOptions {
   readonly kinds: readonly ActorDefinition[];
   /**
    * One or more URLs, connection options, or your own connection from `@nats-io/transport-node` 3, which stays open.
-   * Without it, the actors are in memory and end with the process.
+   * Without it or `directory`, the actors are in memory and end with the process.
    */
   readonly nats?: string | readonly string[] | ConnectionOptions | Connection | undefined;
+  /**
+   * Stores the actors in this directory, in place of `nats`. A private nats-server, which must be installed, runs
+   * there for as long as any process uses the directory.
+   */
+  readonly directory?: string | undefined;
   /** Names the buckets and subjects. Programs with the same name share their actors. Default `dev`. */
   readonly cluster?: string | undefined;
   /**
@@ -70,10 +75,10 @@ export interface ServeOptions {
   readonly drain?: number | string | undefined;
   /**
    * Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. It cannot be
-   * used with `nats`.
+   * used with `nats` or `directory`.
    */
   readonly time?: 'real' | 'virtual' | undefined;
-  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. Not with `nats`. */
+  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. Only in memory. */
   readonly seed?: number | string | undefined;
   /**
    * The JetStream replicas of new buckets and streams. Existing buckets must have this number. Default: 3 on a NATS
@@ -93,9 +98,10 @@ export interface ServeOptions {
   readonly hotReload?: boolean | undefined;
 }
 
-export interface ConnectAppOptions extends Pick<ServeOptions, 'kinds' | 'cluster' | 'logger' | 'hotReload'> {
-  /** One or more URLs, connection options, or your own connection, which stays open. */
-  readonly nats: ServeOptions['nats'];
+export interface ConnectAppOptions
+  extends Pick<ServeOptions, 'kinds' | 'directory' | 'cluster' | 'logger' | 'hotReload'> {
+  /** One or more URLs, connection options, or your own connection, which stays open. Required without `directory`. */
+  readonly nats?: ServeOptions['nats'];
 }
 
 export const areKinds = (all: unknown): boolean =>
@@ -107,6 +113,7 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
   nats: must('a URL, an array of URLs, options such as { servers }, or a NATS connection', (nats) =>
     Array.isArray(nats) ? nats.length > 0 && nats.every(isUrl) : isUrl(nats) || isPlainObject(nats),
   ),
+  directory: must('the path of a directory', (path) => typeof path === 'string' && path !== ''),
   cluster: must(CLUSTER_NAME_RULE, isClusterName),
   name: text,
   streams: mapOf(must('an array of subjects', Array.isArray)),
@@ -131,7 +138,8 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
 
 export const CONNECT_APP_OPTIONS = fields<ConnectAppOptions>({
   kinds: SERVE_OPTIONS.fields.kinds,
-  nats: mandatory(SERVE_OPTIONS.fields.nats),
+  nats: SERVE_OPTIONS.fields.nats,
+  directory: SERVE_OPTIONS.fields.directory,
   cluster: SERVE_OPTIONS.fields.cluster,
   logger: SERVE_OPTIONS.fields.logger,
   hotReload: SERVE_OPTIONS.fields.hotReload,
@@ -151,11 +159,24 @@ export function checkServeOptions(options: ServeOptions): void {
   }
   if (options.hotReload && (options.time === 'virtual' || options.seed !== undefined))
     refuse('options.hotReload', 'cannot be used in virtual time or with a seed');
-  if (options.nats === undefined) return;
-  checkArgument(NATS_TARGET, natsTargetOf(options.nats), 'options.nats');
-  if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');
+  if (!isDurable(options)) return;
+  const { nats, directory, replicas = 1 } = options;
+  if (nats !== undefined && directory !== undefined)
+    refuse(
+      'options.directory',
+      'cannot be used with nats: pass only one, as in nats ? { nats } : { directory }',
+    );
+  if (nats !== undefined) checkArgument(NATS_TARGET, natsTargetOf(nats), 'options.nats');
+  else if (replicas > 1) refuse('options.replicas', 'must be 1 with directory, which has one server');
+  const store = nats === undefined ? 'directory' : 'nats';
+  if (options.time === 'virtual') refuse(`options.${store}`, 'cannot be used in virtual time');
   if (options.seed !== undefined)
-    refuse('options.seed', 'cannot be used with nats, because a restart would repeat stored UIDs');
+    refuse('options.seed', `cannot be used with ${store}, because a restart would repeat stored UIDs`);
+}
+
+/** False if the actors are in memory. */
+export function isDurable({ nats, directory }: ServeOptions): boolean {
+  return nats !== undefined || directory !== undefined;
 }
 
 export function drainMsOf(drain: ServeOptions['drain']): number | undefined {

@@ -1,7 +1,7 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { currentContext, detached } from '../../messaging/system/detached.ts';
-import { checkArgument } from '../../schemas/options.ts';
+import { checkArgument, refuse } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
 import type { App } from './app.ts';
 import { reloadApp } from './hot-reload.ts';
@@ -11,6 +11,7 @@ import {
   type ConnectAppOptions,
   checkServeOptions,
   drainMsOf,
+  isDurable,
   limitsOf,
   type ServeOptions,
 } from './options.ts';
@@ -19,10 +20,12 @@ import { WebTier } from './web-tier.ts';
 
 /**
  * Runs the actors of these kinds in this process. Replicas of the program share them, and need only a NATS server with
- * JetStream. Resolves when this replica has joined them. It hands its share over on SIGTERM and on `close`.
+ * JetStream, which the option `directory` starts for them. Resolves when this replica has joined them.
+ * It hands its share over on SIGTERM and on `close`.
  *
  * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`;
- * `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster.
+ * `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster, or
+ * `directory` cannot be used.
  *
  * @example
  * ```ts
@@ -51,6 +54,7 @@ export async function serve(options: ServeOptions): Promise<App> {
  */
 export async function connectApp(options: ConnectAppOptions): Promise<App> {
   checkArgument(CONNECT_APP_OPTIONS, options, 'options');
+  if (!isDurable(options)) refuse('options.nats', 'is required, unless directory is set');
   return open('connectApp', options, async (given) => new WebTier(given));
 }
 
@@ -62,7 +66,7 @@ function open(caller: string, options: ServeOptions, start: StartTier): Promise<
 async function startReplica(options: ServeOptions, given: ReplicaOptions): Promise<Replica> {
   const { streams, replicas, historyRetention, factRetention } = options;
   const { store, trace } = given.world;
-  const isStoreExternal = options.nats !== undefined;
+  const isStoreExternal = isDurable(options);
   if (!isStoreExternal && options.time !== 'virtual' && process.env.NODE_ENV === 'production')
     trace.log('warn', 'the option nats is undefined, so the actors are in memory and end with this process');
   if (!isStoreExternal && factRetention)

@@ -102,6 +102,7 @@ export function connectFailure(
     : '';
   return new TroupeError('UNAVAILABLE', `cannot reach NATS at ${where}: ${withoutSecrets(reason)}${hint}`, {
     cause: error,
+    details: /refused/i.test(reason) ? { isNotListening: true } : undefined,
   });
 }
 

@@ -7,7 +7,7 @@ import { mkdtemp, readFile, realpath, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
-import { freePort } from '../../daemon/nats-server/process.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { MAIN, startMirror, until } from './real-cluster.ts';
 
 /** Only catches hangs: emulation on a busy machine can be a hundred times slower than real time. */

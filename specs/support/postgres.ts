@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { chownSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../daemon/nats-server/process.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { until } from './real-cluster.ts';
 
 const VERSIONS = '/usr/lib/postgresql';

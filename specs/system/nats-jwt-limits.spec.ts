@@ -10,8 +10,8 @@ import {
   encodeUser,
   fmtCreds,
 } from '@nats-io/jwt';
-import { freePort } from '../../daemon/nats-server/process.ts';
 import { type ClusterOptions, startCluster } from '../../index.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { expectPodRuns, JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
 

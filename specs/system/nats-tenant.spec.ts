@@ -8,7 +8,6 @@ import { createMachine } from 'xstate';
 import { streamChecks } from '../../cli/doctor/stream-checks.ts';
 import { saveContext } from '../../daemon/context.ts';
 import { runHost } from '../../daemon/host-process.ts';
-import { freePort } from '../../daemon/nats-server/process.ts';
 import {
   connect,
   connectNats,
@@ -22,6 +21,7 @@ import {
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { NatsSettings } from '../../messaging/nats/settings.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { clock } from '../conformance/worlds.ts';
 import { waitLimit } from '../support/load.ts';
 import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';

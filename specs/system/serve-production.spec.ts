@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds, startCluster } from 'troupe';
 import { connectApp, defineHandlers, serve } from 'troupe/actors';
-import { freePort } from '../../daemon/nats-server/process.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { pauseProcess } from '../support/pause-process.ts';
 import { startRealCluster, until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';

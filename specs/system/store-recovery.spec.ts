@@ -4,7 +4,6 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
-import { polling } from '../../daemon/nats-server/process.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { type Checkpoint, readCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
@@ -13,6 +12,7 @@ import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts'
 import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
+import { polling } from '../../messaging/nats-server/process.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';

@@ -5,8 +5,8 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
-import { freePort } from '../../daemon/nats-server/process.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 

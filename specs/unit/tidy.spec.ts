@@ -72,7 +72,6 @@ const USED_BY_ACTORS = [
   'schemas/service/backends.ts',
   // The contexts of the nats command
   'daemon/nats-context.ts',
-  'daemon/nats-server/durable-file.ts',
   // Schedules, and the client's rollouts
   'schemas/workload/cron-grammar.ts',
   'schemas/workload/month-end.ts',
@@ -103,7 +102,7 @@ const MAX_UNTYPED = 32;
 const ADAPTERS = [
   'messaging/system/',
   'messaging/nats/',
-  'daemon/nats-server/',
+  'messaging/nats-server/',
   'actors/node/drivers/runtime/',
   'actors/node/drivers/network/',
   'actors/node/drivers/files/real',

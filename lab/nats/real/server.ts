@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findServer } from '../../../daemon/nats-server/binary.ts';
+import { findServer } from '../../../messaging/nats-server/binary.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { systemClock } from '../../../messaging/system/clock.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { join, resolve } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectNats, credsAuthenticator } from '@nats-io/transport-node';
-import { freePort } from '../../../daemon/nats-server/process.ts';
 import { connect } from '../../../index.ts';
+import { freePort } from '../../../messaging/nats-server/process.ts';
 import { Machine, WAIT } from '../members/machine.ts';
 import { newerServer } from '../newer-server.ts';
 import { until } from '../real-cluster.ts';

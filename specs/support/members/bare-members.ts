@@ -8,7 +8,6 @@ import { raiseReplicas } from '../../../daemon/members/replication.ts';
 import { createRouteKey } from '../../../daemon/members/server-options.ts';
 import { MemberSupervision } from '../../../daemon/members/supervision.ts';
 import { prepareTrust, readKeyFiles, saveKeyFiles, serverPaths } from '../../../daemon/nats-server/index.ts';
-import { freePort } from '../../../daemon/nats-server/process.ts';
 import { serverProcesses } from '../../../daemon/roles.ts';
 import { type ClusterPlan, createStateDirectory } from '../../../daemon/state-directory.ts';
 import { StoreAccounts } from '../../../daemon/store/inventory.ts';
@@ -16,6 +15,7 @@ import type { PrivateStore } from '../../../daemon/store/maintenance.ts';
 import { streamName } from '../../../daemon/store/object-stream.ts';
 import { SupervisedNatsServer } from '../../../daemon/supervised-process.ts';
 import { terminateServers } from '../../../daemon/terminate-servers.ts';
+import { freePort } from '../../../messaging/nats-server/process.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { until } from '../real-cluster.ts';
 

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { requestSigner } from '../../../daemon/join/signer.ts';
 import { importClusterKeys, readKeyDirectory, saveKeyContext } from '../../../daemon/keys.ts';
-import { hostPort } from '../../../daemon/nats-server/configuration.ts';
 import { buildClusterPlan } from '../../../daemon/start.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
+import { hostPort } from '../../../messaging/nats-server/configuration.ts';
 import { Rig } from './rig.ts';
 
 const ADDRESSES = '10.0.0.1 fd00::2 10.0.0.3';

@@ -4,11 +4,11 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OWN_MAX_PAYLOAD_BYTES } from '../../messaging/checks.ts';
-import { featuresOf } from '../../messaging/nats/features.ts';
-import type { TrustConfig } from '../../messaging/nats/trust.ts';
-import { type Permissions, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { OWN_MAX_PAYLOAD_BYTES } from '../checks.ts';
+import { featuresOf } from '../nats/features.ts';
+import type { TrustConfig } from '../nats/trust.ts';
+import { type Permissions, SYSTEM_PERMISSIONS } from '../permissions.ts';
 import { writeDurablySync } from './durable-file.ts';
 
 /** A client sends its JWT in one line. With the default of 4,096 bytes, a service could host about six kinds. */

@@ -1,18 +1,10 @@
 // Finds spawned processes again on systems without /proc. A pid file is not enough, because pids are reused and
 // the wrong process would be terminated. Instead the child's standard input is a named pipe, `.NAME.PID.alive`:
 // it can be opened for writing exactly as long as the child holds the read end.
-import { type ChildProcess, execFileSync } from 'node:child_process';
-import {
-  chmodSync,
-  closeSync,
-  constants,
-  existsSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-} from 'node:fs';
+import type { ChildProcess } from 'node:child_process';
+import { closeSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { createPipe, hasReader } from './named-pipe.ts';
 
 export const HAS_PROC: boolean = existsSync('/proc/self/cmdline');
 
@@ -26,18 +18,11 @@ export function spawnTracked(
   start: (stdin: number | 'ignore') => ChildProcess,
 ): ChildProcess {
   if (HAS_PROC) return start('ignore');
-  for (const [pid, path] of pipesOf(directory, name)) {
-    if (hasReader(path)) continue;
-    pipes.delete(pid);
-    rmSync(path, { force: true });
-  }
+  removeUnusedPipes(directory, name);
   const pathOf = (pid: number) => join(directory, `.${name}.${pid}.alive`);
   const draft = `${pathOf(process.pid)}.new`;
   rmSync(draft, { force: true });
-  // GNU mkfifo needs /proc for its -m option.
-  execFileSync('mkfifo', [draft]);
-  chmodSync(draft, 0o600);
-  const stdin = openSync(draft, constants.O_RDONLY | constants.O_NONBLOCK);
+  const stdin = createPipe(draft);
   try {
     const child = start(stdin);
     if (child.pid !== undefined) {
@@ -72,12 +57,10 @@ function pipesOf(directory: string, name: string): [pid: number, path: string][]
   });
 }
 
-function hasReader(path: string): boolean {
-  try {
-    closeSync(openSync(path, constants.O_WRONLY | constants.O_NONBLOCK));
-    return true;
-  } catch (error) {
-    if (['ENXIO', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
-    throw error;
+export function removeUnusedPipes(directory: string, name: string): void {
+  for (const [pid, path] of pipesOf(directory, name)) {
+    if (hasReader(path)) continue;
+    pipes.delete(pid);
+    rmSync(path, { force: true });
   }
 }

@@ -1,11 +1,13 @@
 // Finds the nats-server binary on this computer and reads its version.
+
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
+import { installAdvice } from './install-advice.ts';
 
 /** Standard install locations that a user's PATH often omits. */
-const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin'];
+const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin', '/opt/homebrew/bin'];
 const VERSION_TIMEOUT_MS = 60_000;
 
 /**
@@ -27,8 +29,8 @@ export function findServer(
   }
   throw new TroupeError(
     'SETUP',
-    'nats-server is not on this machine: install it (Debian: apt-get install nats-server), set ' +
-      'NATS_SERVER to its path, or pass the URL of a running server',
+    `nats-server is not on this machine: ${installAdvice()}. ` +
+      'If it is not on PATH, set NATS_SERVER to its path. You can also pass the URL of a running server',
   );
 }
 

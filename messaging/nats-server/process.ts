@@ -2,10 +2,10 @@
 import { randomInt } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import type { Clock } from '../../messaging/ports.ts';
-import type { PollPolicy } from '../../messaging/retry.ts';
-import { isExiting } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import type { Clock } from '../ports.ts';
+import type { PollPolicy } from '../retry.ts';
+import { isExiting } from '../system/process-state.ts';
 import type { ServerPaths } from './configuration.ts';
 import { HAS_PROC, trackedPids } from './tracked-process.ts';
 

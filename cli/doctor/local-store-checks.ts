@@ -1,0 +1,54 @@
+// The checks for a local store. It needs neither root nor the programs that run containers.
+import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
+import { connectNats, durabilityLine } from '../../messaging/nats/index.ts';
+import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
+import { openLocalStore } from '../../messaging/nats-server/local-store.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import type { ChosenStore } from '../local-store.ts';
+import { diskCheck, nodeCheck } from './computer-checks.ts';
+import type { NatsInput } from './nats-checks.ts';
+import { retentionChecks } from './retention-checks.ts';
+
+type Input = ChosenStore & Pick<NatsInput, 'env' | 'clock'>;
+
+export async function localStoreChecks(probe: ComputerProbe, input: Input): Promise<Check[]> {
+  const { directory } = input;
+  return [
+    ok('local store', `${directory}; to check this machine for containers, run troupe doctor elsewhere`),
+    nodeCheck(process.version),
+    await diskCheck(probe, directory),
+    ...(await serverChecks(input).catch((error: Error) => [missing('server', error.message, '')])),
+  ];
+}
+
+async function serverChecks({ directory, cluster, env, clock }: Input): Promise<Check[]> {
+  const ports = { clock, random: systemRandom(), trace: silentTrace };
+  const { url, credentials, syncAlways, close } = await openLocalStore({
+    ...ports,
+    directory,
+    environment: env,
+  });
+  await using _server = { [Symbol.asyncDispose]: close };
+  const nats = await connectNats({
+    ...ports,
+    ...credentials,
+    servers: url,
+    syncAlways,
+    name: 'troupe doctor',
+  });
+  await using _connection = { [Symbol.asyncDispose]: nats.close };
+  // The other buckets are in memory, and exist only after a replica has started.
+  const { objects } = bucketsOf(cluster);
+  const durability = await nats.store.durability([objects]);
+  const found = durabilityLine(durability);
+  return [
+    ok('server', `reached at ${url}`),
+    syncAlways
+      ? ok('durability', found)
+      : warning('durability', found, `use nats-server 2.10 or later: ${DOWNLOAD}`),
+    ...(durability.buckets.length > 0
+      ? await retentionChecks(await nats.store.bucket(objects), cluster)
+      : []),
+  ];
+}
