@@ -192,15 +192,17 @@ test.each(['csi-loop/driver.js', 'nats-volumes.js'])(
 const example = (name: string, ...args: string[]): Promise<string> =>
   node(`node_modules/troupe/dist/examples/kinds/${name}.js`, ...args);
 
-function outputInGuide(name: string): string {
-  return /```text\n(.*?)```/s.exec(readFileSync(join(MODULES, `../docs/guides/${name}.md`), 'utf8'))![1]!;
+/** The first output that a guide shows after it names the example. */
+function outputInGuide(guide: string, name: string): string {
+  const text = readFileSync(join(MODULES, `../docs/guides/${guide}.md`), 'utf8');
+  return /```text\n(.*?)```/s.exec(text.slice(text.indexOf(name)))![1]!;
 }
 
 test.each([
   ['device-demo', 'streams'],
   ['sandbox-demo', 'sandbox'],
 ])('the example %s prints what its guide shows', async (name, guide) => {
-  expect(await example(name)).toBe(outputInGuide(guide));
+  expect(await example(name)).toBe(outputInGuide(guide, name));
 });
 
 test('the saga example conserves money in the simulation, and every fault hits', async () => {
@@ -212,7 +214,7 @@ test('the saga example conserves money on two replicas under kill -9', async () 
   try {
     const output = await example('saga-demo', join(cluster.directory, 'context.json'));
     const withoutTiming = (text: string) => text.replace(/\d+ transfers in flight/g, '');
-    expect(withoutTiming(output)).toBe(withoutTiming(outputInGuide('actor-messages')));
+    expect(withoutTiming(output)).toBe(withoutTiming(outputInGuide('actor-messages', 'saga-demo')));
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }

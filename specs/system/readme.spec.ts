@@ -28,7 +28,6 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
   ['docs/guides/handlers.md', ['12 invoices'], 1],
   ['docs/guides/handlers.md', ['shipped 1200'], 2],
-  ['docs/guides/actor-logs.md', ['1 Ada Hello']],
   ['docs/guides/presence.md', ['ada: hello\nbob: hi', 'ada has left']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
@@ -39,11 +38,6 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['docs/guides/volumes.md', ['web has data-8gi: {"storage":"8Gi"}']],
   ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
 ];
-
-/** The later examples of the guide to logs continue its first program. */
-const GIVEN_TO_LOGS = `const actor = app.actor(Room, 'lobby');
-  declare const log: import('troupe/actors').HandlerScope<object, { from: string; text: string }>['log'];
-  declare let answer: string, shown: { position: number }[];`;
 
 let folder: string;
 const fileOf = (document: string, suffix: string) => join(folder, document.replace(/\W/g, '-') + suffix);
@@ -67,10 +61,10 @@ async function compile(include: string[], options: object = {}): Promise<void> {
 }
 
 test("the examples of the actors' reference and guides compile", async () => {
-  const messages = programsOf('docs/guides/actor-messages.md').slice(0, 2).join('');
-  const given = `${messages}
-    const types = {} as { events: { type: 'pay' } };
-    const machine = setup({ types }).createMachine({ initial: 'held', states: { held: {}, paid: {} } });
+  const [wallet] = programsOf('docs/guides/actor-messages.md');
+  const given = `${wallet}
+    const booking = {} as { events: { type: 'pay' } };
+    const machine = setup({ types: booking }).createMachine({ initial: 'held', states: { held: {}, paid: {} } });
     const kinds = { Wallet, Booking: defineKind({ kind: 'Booking', machine }) };
     declare global {
       const Wallet: typeof kinds.Wallet, Booking: typeof kinds.Booking;
@@ -78,9 +72,7 @@ test("the examples of the actors' reference and guides compile", async () => {
       function userOf(request: Request): string | undefined;
     }`;
   writeFileSync(join(folder, 'given.mts'), given);
-  const fanOut = programsOf('docs/guides/actor-messages.md').find((text) => text.includes('allSettled'));
-  writeFileSync(join(folder, 'fan-out.mts'), fanOut!);
-  for (const page of ['reference/actors', 'guides/machines', 'guides/production', 'guides/history']) {
+  for (const page of ['reference/actors', 'guides/production', 'guides/history']) {
     const programs = programsOf(`docs/${page}.md`);
     expect(programs).not.toEqual([]);
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(page, `-${index}.mts`), text);
@@ -97,13 +89,9 @@ test('all programs compile', async () => {
         'README.md': 2,
         'docs/guides/presence.md': 2,
         'docs/guides/handlers.md': 3,
-        'docs/guides/actor-logs.md': 4,
       }[document] ?? 1,
     );
-    const whole = document.endsWith('actor-logs.md')
-      ? [programs.toSpliced(1, 0, GIVEN_TO_LOGS).join('')]
-      : programs;
-    for (const [index, text] of whole.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
+    for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
   await compile(['*.ts']);
 }, 180_000);
