@@ -53,7 +53,10 @@ export interface ActorLimits {
   readonly mailbox: number;
   /** Idle time after which a settled actor is unloaded from memory. Default: 60,000. */
   readonly idleMs: number;
-  /** Retries of a failing step allowed within `periodMs` before the actor is quarantined. Default: 5. */
+  /**
+   * Retries of a step that throws, within `periodMs`, before the actor is quarantined. In your own kinds this applies
+   * only to a request to delete: no other exception of a step quarantines the actor. Default: 5.
+   */
   readonly intensity: number;
   /** The period in which those retries are counted. Default: 60,000. */
   readonly periodMs: number;
