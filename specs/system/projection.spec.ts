@@ -26,12 +26,13 @@ beforeAll(() => {
   // Inside the package, so that the program can import it by name.
   folder = mkdtempSync(join(ROOT, 'dist', '.projection-'));
   const guide = readFileSync(join(ROOT, 'docs/guides/projections.md'), 'utf8');
-  const [program, query] = [...guide.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
+  const blocks = [...guide.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
+  const query = blocks.pop();
   const driver = `
     process.on('message', async () => { ${query}; process.send(rows); });
     process.on('disconnect', () => process.exit(1));
     process.send('ready');`;
-  writeFileSync(join(folder, 'replica.mjs'), program + driver);
+  writeFileSync(join(folder, 'replica.mjs'), blocks.join('') + driver);
 });
 afterAll(() => {
   for (const replica of replicas) replica.kill('SIGKILL');

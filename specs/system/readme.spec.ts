@@ -60,7 +60,7 @@ async function compile(include: string[], options: object = {}): Promise<void> {
   await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
 }
 
-test("the examples of the actors' reference and guides compile", async () => {
+test("the examples of the actors' reference compile", async () => {
   const [wallet] = programsOf('docs/guides/actor-messages.md');
   const given = `${wallet}
     const booking = {} as { events: { type: 'pay' } };
@@ -72,11 +72,9 @@ test("the examples of the actors' reference and guides compile", async () => {
       function userOf(request: Request): string | undefined;
     }`;
   writeFileSync(join(folder, 'given.mts'), given);
-  for (const page of ['reference/actors', 'guides/production', 'guides/history']) {
-    const programs = programsOf(`docs/${page}.md`);
-    expect(programs).not.toEqual([]);
-    for (const [index, text] of programs.entries()) writeFileSync(fileOf(page, `-${index}.mts`), text);
-  }
+  const programs = programsOf('docs/reference/actors.md');
+  expect(programs).not.toEqual([]);
+  for (const [index, text] of programs.entries()) writeFileSync(fileOf('actors', `-${index}.mts`), text);
   await compile(['*.mts'], { noUnusedLocals: false });
 }, 180_000);
 

@@ -153,8 +153,8 @@ describe('hotReload', () => {
     expect([(await first.health()).live, (await unrelated.health()).ready]).toEqual([false, true]);
   });
 
-  test("applies an upgrade, such as the guide's", async () => {
-    const [example] = /^const scale.*?to cents/ms.exec(readFileSync('docs/guides/deploys.md', 'utf8'))!;
+  test("applies an upgrade, such as the reference's", async () => {
+    const [example] = /^const scale.*?to cents/ms.exec(readFileSync('docs/reference/deploys.md', 'utf8'))!;
     const machine = createMachine({ context: { price: 3 }, on: { look: { actions: () => {} } } });
     const open = async (upgrades: []) => {
       const Item = defineKind({ kind: 'Item', machine, upgrades });
