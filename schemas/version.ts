@@ -18,6 +18,6 @@ export function olderProcessText(process: string, version = `0.${OLDEST_PEER - 1
   return (
     `${process} runs Troupe ${version}, and ${own} runs only beside ${peer} or newer. ` +
     `Stop the older processes and start them with ${own}. Before a rolling upgrade through ${peer}, ` +
-    'see docs/operations/start-stop-upgrade.md#which-releases-run-together'
+    'see docs/upgrading.md#which-releases-run-together'
   );
 }

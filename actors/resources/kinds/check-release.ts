@@ -85,7 +85,7 @@ function warnOfFormerBehaviour(kind: string, { derived, releases }: CheckedRelea
   process.emitWarning(
     `${kind} was registered by Troupe ${release}.0, which treated ${differences} differently. ` +
       `Set the kind's option compatibility: '${release}' to keep that, or '0.5'. ` +
-      'See docs/reference/kinds.md#compatibility.',
+      `See docs/upgrading.md#keep-the-behaviour-of-${release.replace('.', '')}.`,
     { code: 'TROUPE_COMPATIBILITY' },
   );
 }
