@@ -54,7 +54,7 @@ beforeAll(async () => {
   mkdirSync(join(project, 'src'));
   save('package.json', '{}');
   save('tsconfig.json', readFileSync(join(ROOT, 'examples/starter/tsconfig.json'), 'utf8'));
-  for (const guide of ['first-actor', ...Object.keys(PROGRAMS)]) {
+  for (const guide of Object.keys(PROGRAMS)) {
     for (const [name, text] of pairsIn(guide, SAVED_FILE)) save(name, text);
   }
   // The guide to HTTP adds these two settings.
