@@ -87,9 +87,9 @@ async function start(args: string[], variables = {}) {
 }
 
 async function deploy(release: keyof ReturnType<typeof carts>) {
-  await shell(`cp ${release}.js cart.js`);
+  await shell(`cp ${release}.mjs cart.mjs`);
   const port = await freePort('127.0.0.1');
-  return { ...(await start(['service.js'], { PORT: port })), url: `http://127.0.0.1:${port}` };
+  return { ...(await start(['service.mjs'], { PORT: port })), url: `http://127.0.0.1:${port}` };
 }
 
 async function useNewServer() {
@@ -111,10 +111,9 @@ beforeAll(async () => {
   symlinkSync(ROOT, join(cwd, 'node_modules/troupe'));
   for (const name of ['xstate', '@types', 'typescript'])
     symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
-  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
-  for (const [name, text] of Object.entries(programs())) writeFileSync(join(cwd, `${name}.ts`), text);
+  for (const [name, text] of Object.entries(programs())) writeFileSync(join(cwd, `${name}.mts`), text);
   const flags = '--strict --module nodenext --target es2022 --lib esnext --types node';
-  await shell(`node node_modules/typescript/bin/tsc ${flags} *.ts`);
+  await shell(`node node_modules/typescript/bin/tsc ${flags} *.mts`);
 }, TIMEOUT_MS);
 
 afterAll(() => rmSync(cwd, { recursive: true }));
@@ -153,11 +152,11 @@ test(
   'failed orders are listed, retried, archived and edited',
   async () => {
     await using _nats = await useNewServer();
-    await using faulty = await start(['orders.js']);
+    await using faulty = await start(['orders.mjs']);
     await shell(failures('for id in'));
     await prints('npx troupe actor failures orders', /in ship \(3 actors\)/);
     await faulty.stop();
-    await using _fixed = await start(['orders.js'], { CARRIER: 'post' });
+    await using _fixed = await start(['orders.mjs'], { CARRIER: 'post' });
     expect(await shell(failures('--dry-run'))).toContain(failures('3 retried'));
     await prints('npx troupe get orders', /(shipped.*){3}/s);
     expect(await shell(failures('--rate'))).toContain('3 actors: 3 handled the event');
@@ -173,10 +172,10 @@ test(
     await using _nats = await useNewServer();
     await using _service = await deploy('first');
     const [, created] = /^#(\d+).*1200 -> 1500/ms.exec(await shell(history('troupe history')))!;
-    expect(await shell('node changes.js')).toContain('oldValue: 1200');
+    expect(await shell('node changes.mjs')).toContain('oldValue: 1200');
     expect(await shell(history('--as-of').replace(/30s|21/g, created!))).toContain('cents: 1200');
 
-    await using live = await start(['facts.js']);
+    await using live = await start(['facts.mjs']);
     await shell('npx troupe actor send cart eve checkOut');
     const factsOf = async ({ printed }: typeof live) => {
       await until('the cart is ordered', () => printed.stdout.includes('ordered\n') || undefined, 30_000);
@@ -184,11 +183,11 @@ test(
     };
     const facts = await factsOf(live);
     expect(facts.join('').replace(/^\d+/gm, '')).toBe(history('transitioned').replace(/^\d+/gm, ''));
-    await using resumed = await start(['facts.js', facts[0].split(' ')[0]!]);
+    await using resumed = await start(['facts.mjs', facts[0].split(' ')[0]!]);
     expect(await factsOf(resumed)).toEqual(facts.slice(1));
 
     await shell(history('actor erase'));
-    await expect(shell('node changes.js')).rejects.toThrow("code: 'NOT_FOUND'");
+    await expect(shell('node changes.mjs')).rejects.toThrow("code: 'NOT_FOUND'");
   },
   TIMEOUT_MS,
 );
@@ -197,8 +196,8 @@ test(
   'tickets are found by a field, and a repeated request is applied once',
   async () => {
     await using _nats = await useNewServer();
-    expect(await shell('node tickets.js')).toBe("[ 't1', 't3' ]\nt1 ann\nt2 bob\nt3 ann\n");
-    expect(await shell('node repeat.js')).toBe('500 cents in the cart\n'.repeat(2));
+    expect(await shell('node tickets.mjs')).toBe("[ 't1', 't3' ]\nt1 ann\nt2 bob\nt3 ann\n");
+    expect(await shell('node repeat.mjs')).toBe('500 cents in the cart\n'.repeat(2));
   },
   TIMEOUT_MS,
 );
