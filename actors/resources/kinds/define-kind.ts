@@ -77,8 +77,8 @@ export function defineKind<M extends AnyStateMachine, Plural extends string = st
   options: KindOptions<M, Plural>,
 ): ActorDefinition;
 /**
- * Defines a kind whose objects are actors that run an xstate machine. Run it with `startCluster({ definitions })`, or
- * with `hostKinds()` in a running cluster.
+ * Defines a kind whose objects are actors that run an xstate machine. Run it in your service with `serve({ kinds })`,
+ * in a new cluster with `startCluster({ definitions })`, or in a running cluster with `hostKinds()`.
  *
  * Errors: `INVALID` for a bad option, or a machine that lacks an implementation.
  *
@@ -87,7 +87,8 @@ export function defineKind<M extends AnyStateMachine, Plural extends string = st
  *   kind: 'Lamp',
  *   machine: createMachine({ initial: 'off', states: { off: { on: { toggle: 'on' } }, on: {} } }),
  * });
- * await cluster.actor(Lamp, 'Kitchen').send({ type: 'toggle' });
+ * await using app = await serve({ nats: 'nats://localhost:4222', kinds: [Lamp] });
+ * await app.actor(Lamp, 'Kitchen').send({ type: 'toggle' });
  */
 export function defineKind<
   Spec extends Codec | undefined = undefined,
