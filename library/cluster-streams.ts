@@ -3,13 +3,13 @@
 import { consumerOf, isCatchingUp } from '../actors/machines/index.ts';
 import type { ActorDefinition } from '../actors/resources/index.ts';
 import { checkPattern } from '../messaging/checks.ts';
-import { decode, encode } from '../messaging/envelope.ts';
+import { encode } from '../messaging/envelope.ts';
 import { checkStreamName, type JetStream, subjectsOverlap } from '../messaging/jetstream.ts';
+import { publishToStream } from '../messaging/nats/stream-publish.ts';
 import type { Bus, Clock } from '../messaging/ports.ts';
-import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { TroupeError } from '../schemas/errors.ts';
 import { atLeast, checkArgument, fields, mapOf, ofType } from '../schemas/options.ts';
 
-const REQUEST_MS = 5_000;
 const POLL_MS = 50;
 
 interface StreamsOptions {
@@ -70,7 +70,10 @@ export class ClusterStreams {
 
   /**
    * Resolves when a stream has stored the message. A string or bytes are published as they are, and any other value as
-   * JSON. Errors: `NOT_FOUND` if no stream has the subject.
+   * JSON. While the stream elects a leader, it retries for 12 seconds.
+   *
+   * Errors: `NOT_FOUND` if no stream has the subject; `UNAVAILABLE` if the stream has no leader; `TIMEOUT` if the
+   * message may have been stored. With a `Nats-Msg-Id` header, a timeout in a NATS cluster is retried too.
    */
   async publish(
     subject: string,
@@ -78,21 +81,9 @@ export class ClusterStreams {
     options: { readonly headers?: Readonly<Record<string, string>> } = {},
   ): Promise<{ readonly stream: string; readonly sequence: number }> {
     checkArgument(fields({ headers: mapOf(ofType('string')) }), options, 'options');
-    const { bus } = this.#options;
     const body =
       typeof data === 'string' ? Buffer.from(data) : ArrayBuffer.isView(data) ? bytesOf(data) : encode(data);
-    const reply = await bus.request(subject, body, { ...options, timeoutMs: REQUEST_MS }).catch((cause) => {
-      if (!hasCode(cause, 'UNAVAILABLE') || bus.status !== 'connected') throw cause;
-      throw new TroupeError('NOT_FOUND', `no stream stores the subject ${subject}`, { cause });
-    });
-    const ack = decode(reply.data) as
-      | { stream: string; seq?: number; error?: { description?: string } }
-      | undefined;
-    if (ack?.seq && !ack.error) return { stream: ack.stream, sequence: ack.seq };
-    throw new TroupeError(
-      'CONFLICT',
-      `${subject}: ${ack?.error?.description ?? 'no stream has stored the message'}`,
-    );
+    return publishToStream(this.#options, { subject, data: body, headers: options.headers });
   }
 
   /** Resolves when the cluster's kinds have acknowledged every message. Errors: `TIMEOUT`, by default after 30 s. */

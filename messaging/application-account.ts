@@ -28,7 +28,8 @@ export async function importsApplicationApi(bus: Pick<Bus, 'request'>, timeoutMs
     bus.request(`${api}.INFO`, new Uint8Array(), { timeoutMs }).then(
       () => true,
       (error) => {
-        if (hasCode(error, 'UNAVAILABLE', 'FORBIDDEN')) return false;
+        if (hasCode(error, 'FORBIDDEN') || (hasCode(error, 'UNAVAILABLE') && error.details.noResponders))
+          return false;
         throw error;
       },
     );

@@ -97,6 +97,10 @@ export interface ManageRequest {
 export interface JetStream extends Consumers {
   /** The prefixes of this connection's inbox and of its JetStream API. A stream on them would store Troupe's data. */
   readonly ownPrefixes: readonly string[];
+  /** True if streams may elect leaders. The subjects of a stream without a leader have no responders. */
+  readonly hasElections?: boolean;
+  /** Whether a stream stores the subject, with or without a leader. Errors: `FORBIDDEN`, `UNAVAILABLE`, `TIMEOUT`. */
+  storesSubject?(subject: string): Promise<boolean>;
   /** The host sets this to the value of `--nats-account`. */
   applicationAccount?: string;
   /** Errors: `SETUP` if `applicationAccount` is set, and its API is not imported. */

@@ -189,7 +189,7 @@ export async function refuseRunningHosts({ bus, cluster }: StoreAccess): Promise
   try {
     await bus.request(`$SRV.PING.troupe-${cluster}`, new Uint8Array(0), { timeoutMs: PING_MS });
   } catch (error) {
-    if (hasCode(error, 'UNAVAILABLE')) return;
+    if (hasCode(error, 'UNAVAILABLE') && error.details.noResponders) return;
     // A subscriber that does not reply may be a paused host.
     if (!hasCode(error, 'TIMEOUT')) throw error;
   }

@@ -40,6 +40,8 @@ export function storeOf(current: () => Accounts): Store {
   const streams = () => jetStreamOf(current().application.store);
   const jetStream: JetStream = {
     ownPrefixes: streams().ownPrefixes,
+    hasElections: streams().hasElections,
+    storesSubject: (subject) => streams().storesSubject!(subject),
     open: (options) => streams().open(options).catch(namingGrant('streams', options.stream)),
     position: (...args) => streams().position(...args),
     fetch: (...args) => streams().fetch(...args),

@@ -21,3 +21,8 @@ export function keepsUp({ current, offline, lag = 0, active = 0 }: Follower): bo
 export function completeReplicas({ leader, replicas = [] }: ClusterInfo = {}): number {
   return leader ? 1 + replicas.filter(({ current, offline }) => current && !offline).length : 0;
 }
+
+/** False on a standalone server, which reports no cluster name. */
+export function isLeaderless(cluster: ClusterInfo | undefined): boolean {
+  return Boolean(cluster?.name) && !cluster?.leader;
+}

@@ -15,6 +15,7 @@ export const JS_ERROR = {
   consumerNotFound: 10014,
   wrongLastSequence: 10071,
   wrongLastSequenceConstant: 10164,
+  duplicateInProgress: 10158,
   batchesDisabled: 10174,
   batchIncomplete: 10176,
   batchTooLarge: 10199,

@@ -39,6 +39,8 @@ import { CLUSTER_REPLICAS, type StreamConfig, type StreamInfo } from './stream-a
 import { fromWire } from './wire.ts';
 
 const REQUEST_MS = 5_000;
+/** Nobody answers a lookup while the servers elect their meta leader. */
+const LOOKUP_MS = 1_000;
 /** How long after its expiry a pull request may still be answered. */
 const PULL_MARGIN_MS = 2_000;
 const MAX_LIMITED_CONSUMERS = 1_024;
@@ -64,9 +66,25 @@ export class NatsJetStream implements JetStream {
    * one above `max_ack_pending` would end only when it expires.
    */
   readonly #maxBatch = new Map<string, number>();
+  /** A connection knows nothing about its server while it reconnects. */
+  #hadElections: boolean;
 
   constructor(link: Link) {
     this.#link = link;
+    this.#hadElections = link.mayBeReplicated;
+  }
+
+  get hasElections(): boolean {
+    this.#hadElections ||= this.#link.mayBeReplicated;
+    return this.#hadElections;
+  }
+
+  async storesSubject(subject: string): Promise<boolean> {
+    const reply = await this.#link.request('$JS.API.STREAM.NAMES', encode({ subject }), undefined, LOOKUP_MS);
+    const { streams, error } = decode(reply.data) as { streams?: string[] | null; error?: ApiError };
+    if (error && error.err_code !== JS_ERROR.notEnabledForAccount)
+      throw new TroupeError('UNAVAILABLE', `${subject}: ${error.description}`);
+    return Boolean(streams?.length);
   }
 
   get ownPrefixes(): readonly string[] {

@@ -6,6 +6,7 @@ import { checkSubject } from '../../../messaging/checks.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
 import { subjectMatches } from '../../../messaging/memory/subject-tree.ts';
+import { isLeaderless } from '../../../messaging/nats/followers.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';
 import { parseMailboxSubject } from '../../../messaging/subjects.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
@@ -69,8 +70,8 @@ async function streamFitness(
   if (wanted !== undefined) checkPublish(grant, String(wanted));
   const routed = grant.serviceAccount ? String(subject).replace('$JS.API', APPLICATION_API) : String(subject);
   const { data } = await world.bus.request(routed, new Uint8Array(), { timeoutMs });
-  const { error, config } = decode(data) as StreamFitness;
-  if (!config || wanted === undefined) return { head: {}, data: encode({ error }) };
+  const { error, config, cluster } = decode(data) as StreamFitness;
+  if (!config || wanted === undefined || isLeaderless(cluster)) return { head: {}, data: encode({ error }) };
   const isCaptured = config.subjects?.some((pattern) => subjectMatches(pattern, String(wanted)));
   const shown = isCaptured ? { subjects: [wanted], no_ack: config.no_ack, max_bytes: config.max_bytes } : {};
   return { head: {}, data: encode({ config: shown }) };

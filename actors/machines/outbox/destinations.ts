@@ -2,6 +2,7 @@
 import { decode, decodeReply, encode } from '../../../messaging/envelope.ts';
 import { fromToken, idOfKey } from '../../../messaging/identity.ts';
 import { subjectMatches } from '../../../messaging/memory/subject-tree.ts';
+import { isLeaderless } from '../../../messaging/nats/followers.ts';
 import { type ApiError, JS_ERROR } from '../../../messaging/nats/jetstream-errors.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
@@ -15,6 +16,7 @@ type Request = (subject: string, data?: Uint8Array) => Promise<Message>;
 /** The part of a stream's info that decides whether it can take a message. */
 export interface StreamFitness {
   readonly error?: ApiError;
+  readonly cluster?: { readonly name?: string; readonly leader?: string };
   readonly config?: {
     readonly subjects?: readonly string[];
     readonly no_ack?: boolean;
@@ -52,10 +54,11 @@ export async function unfitStream(
   dataBytes: number,
 ): Promise<TroupeError | undefined> {
   const reply = await request(`$JS.API.STREAM.INFO.${stream}`, encode({ subjects_filter: subject }));
-  const { error, config } = decode(reply.data) as StreamFitness;
+  const { error, config, cluster } = decode(reply.data) as StreamFitness;
   if (NO_STREAM.includes(error?.err_code))
     return new TroupeError('NOT_FOUND', `stream "${stream}" not found`);
-  if (!config) return undefined;
+  // Without a leader, a subject that the server maps to one of the stream's fails too.
+  if (!config || isLeaderless(cluster)) return undefined;
   const { subjects = [], no_ack: isSilent, max_bytes: maxBytes = -1 } = config;
   if (!subjects.some((pattern) => subjectMatches(pattern, subject)))
     return new TroupeError('NOT_FOUND', `stream "${stream}" does not capture the subject "${subject}"`);
