@@ -354,6 +354,11 @@ export interface Durability {
   readonly warnings: readonly string[];
   /** By warning, what an operator can do about it. */
   readonly cures?: Readonly<Record<string, string>>;
+  /**
+   * The warnings that NATS also has when it works as intended: the risks of a store without replicas, and settings that
+   * this user cannot read.
+   */
+  readonly notices?: Readonly<Record<string, 'unreplicated' | 'unverified'>>;
 }
 
 export interface Store {

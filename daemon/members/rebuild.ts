@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ServerState } from '../../messaging/nats/admin.ts';
-import { compareVersions } from '../../messaging/nats/features.ts';
+import { compareVersions, supports } from '../../messaging/nats/features.ts';
 import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import { syncPath } from '../../messaging/nats-server/durable-file.ts';
 import { serverPaths, writePrivate } from '../nats-server/index.ts';
@@ -22,8 +22,6 @@ import { isServer, metaLeader } from './replication.ts';
 import { checkSource, type SourceRequest } from './source-check.ts';
 import { readStoppedReplicas } from './stopped-replica.ts';
 
-/** From this version, the votes of empty logs elect a leader only if every server votes for it. */
-const COUNTS_EMPTY_VOTES = '2.12.0';
 /** Each server takes a snapshot of the meta group once a minute. */
 export const META_REPLAY = { safeFrom: '2.12.3', snapshotMs: 70_000 };
 const TERM_AND_VOTE = 'tav.idx';
@@ -93,7 +91,7 @@ export async function startRebuild(
   if (holders.length < replicas - 1) {
     // The member that does not respond may be waiting for a rebuild too.
     const isSafe =
-      holders.every(({ version }) => compareVersions(version, COUNTS_EMPTY_VOTES) >= 0) &&
+      holders.every(({ version }) => supports(version, 'emptyVotes')) &&
       holders.some(({ state }) => state && state.last_seq >= reached) &&
       hasLogs;
     if (!isSafe) return 'another member that has a replica does not respond, and may have newer writes';

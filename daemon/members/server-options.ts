@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { compareVersions } from '../../messaging/nats/features.ts';
+import { supports } from '../../messaging/nats/features.ts';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { freePort, isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -15,7 +15,6 @@ import {
 } from '../nats-server/index.ts';
 import { type ClusterMember, type Membership, ownEntry } from './list.ts';
 
-const OLDEST_REPLICATING = '2.11.0';
 export const CLIENT_PORT = 4222;
 export const ROUTE_PORT = 6222;
 
@@ -25,7 +24,7 @@ const routeKeyPath = (nats: string): string => join(nats, 'route.key');
 export async function checkCanReplicate(): Promise<void> {
   const program = findServer(process.env);
   const version = await natsServerVersion(program);
-  if (compareVersions(version, OLDEST_REPLICATING) >= 0) return;
+  if (supports(version, 'safeReplicas')) return;
   throw new TroupeError(
     'SETUP',
     `${program} is nats-server ${version}, which can lose replicated writes: members need 2.11 or later. ` +

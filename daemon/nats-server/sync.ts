@@ -1,7 +1,7 @@
 // Decides whether a private nats-server syncs each write when the user has not chosen. A new cluster does if the server
 // can, and an existing cluster keeps its setting.
 import { existsSync, readFileSync } from 'node:fs';
-import { compareVersions } from '../../messaging/nats/features.ts';
+import { supports } from '../../messaging/nats/features.ts';
 import { installedVersion } from '../../messaging/nats-server/binary.ts';
 import { SYNC_ALWAYS_SETTING, serverPaths } from '../../messaging/nats-server/configuration.ts';
 
@@ -10,7 +10,7 @@ import { SYNC_ALWAYS_SETTING, serverPaths } from '../../messaging/nats-server/co
  */
 export async function canSyncAlways(environment: NodeJS.ProcessEnv = process.env): Promise<boolean> {
   const version = await installedVersion(environment);
-  return version === undefined || compareVersions(version, '2.10.0') >= 0;
+  return version === undefined || supports(version, 'syncAlways');
 }
 
 /** For a server without a cluster plan, whose last configuration is the only record of the setting. */

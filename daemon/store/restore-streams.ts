@@ -3,7 +3,7 @@
 // Troupe does not run, so there a stream that has had messages is never deleted.
 import { type Account, subjectsOverlap } from '../../messaging/jetstream.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
-import { compareVersions } from '../../messaging/nats/features.ts';
+import { supports } from '../../messaging/nats/features.ts';
 import { completeReplicas } from '../../messaging/nats/followers.ts';
 import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
 import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
@@ -37,9 +37,6 @@ const ELECTION = { delayMs: 250, withinMs: 30_000 };
 const ASSIGNMENT = { delayMs: 100, withinMs: 5_000 };
 /** Replicas copy a stream at this speed or faster. */
 const CATCH_UP_BYTES_PER_MS = 1_000;
-const RESETS_CONSUMERS = '2.14.0';
-/** Older servers cannot read the snapshots of this version. */
-const NEW_SNAPSHOTS = '2.15.0';
 
 interface Accounts {
   admin(account: Account): Promise<NatsAdmin>;
@@ -133,7 +130,7 @@ function overlapWith({ account, config }: SavedStream, kept: readonly StoredStre
 }
 
 function checkCanRead({ connectedServer: { version } }: NatsAdmin, { serverVersion }: SavedStream): void {
-  if (compareVersions(serverVersion, NEW_SNAPSHOTS) >= 0 && compareVersions(version, NEW_SNAPSHOTS) < 0)
+  if (supports(serverVersion, 'snapshotsV2') && !supports(version, 'snapshotsV2'))
     throw new TroupeError('UNSUPPORTED', `nats-server ${version} cannot read a snapshot of ${serverVersion}`);
 }
 
@@ -310,7 +307,7 @@ async function ensureConsumer(
   const isFromStart = saved.deliver_policy === 'all';
   // A work queue has only unacknowledged messages, and allows no other deliver policy.
   const isInPlace = isFromStart && (ackFloor === 0 || stream.config.retention === 'workqueue');
-  if (isInPlace || (isFromStart && compareVersions(version, RESETS_CONSUMERS) >= 0)) {
+  if (isInPlace || (isFromStart && supports(version, 'consumerReset'))) {
     await admin.saveConsumer(stream.name, { name, config });
     if (!isInPlace) await admin.resetConsumer(stream.name, name, ackFloor + 1);
     return;

@@ -16,11 +16,12 @@ import { VirtualTime } from '../virtual-time.ts';
 import { App } from './app.ts';
 import { AppClient } from './app-client.ts';
 import { type Connection, connect } from './connection.ts';
+import { DurabilityMonitor } from './durability-monitor.ts';
 import { FoldedLog } from './folded-log.ts';
 import { isDurable, type ServeOptions } from './options.ts';
 import type { ReplicaOptions } from './replica.ts';
 import { SkippingClock } from './skipping-clock.ts';
-import { healthOf, metricsOf, type Tier } from './tier.ts';
+import { healthOf, metricsOf, type Tier, withWarnings } from './tier.ts';
 
 export type StartTier = (options: ReplicaOptions) => Promise<Tier>;
 
@@ -29,6 +30,7 @@ export interface Slot {
   newest?: {
     readonly connection: Connection;
     readonly tier: Tier;
+    readonly durability: DurabilityMonitor | undefined;
     /** Leaves the signals to a successor. */
     retire(): void;
     close(): Promise<void>;
@@ -78,6 +80,12 @@ function surroundingsOf({ time: mode, seed, logger }: ServeOptions) {
   return { skipping, time, log, inTime, ports: { clock, random, trace: log.with({}) } };
 }
 
+/** Only the user's own servers are checked. The timer must not keep a process alive. */
+function monitorOf({ nats }: ServeOptions, ports: World): DurabilityMonitor | undefined {
+  if (nats === undefined) return undefined;
+  return new DurabilityMonitor({ ...ports, clock: systemClock({ background: true }) });
+}
+
 function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const { kinds, replicas } = options;
   const { skipping, time, log, inTime, connection, cluster, tracing, tier } = started;
@@ -113,19 +121,21 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
     );
   };
   const ignoreSignals = isDurable(options) ? onTermination(terminate) : undefined;
+  const durability = monitorOf(options, ports);
   const retire = () => {
+    durability?.stop();
     ignoreSignals?.();
     void projections.close();
     log.close();
   };
-  const own = { connection, tier, retire, close };
+  const own = { connection, tier, durability, retire, close };
   slot.newest = own;
   const current = () => slot.newest?.tier ?? tier;
   const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
   const records = { source: () => current().source, opened: () => current().opened() };
   const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
   const probes = {
-    health: () => inTime(check()),
+    health: () => inTime(withWarnings(check(), slot.newest?.durability)),
     metrics: () => inTime(metricsOf([current(), projections], check())),
   };
   const { namespace } = connection;

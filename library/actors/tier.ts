@@ -4,6 +4,7 @@ import type { World } from '../../messaging/ports.ts';
 import { render } from '../../messaging/telemetry/exposition.ts';
 import { type Family, single } from '../../messaging/telemetry/metrics.ts';
 import type { RecordSource } from '../http/records.ts';
+import type { DurabilityMonitor } from './durability-monitor.ts';
 
 const CONFIRM_MS = 2_000;
 
@@ -29,6 +30,8 @@ export interface Health {
   readonly ready: boolean;
   /** Why it is not ready. */
   readonly reason?: string;
+  /** Faults of NATS that put writes at risk, as `troupe doctor` words them. Absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: boolean): Promise<Health> {
@@ -43,6 +46,14 @@ export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: bo
   );
   if (await succeedsWithin(clock, CONFIRM_MS, confirmed)) return confirmed;
   return notReady(`NATS did not answer within ${CONFIRM_MS / 1_000} s`);
+}
+
+export async function withWarnings(
+  check: Promise<Health>,
+  monitor: DurabilityMonitor | undefined,
+): Promise<Health> {
+  const [health, warnings = []] = await Promise.all([check, monitor?.warnings()]);
+  return warnings.length > 0 ? { ...health, warnings } : health;
 }
 
 export async function metricsOf(

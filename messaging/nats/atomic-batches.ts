@@ -9,7 +9,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Headers } from '../ports.ts';
 import { type BatchSender, type KeyedWrite, WriteBatcher } from '../write-batcher.ts';
 import { sendNow } from './dial.ts';
-import { compareVersions } from './features.ts';
+import { supports } from './features.ts';
 import { JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { secretToken } from './secret-token.ts';
@@ -18,8 +18,6 @@ import { usageOf } from './usage.ts';
 import { toWire } from './wire.ts';
 import { parseAcknowledgement, unacknowledged } from './write-outcome.ts';
 
-/** Batches exist from 2.12 on, but this is the first version that is known not to sync each of their messages. */
-export const SYNCS_ONCE = '2.15.1';
 /** A batch costs the server four syncs and a temporary store, which on ext4 take as long as about 12 single writes. */
 const MIN_WRITES = 12;
 /** This many single writes in flight are a burst. */
@@ -149,7 +147,7 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
     const { link, api, stream, syncAlways } = this.#input;
     const { server_id: server, jetstream: isLocal } = link.connection.info ?? {};
     this.#disable();
-    if (!isLocal || link.mayBeReplicated || compareVersions(link.serverVersion, SYNCS_ONCE) < 0) return;
+    if (!isLocal || link.mayBeReplicated || !supports(link.serverVersion, 'sharedSyncs')) return;
     try {
       if (!(syncAlways ?? (await this.#wasBurstSynced(revision)))) return;
       const info = await api.info(stream);

@@ -19,11 +19,13 @@ export interface DurabilityInput {
   readonly lost: readonly string[];
 }
 
+type Notice = NonNullable<Durability['notices']>[string];
+
 /** The default sync interval of nats-server. */
 const DEFAULT_SYNC_MS = 120_000;
 
 const ADD_REPLICAS = 'nats stream edit KV_troupe_<cluster> --replicas 3';
-const ADD_MEMBERS = 'add two members: troupe member invite';
+const ADD_MEMBERS = 'run three NATS servers, or add two members: troupe member invite';
 const SYNC_ALWAYS =
   'with nats-server 2.10 or newer, restart with troupe up --sync-always, or set sync_interval: always in your server';
 
@@ -44,17 +46,25 @@ export function durabilityOf(input: DurabilityInput): Durability {
   const lagging = unavailable.map(
     (name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
   );
-  const found: [warnings: readonly string[], cure: string][] = [
+  const outdated = versionsOf(servers).flatMap((version) => versionWarnings(version, isClustered));
+  const ifAlone = isClustered ? undefined : 'unreplicated';
+  const ifOneReplica = replicas > 1 ? undefined : 'unreplicated';
+  const found: [warnings: readonly string[], cure: string, notice?: Notice][] = [
     [mixedWarnings(servers), 'upgrade the older servers, one at a time'],
-    [versionsOf(servers).flatMap(versionWarnings), 'install a newer nats-server'],
+    [outdated, 'install a newer nats-server', ifAlone],
     [missing, 'troupe up, or restore the bucket before a host is started'],
-    [replicaWarnings(buckets, replicas, isClustered), isClustered ? ADD_REPLICAS : ADD_MEMBERS],
+    [replicaWarnings(buckets, replicas, isClustered), isClustered ? ADD_REPLICAS : ADD_MEMBERS, ifOneReplica],
     [lagging, 'restart that server, or check its log'],
-    [syncWarnings(servers), SYNC_ALWAYS],
+    [lateSyncWarnings(servers), SYNC_ALWAYS, ifAlone],
+    [unknownSyncWarnings(servers), SYNC_ALWAYS, 'unverified'],
     [systemWarnings(input.system), 'troupe up with the right TROUPE_SYSTEM_USER and TROUPE_SYSTEM_PASSWORD'],
   ];
   const cures = Object.fromEntries(found.flatMap(([texts, cure]) => texts.map((text) => [text, cure])));
-  return { servers, buckets, replicas, away: unavailable, syncAlways, warnings: Object.keys(cures), cures };
+  const notices = Object.fromEntries(
+    found.flatMap(([texts, , notice]) => (notice ? texts.map((text) => [text, notice]) : [])),
+  );
+  const warnings = Object.keys(cures);
+  return { servers, buckets, replicas, away: unavailable, syncAlways, warnings, cures, notices };
 }
 
 function systemWarnings(system: SystemUser): string[] {
@@ -84,6 +94,7 @@ function mixedWarnings(servers: readonly StoreServerInfo[]): string[] {
 }
 
 function replicaWarnings(buckets: readonly BucketInfo[], replicas: number, isClustered: boolean): string[] {
+  if (buckets.length === 0) return [];
   if (replicas > 1) {
     const fewer = buckets.filter((bucket) => bucket.replicas < replicas);
     return fewer.map(({ name }) => `Bucket "${name}" has fewer replicas than the other buckets.`);
@@ -92,22 +103,21 @@ function replicaWarnings(buckets: readonly BucketInfo[], replicas: number, isClu
   return [isClustered ? `${text} More servers are available: increase the streams' replicas.` : text];
 }
 
-function syncWarnings(servers: readonly StoreServerInfo[]): string[] {
+function lateSyncWarnings(servers: readonly StoreServerInfo[]): string[] {
   const periodic = servers.filter(({ syncAlways }) => syncAlways === false);
+  if (periodic.length === 0) return [];
+  const subject = periodic.length === servers.length ? 'Writes' : `On ${quotedNames(periodic)} writes`;
+  const text = `${subject} reach the disk up to ${longestSync(periodic)} late: a power cut loses them.`;
+  const old = versionsOf(periodic).find((version) => !featuresOf(version).syncAlways);
+  return [old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`];
+}
+
+function unknownSyncWarnings(servers: readonly StoreServerInfo[]): string[] {
   const unknown = servers.filter(({ syncAlways }) => syncAlways === undefined);
-  const warnings: string[] = [];
-  if (periodic.length > 0) {
-    const subject = periodic.length === servers.length ? 'Writes' : `On ${quotedNames(periodic)} writes`;
-    const text = `${subject} reach the disk up to ${longestSync(periodic)} late: a power cut loses them.`;
-    const old = versionsOf(periodic).find((version) => !featuresOf(version).syncAlways);
-    warnings.push(old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`);
-  }
-  if (unknown.length > 0) {
-    const subject =
-      unknown.length === servers.length ? 'The server does' : `NATS server ${quotedNames(unknown)} does`;
-    warnings.push(`${subject} not report whether it syncs each write: set sync_interval: always.`);
-  }
-  return warnings;
+  if (unknown.length === 0) return [];
+  const subject =
+    unknown.length === servers.length ? 'The server does' : `NATS server ${quotedNames(unknown)} does`;
+  return [`${subject} not report whether it syncs each write: set sync_interval: always.`];
 }
 
 function quotedNames(servers: readonly StoreServerInfo[]): string {

@@ -1,13 +1,12 @@
-// Keeps writes within the account's quota on servers before 2.10.14. They store a write that exceeds it and then
+// Keeps writes within the account's quota on servers before 2.10.11. They store a write that exceeds it and then
 // remove it, so a watcher can see a rejected write. Before 2.9.16 they also lose track of the key's current value.
 import { storeFull } from '../buckets.ts';
-import { compareVersions } from './features.ts';
+import { supports } from './features.ts';
 import type { Link } from './link.ts';
 import type { AccountInfo, StreamApi, StreamConfig } from './stream-api.ts';
 import { freeInAccount } from './usage.ts';
 import { RAISE_QUOTA } from './write-outcome.ts';
 
-const CHECKS_BEFORE_STORING = '2.10.14';
 /** An account without a quota is queried again after this time. */
 const RECHECK_MS = 10_000;
 
@@ -35,7 +34,7 @@ export class QuotaGuard {
   appliesTo({ storage }: StreamConfig): boolean {
     const { clock, serverVersion } = this.#link;
     if (storage !== 'file' || clock.monotonic() < this.#unlimitedUntil) return false;
-    if (compareVersions(serverVersion, CHECKS_BEFORE_STORING) < 0) return true;
+    if (!supports(serverVersion, 'earlyQuotaCheck')) return true;
     this.#unlimitedUntil = clock.monotonic() + RECHECK_MS;
     return false;
   }

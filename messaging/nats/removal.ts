@@ -8,8 +8,7 @@ import { groupBy } from '../../schemas/group-by.ts';
 import { MIN_PURGED, ROUNDING_MS } from '../buckets.ts';
 import { inParallel } from '../parallel.ts';
 import type { Bucket, Entry, ObsoleteRevision } from '../ports.ts';
-import { SYNCS_ONCE } from './atomic-batches.ts';
-import { compareVersions } from './features.ts';
+import { supports } from './features.ts';
 import { type EntryHeader, type HeaderSource, readHeaders } from './header-reader.ts';
 import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
@@ -261,9 +260,7 @@ const refusedPurges = new WeakSet<Link>();
  * deletions cannot keep up with them.
  */
 export function arePurgesCheap(link: Link): boolean {
-  return (
-    !link.mayBeReplicated && compareVersions(link.serverVersion, SYNCS_ONCE) >= 0 && !refusedPurges.has(link)
-  );
+  return !link.mayBeReplicated && supports(link.serverVersion, 'sharedSyncs') && !refusedPurges.has(link);
 }
 
 /** No window has a key twice, because a server handles requests concurrently. */

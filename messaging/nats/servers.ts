@@ -6,17 +6,25 @@ import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { StoreServerInfo } from '../ports.ts';
 import { connect } from './dial.ts';
-import { featuresOf } from './features.ts';
+import { featuresOf, supports } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
-import { asSystem, authOptions, type NatsOptions } from './options.ts';
+import { addressesOf, asSystem, authOptions, type NatsOptions } from './options.ts';
 import { knownServerAddresses, requestFromAll } from './scatter-gather.ts';
+import { isWebSocketUrl } from './websocket.ts';
 
 /** Every server replies to this, but only for a user of the system account. */
 const JSZ_SUBJECT = '$SYS.REQ.SERVER.PING.JSZ';
 /** A server that does not respond within this time is omitted. */
 const QUERY_TIMEOUT_MS = 1_000;
 const NANOS_PER_MS = 1_000_000;
+const REUSE_MS = 600_000;
+
+/**
+ * The last probe that found one safe version, by the INFO message that the connection had. A version changes only with
+ * a restart, which a server that advertises its peers announces with a new INFO.
+ */
+const probed = new WeakMap<object, { readonly untilMs: number; readonly servers: StoreServerInfo[] }>();
 
 /**
  * The state of the system account user. `taken`: accepted; `missing`: none is configured; `away`: no server is
@@ -30,9 +38,14 @@ export interface ServerReport {
   readonly system: SystemUser;
 }
 
-export async function queryServers(link: Link, options: NatsOptions): Promise<ServerReport> {
+/** Without `probesPeers` and a system user, it reports only the connected server. */
+export async function queryServers(
+  link: Link,
+  options: NatsOptions,
+  probesPeers: boolean,
+): Promise<ServerReport> {
   const { system, found } = await queryAsSystemUser(options);
-  const reported = found.length > 0 ? found : await probeServers(link, options);
+  const reported = found.length > 0 ? found : await probeServers(link, options, probesPeers);
   const byName = new Map(reported.map((server) => [server.name, server]));
   const servers = [...byName.values()].sort((left, right) => (left.name < right.name ? -1 : 1));
   return { servers, system };
@@ -102,12 +115,25 @@ function syncsEveryWrite(
 }
 
 /** Reads the INFO message of each configured or advertised server. */
-async function probeServers(link: Link, options: NatsOptions): Promise<StoreServerInfo[]> {
+async function probeServers(
+  link: Link,
+  options: NatsOptions,
+  probesPeers: boolean,
+): Promise<StoreServerInfo[]> {
   const { info } = link.connection;
-  const addresses = link.isClustered && !options.connection ? knownServerAddresses(link, options) : [];
+  const own = parseServerInfo({ server: { name: info?.server_name, ver: info?.version } });
+  if (!info || !own) return [];
+  // The addresses have no scheme, so a probe would bypass a WebSocket and its TLS.
+  if (!probesPeers || !link.isClustered || options.connection || addressesOf(options).some(isWebSocketUrl))
+    return [own];
+  const last = probed.get(info);
+  if (last && link.clock.monotonic() < last.untilMs) return last.servers;
+  const addresses = knownServerAddresses(link, options);
   const others = await Promise.all(addresses.map((address) => probeServer(address, authOptions(options))));
-  const own = { server: { name: info?.server_name, ver: info?.version } };
-  return [parseServerInfo(own), ...others].filter((serverInfo) => serverInfo !== undefined);
+  const servers = [own, ...others].filter((serverInfo) => serverInfo !== undefined);
+  if (supports(own.version, 'safeReplicas') && servers.every(({ version }) => version === own.version))
+    probed.set(info, { untilMs: link.clock.monotonic() + REUSE_MS, servers });
+  return servers;
 }
 
 async function probeServer(server: string, auth: ConnectionOptions): Promise<StoreServerInfo | undefined> {

@@ -106,7 +106,6 @@ export class NatsStore implements Store {
 
   async durability(buckets: readonly string[] = [...this.#opened.keys()]): Promise<Durability> {
     const { connection } = this.#options;
-    const report = queryServers(this.#link, connection);
     const streams = new Map<string, StreamInfo>();
     const lost: string[] = [];
     for (const name of buckets) {
@@ -122,7 +121,8 @@ export class NatsStore implements Store {
     }
     const { syncAlways } = connection;
     const { isClustered } = this.#link;
-    return durabilityOf({ isClustered, ...(await report), syncAlways, streams, lost });
+    const report = await queryServers(this.#link, connection, buckets.length > 0);
+    return durabilityOf({ isClustered, ...report, syncAlways, streams, lost });
   }
 
   /** Ends the watches. The connection stays open, because its owner closes it. */

@@ -12,7 +12,7 @@ import type { Msg } from '@nats-io/transport-node';
 import { filtersOf } from '../buckets.ts';
 import { matchesAny } from '../memory/subject-tree.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
-import { featuresOf } from './features.ts';
+import { supports } from './features.ts';
 import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
 import {
   createEphemeral,
@@ -89,7 +89,7 @@ export class WatchConsumer {
     this.#input = input;
     this.#stopSignal = end;
     const filters = filtersOf(input.options);
-    const canSelect = filters.length === 1 || featuresOf(input.link.serverVersion).metadata;
+    const canSelect = filters.length === 1 || supports(input.link.serverVersion, 'severalFilters');
     this.#subjects = (canSelect ? filters : ['>']).map((filter) => input.prefix + filter);
     this.#consumer = `troupe_${input.link.random.token(16)}`;
   }
@@ -98,7 +98,7 @@ export class WatchConsumer {
     return this.#consumer;
   }
 
-  /** A consumer of nats-server 2.9 has only one filter, so a watch with several receives every key. */
+  /** Before nats-server 2.10.5 the consumer has one filter, so a watch with several receives every key. */
   isWanted(key: string): boolean {
     const { filters } = this.#input.options;
     return !filters || filters.length === this.#subjects.length || matchesAny(filters, key);

@@ -115,6 +115,8 @@ test('replicas and commands work with only the documented permissions', async ()
     expect(await addToEach(second)).toEqual(each(1));
   }
   expect(await addToEach(first)).toEqual(each(2));
+  expect(await first.health()).toStrictEqual({ live: true, ready: true });
+  expect(logged).toContainEqual(expect.stringContaining('one server only'));
   const asClient = { ...nats, user: 'client', inboxPrefix: '_TROUPE.client' };
   await using web = await connectApp({ nats: asClient, kinds: [Counter], logger });
   expect([await web.actor(Counter, 'c1').ask(ADD), (await web.health()).ready]).toEqual([3, true]);
