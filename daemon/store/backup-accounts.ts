@@ -4,14 +4,14 @@ import { dirname } from 'node:path';
 import { APPLICATION_API } from '../../messaging/application-account.ts';
 import type { Account } from '../../messaging/jetstream.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
-import { isNoLeaderError } from '../../messaging/nats/jetstream-errors.ts';
+import { ELECTION_MS, isFailoverError } from '../../messaging/nats/failover.ts';
 import type { NatsOptions } from '../../messaging/nats/options.ts';
 import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { applicationJwt, newUser } from '../../messaging/nats/trust.ts';
 import { retry } from '../../messaging/retry.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { ownerIn } from '../../schemas/jetstream/ownership.ts';
 import { readSigningKey } from '../application-signing.ts';
 import { listStream } from '../members/list-store.ts';
@@ -71,8 +71,7 @@ export class BackupAccounts implements AsyncDisposable {
 
   /** Errors: `FORBIDDEN` if the user may not list streams; `UNAVAILABLE`; `TIMEOUT`. */
   list(): Promise<Listing> {
-    const retryIf = (error: unknown) => hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || isNoLeaderError(error);
-    return retry({ ...ELECTION, clock: this.#store.clock, retryIf }, undefined, () =>
+    return retry({ ...ELECTION, clock: this.#store.clock, retryIf: isFailoverError }, undefined, () =>
       this.#own ? this.#listAll(this.#own) : this.#listUsed(),
     );
   }
@@ -97,23 +96,32 @@ export class BackupAccounts implements AsyncDisposable {
   }
 
   async #listUsed(): Promise<Listing> {
-    const { cluster } = this.#store;
+    const { cluster, clock } = this.#store;
     const streams: ListedStream[] = [];
-    const unsigned = this.#signer ? [] : await this.#importedNames();
-    const excluded = unsigned.map((name) => ({ name, because: NO_KEY }));
+    const excluded: { name: string; because: string }[] = [];
+    // Streams that elect a leader share one wait, so that many offline streams cannot delay a backup for long.
+    let untilMs: number | undefined;
+    const retryIf = (error: unknown) => {
+      if (!isFailoverError(error)) return false;
+      untilMs ??= clock.monotonic() + ELECTION_MS;
+      return clock.monotonic() < untilMs;
+    };
+    const read = <T>(request: () => Promise<T>) => retry({ ...ELECTION, clock, retryIf }, undefined, request);
     for (const account of this.#signer ? ACCOUNTS : (['Cluster'] as const)) {
       const admin = await this.admin(account);
       for (const name of await this.#names(account)) {
         try {
-          const { config } = await admin.info(name);
-          if (await isUsedBy(cluster, admin, config)) streams.push({ account, name, config });
+          const { config } = await read(() => admin.info(name));
+          if (await read(() => isUsedBy(cluster, admin, config))) streams.push({ account, name, config });
           else excluded.push({ name, because: 'they are not declared, and feed no actors' });
         } catch {
           excluded.push({ name, because: 'they could not be read' });
         }
       }
     }
-    return { streams, excluded };
+    // JetStream has just answered, so a failure now means that there is no import.
+    const unsigned = this.#signer ? [] : await this.#importedNames();
+    return { streams, excluded: [...unsigned.map((name) => ({ name, because: NO_KEY })), ...excluded] };
   }
 
   async #names(account: Account): Promise<string[]> {
@@ -166,6 +174,14 @@ async function isUsedBy(
   { name, description }: StreamConfig,
 ): Promise<boolean> {
   if (name === factStreamOf(cluster) || ownerIn(description)?.cluster === cluster) return true;
-  const { consumers } = await admin.consumers(name);
-  return consumers.some(({ config }) => config.durable_name?.startsWith(`troupe_${cluster}_`));
+  return feedsActors(cluster, await admin.consumers(name));
+}
+
+/** JetStream lists a consumer that has no leader as `missing`. */
+export function feedsActors(
+  cluster: string,
+  { consumers, missing }: Awaited<ReturnType<NatsAdmin['consumers']>>,
+): boolean {
+  const names = [...consumers.map(({ config }) => config.durable_name), ...missing];
+  return names.some((name) => name?.startsWith(`troupe_${cluster}_`));
 }

@@ -1,14 +1,13 @@
 // Finds the queues that feed actors, and pauses their consumers during a backup. Each pause has an end, which a running
 // backup keeps moving, so a backup that is killed delays the actors by seconds.
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
-import { compareVersions } from '../../messaging/nats/features.ts';
+import { supports } from '../../messaging/nats/features.ts';
 import type { ConsumerInfo } from '../../messaging/nats/stream-api.ts';
 import { poll } from '../../messaging/retry.ts';
-import type { BackupAccounts, ListedStream } from './backup-accounts.ts';
+import { type BackupAccounts, feedsActors, type ListedStream } from './backup-accounts.ts';
 import { describeStream } from './inventory.ts';
 import { isNatsError, type Transfer } from './saved-stream.ts';
 
-const PAUSES_CONSUMERS = '2.11.0';
 const PAUSE_MS = 10_000;
 const RENEW_MS = 2_000;
 /** The time for the actors to finish the messages that they have received. */
@@ -32,8 +31,13 @@ function unlessFailed<T>(request: Promise<T>): Promise<T | undefined> {
   });
 }
 
-async function consumersOfActors({ cluster, accounts }: QueueBackup, { account, name }: ListedStream) {
-  const listed = await unlessFailed(accounts.admin(account).then((admin) => admin.consumers(name)));
+function listConsumers({ accounts }: QueueBackup, { account, name }: ListedStream) {
+  return unlessFailed(accounts.admin(account).then((admin) => admin.consumers(name)));
+}
+
+async function consumersOfActors(backup: QueueBackup, stream: ListedStream) {
+  const { cluster } = backup;
+  const listed = await listConsumers(backup, stream);
   return (listed?.consumers ?? []).filter((one) => one.name.startsWith(`troupe_${cluster}_`));
 }
 
@@ -44,13 +48,13 @@ export async function queuesOfActors(
   const queues: ListedStream[] = [];
   for (const stream of streams) {
     const isQueue = stream.config !== undefined && stream.config.retention !== 'limits';
-    if (isQueue && (await consumersOfActors(backup, stream)).length > 0) queues.push(stream);
+    const listed = isQueue && (await listConsumers(backup, stream));
+    if (listed && feedsActors(backup.cluster, listed)) queues.push(stream);
   }
   return queues;
 }
 
-const canPause = ({ connectedServer }: NatsAdmin) =>
-  compareVersions(connectedServer.version, PAUSES_CONSUMERS) >= 0;
+const canPause = ({ connectedServer }: NatsAdmin) => supports(connectedServer.version, 'consumerPause');
 
 const progressOf = (consumers: readonly ConsumerInfo[]): string =>
   String(consumers.map((one) => [one.ack_floor.stream_seq, one.delivered.stream_seq - one.num_ack_pending]));
