@@ -1,6 +1,7 @@
 // Runs specs in the worker's own global scope. Jest's usual environment creates a V8 context for each spec file, which
 // cannot share modules or optimized code with the next one, and in which every use of a global is slow. This one
 // restores what Jest and specs change in the global scope, so that the next file does not see it.
+const { resolve } = require('node:path');
 const { ModuleMocker } = require('jest-mock');
 const { cpuMs } = require('./cpu-time.cjs');
 const { keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
@@ -64,6 +65,8 @@ module.exports = class WorkerEnvironment {
     const { env } = process;
     if (env.NODE_EXTRA_CA_CERTS) env.TROUPE_SPEC_CA_CERTS = env.NODE_EXTRA_CA_CERTS;
     delete env.NODE_EXTRA_CA_CERTS;
+    // Specs start servers in other directories.
+    if (env.NATS_SERVER) env.NATS_SERVER = resolve(env.NATS_SERVER);
     if (CPU_BOUND.test(this.#path)) this.#stopSteadyTime = startSteadyTime();
   }
 

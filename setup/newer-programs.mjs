@@ -1,7 +1,8 @@
 // Downloads programs that the system specs need in newer versions than Debian 12 has: kubectl, containerd, and
 // nats-server, whose Debian 12 version can leave a bucket's replicas diverged after a partition. They come from Debian
 // unstable, with the server and keys of the machine's own apt sources. apt uses temporary lists and caches, and the
-// programs are unpacked into node_modules/.cache, so nothing is installed.
+// programs are unpacked into node_modules/.cache, so nothing is installed. nats-server 2.10 comes from Debian 13 in
+// the same way.
 import {
   chmodSync,
   existsSync,
@@ -20,7 +21,6 @@ import { APT_OPTIONS, aptCause } from './decide.mjs';
 import { step } from './progress.mjs';
 import { run } from './run.mjs';
 
-const SUITE = 'sid';
 const TIMEOUT_MS = 90_000;
 const APT = '/etc/apt';
 
@@ -54,19 +54,30 @@ const PROGRAMS = [
  * Ensures that recent enough programs are in `node_modules/.cache`. Resolves to an error message, or to undefined. A
  * program is skipped if its variable, such as NATS_SERVER or KUBECTL, is set.
  */
-export async function ensureNewerPrograms(root) {
-  const cache = join(root, 'node_modules/.cache');
+export function ensureNewerPrograms(root) {
+  return ensure(PROGRAMS, 'sid', join(root, 'node_modules/.cache'));
+}
+
+/** Resolves to the `path` of NATS_SERVER or else of Debian 13's nats-server, and to `why` it is missing, if it is. */
+export async function ensureStableServer(root) {
+  const cache = join(root, 'node_modules/.cache/trixie');
+  const server = { ...PROGRAMS.find(({ name }) => name === 'nats-server'), least: [2, 10] };
+  const why = await ensure([server], 'trixie', cache);
+  return { path: process.env.NATS_SERVER || join(cache, server.name), why };
+}
+
+async function ensure(programs, suite, cache) {
   const missing = [];
-  for (const program of PROGRAMS.filter(({ setting }) => !process.env[setting]))
+  for (const program of programs.filter(({ setting }) => !process.env[setting]))
     if (!(await isNewer(join(cache, program.name), program))) missing.push(program);
   if (missing.length === 0) return undefined;
   const names = missing.map(({ name }) => name).join(' and ');
-  const done = step(`fetching a newer ${names} for the specs of clusters`);
+  const done = step(`fetching ${names} from Debian ${suite}`);
   const directory = mkdtempSync(join(tmpdir(), 'troupe-apt-'));
   try {
     // apt reads its downloads as an unprivileged user.
     chmodSync(directory, 0o755);
-    const problem = await fetchInto(directory, missing);
+    const problem = await fetchInto(directory, missing, suite);
     if (problem === undefined)
       for (const program of missing) copyToCache(join(directory, program.path), cache, program);
     done(problem === undefined ? 'done' : 'failed');
@@ -88,8 +99,8 @@ function copyToCache(fetched, cache, { name, companion }) {
 }
 
 /** Downloads and unpacks the programs in `directory`. Resolves to an error message, or to undefined. */
-async function fetchInto(directory, programs) {
-  const sources = sourcesOf({ files: sourceFiles(), codename: codename(), suite: SUITE });
+async function fetchInto(directory, programs, suite) {
+  const sources = sourcesOf({ files: sourceFiles(), codename: codename(), suite });
   if (sources === '') return `no source in ${APT} names this Debian`;
   writeFileSync(join(directory, 'own.sources'), sources);
   for (const folder of ['lists/partial', 'cache/archives/partial'])
@@ -105,7 +116,7 @@ async function fetchInto(directory, programs) {
   for (const archive of archives) await run('dpkg', ['-x', archive, '.'], runOptions);
   for (const program of programs)
     if (!(await isNewer(join(directory, program.path), program)))
-      return `${program.name} of ${SUITE} does not run here or is older`;
+      return `${program.name} of ${suite} does not run here or is older`;
   return undefined;
 }
 

@@ -28,8 +28,20 @@ const PARTS = {
   unit: /^specs\/(?!machine\/)[^/]+\//,
 };
 
-export const PART_NAMES = Object.keys(PARTS);
+/** This part repeats the specs that depend most on NATS, on another version of nats-server. */
+export const VERSIONS_PART = 'nats-version';
+const NATS_FACING = [
+  'conformance/bus',
+  'conformance/jetstream',
+  'conformance/store',
+  'conformance/store-watch',
+  'system/serve',
+  'exclusive/serve-elections',
+].map((name) => `specs/${name}.spec.ts`);
+
+export const PART_NAMES = [...Object.keys(PARTS), VERSIONS_PART];
 
 export function filesOfPart(name, files) {
-  return files.filter((path) => PART_NAMES.find((one) => PARTS[one].test(path)) === name);
+  if (name === VERSIONS_PART) return files.filter((path) => NATS_FACING.includes(path));
+  return files.filter((path) => Object.keys(PARTS).find((one) => PARTS[one].test(path)) === name);
 }

@@ -3,6 +3,7 @@
 //   the long specs (see long-specs.cjs).
 // - `npm run test:system`: the long specs, the real side of specs/conformance, specs/exclusive one file at a time, and
 //   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
+//   A whole run ends by repeating some specs on another nats-server.
 // - `npm run test:core`: the part of that which selections.json lists.
 // - `npm run test:lts`: the specs of `npm test`, and those of the package. lts.mjs selects the Node.js.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -12,8 +13,8 @@ import { TOOLS } from './build.mjs';
 import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
 import { LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
-import { ensureNewerPrograms } from './newer-programs.mjs';
-import { filesOfPart, PART_NAMES } from './parts.mjs';
+import { ensureNewerPrograms, ensureStableServer } from './newer-programs.mjs';
+import { filesOfPart, PART_NAMES, VERSIONS_PART } from './parts.mjs';
 import { print, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
@@ -84,21 +85,23 @@ export const BUILT_SUITES = {
   'test:system': runSystemSuite,
   'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core')),
   'test:lts': async (root, args) =>
-    runSlowerSpecs(root, args, selection(root, 'lts'), [await quickSpecs(root, args)]),
+    runSlowerSpecs(root, args, selection(root, 'lts'), { earlierRuns: [await quickSpecs(root, args)] }),
 };
 
 function runSystemSuite(root, args) {
   const files = filesUnder(root, 'specs');
   const flag = args.find((word) => word.startsWith(PART_FLAG));
-  if (flag === undefined) return runSlowerSpecs(root, args, files);
+  if (flag === undefined) {
+    const repeated = args.length > 0 || process.env.NATS_SERVER ? [] : filesOfPart(VERSIONS_PART, files);
+    return runSlowerSpecs(root, args, files, { repeated });
+  }
   const name = flag.slice(PART_FLAG.length);
   if (!PART_NAMES.includes(name))
     throw new SetupProblem(`unknown part "${name}"; use one of ${PART_NAMES.join(', ')}`);
-  return runSlowerSpecs(
-    root,
-    args.filter((word) => word !== flag),
-    filesOfPart(name, files),
-  );
+  const jestArgs = args.filter((word) => word !== flag);
+  const selected = filesOfPart(name, files);
+  if (name === VERSIONS_PART) return runSlowerSpecs(root, jestArgs, [], { repeated: selected });
+  return runSlowerSpecs(root, jestArgs, selected);
 }
 
 function quickSpecs(root, args) {
@@ -116,8 +119,11 @@ function selection(root, name) {
   return files;
 }
 
-/** Runs those specs of `files` that `npm test` leaves out, and reports them together with `earlierRuns`. */
-async function runSlowerSpecs(root, args, files, earlierRuns = []) {
+/**
+ * Runs those specs of `files` that `npm test` leaves out, then `repeated` on another nats-server, and reports them
+ * together with `earlierRuns`.
+ */
+async function runSlowerSpecs(root, args, files, { earlierRuns = [], repeated = [] } = {}) {
   const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
   const checks = [];
@@ -153,8 +159,19 @@ async function runSlowerSpecs(root, args, files, earlierRuns = []) {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
   // The long specs use all of the CPU, so beside real clusters they would cause timeouts.
-  await Promise.all([long().then(clusters), kernel()]);
+  if (files.length > 0) await Promise.all([long().then(clusters), kernel()]);
+  if (repeated.length > 0) runs.push(await onOtherServer(root, args, repeated, endsAt));
   return report(checks, runs, args);
+}
+
+/** Runs one file at a time on NATS_SERVER, or else on the nats-server of Debian 13. */
+async function onOtherServer(root, args, files, endsAt) {
+  const { path, why } = await ensureStableServer(root);
+  if (why !== undefined) return { ...part(VERSIONS_PART, false), why };
+  const folders = [...new Set(files.map((file) => file.split('/')[1]))];
+  const options = ['--runInBand', ...files.map((file) => `--testMatch=**/${file}`)];
+  const env = { NATS_SERVER: path, TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
+  return { ...(await jest(root, { folders, options, args, env, endsAt })), name: `specs on ${path}` };
 }
 
 function report(checks, runs, args) {

@@ -33,7 +33,12 @@ jobs:
           - { command: "npm run test:system -- --part=nodes", minutes: 35 }
           - { command: "npm run test:system -- --part=api", minutes: 35 }
           - { command: "npm run test:system -- --part=actors", minutes: 35 }
-    name: ${{ matrix.command }}
+          # Without `nats`, this part runs on Debian 13's nats-server 2.10.
+          - { command: "npm run test:system -- --part=nats-version", minutes: 35 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.11.17 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.12.15 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.14.5 }
+    name: ${{ matrix.command }} ${{ matrix.nats }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.minutes }}
     # The specs need root on Debian 12. containerd's overlayfs cannot use the container's own, so /tmp is a volume.
@@ -53,4 +58,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # Debian does not package these versions, so they are the NATS project's own builds.
+      - if: matrix.nats
+        env:
+          VERSION: v${{ matrix.nats }}
+        run: |
+          name="nats-server-$VERSION-linux-amd64"
+          curl --fail --location --retry 3 --output /tmp/nats.tar.gz \
+            "https://github.com/nats-io/nats-server/releases/download/$VERSION/$name.tar.gz"
+          tar --extract --file /tmp/nats.tar.gz --directory /opt
+          echo "NATS_SERVER=/opt/$name/nats-server" >> "$GITHUB_ENV"
       - run: ${{ matrix.command }}

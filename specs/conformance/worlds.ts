@@ -24,7 +24,8 @@ export interface ConformanceWorld {
 export const WORLDS: readonly (readonly [string, () => Promise<ConformanceWorld>])[] = selectSides([
   ['memory', openMemory],
   ['nats', () => openNats()],
-  ['newer nats', () => openNats(newerServer)],
+  // NATS_SERVER selects both servers.
+  ...(process.env.NATS_SERVER ? [] : [['newer nats', () => openNats(newerServer)] as const]),
 ]);
 
 /** Three servers, on which streams and their consumers are replicated. */

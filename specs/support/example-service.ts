@@ -53,7 +53,7 @@ export async function installExample(folder: string, others: string[] = []) {
   }
 
   const nats = await start(
-    process.env.NATS_SERVER ?? 'nats-server',
+    process.env.NATS_SERVER || 'nats-server',
     ['-js', '-sd', 'store', '-a', '127.0.0.1', '-p', '-1'],
     /client connections on (\S+)\s.*Server is ready/s,
     { PATH: `${process.env.PATH}:/usr/sbin` },

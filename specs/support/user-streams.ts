@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect, credsAuthenticator, RequestError } from '@nats-io/transport-node';
 import { readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import type { Account } from '../../messaging/jetstream.ts';
+import { featuresOf } from '../../messaging/nats/features.ts';
 import {
   applicationJwt,
   applicationSigner,
@@ -66,10 +67,11 @@ export async function createUserStreams(directory: string, url: string): Promise
       await user.fill(name);
       return config;
     };
-    await filled(
-      'log',
-      user.nats.info!.version.startsWith('2.9.') ? {} : { allow_atomic: true, compression: 's2' },
-    );
+    const { atomicBatch, metadata } = featuresOf(user.nats.info!.version);
+    await filled('log', {
+      ...(atomicBatch && { allow_atomic: true }),
+      ...(metadata && { compression: 's2' }),
+    });
     await user.api('STREAM.MSG.DELETE.log', { seq: 5 });
     await user.addConsumer('log', 'reader');
     if (account === 'Cluster') continue;

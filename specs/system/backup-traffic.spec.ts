@@ -14,6 +14,8 @@ import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { loadSnapshot } from '../../daemon/store/snapshot.ts';
 import { takeBackup } from '../../daemon/store/take-backup.ts';
 import { defineKind, publish, serve } from '../../library/actors/index.ts';
+import { supports } from '../../messaging/nats/features.ts';
+import { installedVersion } from '../../messaging/nats-server/binary.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
 import { eventually } from '../support/members/bare-members.ts';
@@ -90,7 +92,8 @@ const sorted = (items: number[]) => items.toSorted((a, b) => a - b);
 describe.each([
   ['installed', process.env],
   ['newer', newerServer],
-])('on the %s server', (version, environment) => {
+])('on the %s server', (_, environment) => {
+  const canPause = async () => supports((await installedVersion(environment))!, 'consumerPause');
   async function start(directory = newPath()) {
     const store = { directory, cluster, clock, environment };
     const server = await startNatsServer({ ...store, cluster: undefined, trust: { cluster, members: [] } });
@@ -199,7 +202,7 @@ describe.each([
     async (retention) => {
       const shape = { output: { retention } };
       const backup = await backUp(shape);
-      if (version === 'installed' && warnings.length > 0)
+      if (!(await canPause()) && warnings.length > 0)
         return expect(warnings).toEqual([expect.stringMatching(/"OUT".*nats-server 2\.11/)]);
       await using site = await restore(backup);
       const { sunk } = await finish(site, shape);
@@ -219,9 +222,9 @@ describe.each([
     const isPaused = async () => (await client.consumers.info('JOBS', 'troupe_dev_jobs')).paused === true;
     {
       await using pause = await pauseActors(backup, queues);
-      expect([await isPaused(), await pause.breaches()]).toEqual([version === 'newer', []]);
+      expect([await isPaused(), await pause.breaches()]).toEqual([await canPause(), []]);
       await message!.ackAck();
-      const reason = version === 'newer' ? 'did not pause in time' : 'nats-server 2.11';
+      const reason = (await canPause()) ? 'did not pause in time' : 'nats-server 2.11';
       await eventually('the warning', async () => (await pause.breaches()).join().includes(reason));
     }
     expect(await isPaused()).toBe(false);

@@ -139,7 +139,8 @@ test('a simulated cluster runs without root and without /proc', async () => {
   // The checkout and node may be in a directory that only root can read.
   const script = `home=$1 node=$2; shift 2; mkdir -p $home/app; touch $home/node
     mount --rbind . $home/app; mount --bind "$node" $home/node; mount -t tmpfs none /proc; cd $home/app
-    exec setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME=$home PATH="$PATH" $home/node dist/bin/main.js "$@"`;
+    exec setpriv --reuid 65534 --regid 65534 --clear-groups \
+      env -i HOME=$home PATH="$PATH" NATS_SERVER="$NATS_SERVER" $home/node dist/bin/main.js "$@"`;
   const asUser = async (line: string) => {
     const args = ['--mount', 'sh', '-ec', script, 'sh', home, process.execPath, ...line.split(' ')];
     const { stdout, stderr } = await runProgram('unshare', args, '', 90_000);

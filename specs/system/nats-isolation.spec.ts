@@ -75,7 +75,7 @@ const withHeader = (name: string, value: string) => {
 };
 
 describe.each([
-  ['the installed nats-server', { PATH: process.env.PATH }],
+  ['the installed nats-server', { PATH: process.env.PATH, NATS_SERVER: process.env.NATS_SERVER }],
   ['a newer nats-server', newerServer],
 ])('on %s', (_, environment) => {
   let nats: ApplicationNats;

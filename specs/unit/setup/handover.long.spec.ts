@@ -255,3 +255,18 @@ test('`--part` runs only the files of that part, and refuses an unknown one', as
     expect.stringContaining('unknown part "typo"; use one of simulation, '),
   ]);
 });
+
+test("a whole run and the part nats-version repeat specs on Debian 13's nats-server, and test:core does not", async () => {
+  const stable = 'node_modules/.cache/trixie/nats-server';
+  await write({
+    [JEST]: `console.log('server', process.env.NATS_SERVER || 'default');${jestStub(PASSING, 0)}`,
+    [stable]: '#!/bin/sh\necho nats-server: v2.10.27\n',
+    'specs/system/serve.spec.ts': '',
+    'setup/selections.json': '{ "core": { "area": ["system/serve"] } }',
+  });
+  await chmod(join(root, stable), 0o755);
+  const servers = (...args: string[]) => bootstrap(...args).stdout.match(/(?<=^server ).*/gm);
+  expect(servers('test:system')).toEqual(['default', 'default', join(root, stable)]);
+  expect(servers('test:system', '--part=nats-version')).toEqual([join(root, stable)]);
+  expect(servers('test:core')).toEqual(['default']);
+});
