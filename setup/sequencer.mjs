@@ -38,6 +38,7 @@ const FIRST = [
   'lab-start',
   'differential',
   'member-failed-join',
+  'operating-guides',
   'operator-faults',
   'charts-simulated',
   'lab-edge',

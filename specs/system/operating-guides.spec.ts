@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { freePort } from '../../daemon/nats-server/process.ts';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
