@@ -17,8 +17,8 @@ const FLAGS = [
   ['--inbox-prefix <subject>', 'prefix of NATS reply subjects'],
 ] as const;
 
-/** These commands connect only through a context file or a join token. */
-const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'lab', 'stop', 'systemd-unit', 'token'];
+/** These commands connect only through a context file or a join token, if at all. */
+const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'init', 'lab', 'stop', 'systemd-unit', 'token'];
 
 export function declareConnectionFlags(program: Command): void {
   for (const [flag, help] of FLAGS) program.option(flag, help);

@@ -2,6 +2,7 @@
 import type { CommandRow } from './command.ts';
 
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
+  'Project Commands': ['init'],
   'Cluster Commands': ['up', 'stop', 'down', 'backup', 'restore', 'keys', 'doctor', 'systemd-unit'],
   'Resource Commands': ['get', 'apply', 'create', 'patch', 'delete', 'label', 'annotate'],
   'Workload Commands': ['expose', 'scale', 'rollout', 'image', 'actor'],

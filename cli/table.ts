@@ -4,6 +4,11 @@ import type { CommandRow } from './command.ts';
 
 export const COMMANDS: readonly CommandRow[] = [
   {
+    name: 'init',
+    summary: 'Write a project with a durable actor',
+    load: () => import('./commands/init.ts'),
+  },
+  {
     name: 'up',
     summary: 'Start a cluster on this machine',
     load: () => import('./commands/up.ts'),

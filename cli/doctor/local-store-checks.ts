@@ -15,7 +15,7 @@ type Input = ChosenStore & Pick<NatsInput, 'env' | 'clock'>;
 export async function localStoreChecks(probe: ComputerProbe, input: Input): Promise<Check[]> {
   const { directory } = input;
   return [
-    ok('local store', `${directory}; to check this machine for containers, run troupe doctor elsewhere`),
+    ok('local store', `${directory}; to check this machine for containers, run this outside the project`),
     nodeCheck(process.version),
     await diskCheck(probe, directory),
     ...(await serverChecks(input).catch((error: Error) => [missing('server', error.message, '')])),

@@ -1,10 +1,11 @@
 // Follows the actors' tutorial in an empty directory: saves its files, runs its commands and compares their output.
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
+
 import { readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { freePort } from '../../messaging/nats-server/process.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+import { startJob, untilStopped } from '../support/local-store.ts';
 
 const read = (page: string) => readFileSync(resolve(import.meta.dirname, '../../docs', page), 'utf8');
 const TUTORIAL = read('guides/first-actor.md');
@@ -15,10 +16,6 @@ const BLOCKS = [...TUTORIAL.matchAll(/(?:as `(\S+)`:\n\n)?```(\w+)\n(.*?)```/gs)
 
 let installed: InstalledPackage;
 let directory: string;
-let server: ChildProcess | undefined;
-let port = '';
-/** The `export` commands so far, since each block runs in a shell of its own. */
-const exported: string[] = [];
 
 beforeAll(async () => {
   installed = await installPackage();
@@ -27,33 +24,62 @@ beforeAll(async () => {
 }, INSTALL_TIMEOUT_MS);
 
 afterAll(async () => {
-  if (server?.kill()) await once(server, 'exit');
+  await untilStopped(directory);
   await installed?.remove();
 });
 
 function shell(commands: string): Promise<string> {
-  const script = commands.replace(/\S+\.tgz/, installed.source).replace(':4222', `:${port}`);
+  const script = commands.replace(/\S+\.tgz/, installed.source);
   const settings = 'export npm_config_prefer_offline=true npm_config_audit=false; unset NATS_URL';
-  const before = [`cd '${directory}'`, settings, ...exported];
-  exported.push(...(script.match(/^export .*/gm) ?? []));
-  return installed.run('sh', '-ec', [...before, script].join('\n'));
+  return installed.run('sh', '-ec', [`cd '${directory}'`, settings, script].join('\n'));
 }
 
-/** Runs the tutorial's command on a free port. */
-async function startServer(command: string): Promise<void> {
-  const [program, ...args] = command.trim().replace('4222', '-1').split(' ');
-  const env = { PATH: `${process.env.PATH}:/usr/sbin` };
-  server = spawn(process.env.NATS_SERVER ?? program!, args, { cwd: directory, env });
-  let log = '';
-  await new Promise((ready, fail) => {
-    server!.on('error', fail).on('exit', () => fail(new Error(log)));
-    server!.stderr!.on('data', (chunk) => {
-      log += chunk;
-      if (log.includes('Server is ready')) ready(undefined);
-    });
-  });
-  port = /client connections on 127\.0\.0\.1:(\d+)/.exec(log)![1]!;
+/** Runs `npm start`, calls the counter as the page does, and signals the process group. */
+async function startAndClick(signal: NodeJS.Signals): Promise<unknown> {
+  const env = {
+    PATH: process.env.PATH,
+    PORT: String(await freePort('127.0.0.1')),
+    npm_config_update_notifier: 'false',
+  };
+  await using job = startJob('npm', ['start'], { cwd: directory, env });
+  const [url] = /http\S+/.exec(await job.line(/http:/))!;
+  expect(await (await fetch(url)).text()).toContain("from '/troupe.js'");
+  expect(await (await fetch(`${url}troupe.js`)).text()).toMatch(/export \{[^}]*remoteActor/);
+  expect((await fetch(`${url}readyz`)).status).toBe(200);
+  const request = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"type":"increment"}',
+  };
+  const body = await (await fetch(`${url}actors/counters/clicks/ask`, request)).json();
+  await job.signal(signal);
+  return body;
 }
+
+test(
+  'four commands, which the README has too, give a counter that survives a restart',
+  async () => {
+    const { text } = BLOCKS[0]!;
+    expect(read('../README.md').replace(/ +#.*/g, '')).toContain(text);
+    const commands = text.trim().split('\n');
+    expect(commands.splice(3)).toEqual(['npm start']);
+    await shell(commands.join('\n'));
+    for (const [index, signal] of (['SIGINT', 'SIGKILL', 'SIGTERM'] as const).entries())
+      expect(await startAndClick(signal)).toEqual({ reply: { output: index + 1 } });
+  },
+  INSTALL_TIMEOUT_MS,
+);
+
+test(
+  "the project's test passes, and finds a counter that lacks its check",
+  async () => {
+    expect(await shell('npm test')).toMatch(/ pass 1\n/);
+    await expect(shell("cd dist; sed -i 's/=== 0/=== -9/' counter.mjs; node --test")).rejects.toThrow(
+      'always does not hold',
+    );
+  },
+  INSTALL_TIMEOUT_MS,
+);
 
 test('the tutorial has no word of Kubernetes', () => {
   const words = /\b(kube\w*|pods?|nodes|clusters?|namespaces?|manifests?|specs?|crds?|containers?|yaml)\b/gi;
@@ -64,10 +90,9 @@ test(
   'the commands print what the tutorial shows',
   async () => {
     let printed = '';
-    for (const { file, language, text } of BLOCKS) {
+    for (const { file, language, text } of BLOCKS.slice(1)) {
       if (file) await writeFile(join(directory, file), text);
       else if (language === 'text') expect(printed).toBe(text);
-      else if (text.startsWith('nats-server')) await startServer(text);
       else printed = await shell(text);
     }
     expect(printed).toBe("{ phase: 'ordered', context: { cents: 1500 } }\n");
@@ -77,14 +102,18 @@ test(
 
 test('it compiles with the settings of "tsc --init", and its declarations keep their types', async () => {
   const user = `import type { App } from 'troupe/actors';
-    import { Cart } from './cart.js';
+    import { Cart } from './cart.mjs';
     declare const app: App;
     // @ts-expect-error
     await app.actor(Cart, 'ada').send({ type: 'checkout' });
     export const { cents } = (await app.actor(Cart, 'ada').get()).status.context;`;
-  await shell('mkdir strict; cp cart.ts main.ts strict; cd strict; npx tsc --init; npx tsc --types node');
-  await writeFile(join(directory, 'strict/user.ts'), user);
-  const declared = await shell('cd strict; rm cart.ts; npx tsc --types node; cat user.d.ts; rm -r ../strict');
+  await shell(
+    'mkdir strict; cp src/cart.mts src/main.mts strict; cd strict; npx tsc --init; npx tsc --types node',
+  );
+  await writeFile(join(directory, 'strict/user.mts'), user);
+  const declared = await shell(
+    'cd strict; rm cart.mts; npx tsc --types node; cat user.d.mts; rm -r ../strict',
+  );
   expect(declared).toContain('cents: number');
 });
 
@@ -97,8 +126,10 @@ test('the project has one copy of xstate', async () => {
 test('the first example of the reference compiles and runs, and a misspelled event does not compile', async () => {
   const example = /```ts\n(.*?)```/s.exec(read('reference/kinds.md'))![1]!;
   const mistake = "// @ts-expect-error\nvoid (() => cart.send({ type: 'checkout' }));";
-  await writeFile(join(directory, 'example.ts'), example + mistake);
-  expect(await shell('npx tsc; node example.js')).toBe("{ phase: 'ordered', context: { cents: 1200 } }\n");
+  await writeFile(join(directory, 'src/example.mts'), example + mistake);
+  expect(await shell('npx tsc; node dist/example.mjs')).toBe(
+    "{ phase: 'ordered', context: { cents: 1200 } }\n",
+  );
 });
 
 test.each(['troupe', 'troupe/actors', 'troupe/lab'])('%s refuses an xstate that differs', async (entry) => {

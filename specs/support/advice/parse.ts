@@ -23,6 +23,7 @@ const NOT_RUN = [
   'down',
   'stop',
   'cp',
+  'init',
 ];
 
 function checkWithoutRunning(name: string, [action]: string[], flags: any): void {

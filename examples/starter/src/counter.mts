@@ -1,0 +1,16 @@
+// The kind. There is one counter for each ID, and its first call creates it.
+import { defineHandlers } from 'troupe/actors';
+
+export const Counter = defineHandlers({
+  kind: 'Counter',
+  state: { count: 0 },
+  mutations: {
+    increment: ({ state }) => ++state.count,
+    decrement({ state, refuse }) {
+      if (state.count === 0) refuse('the counter is already at zero');
+      return --state.count;
+    },
+  },
+  // What the page may see
+  publicState: ({ count }) => ({ count }),
+});
