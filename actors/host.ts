@@ -1,6 +1,7 @@
 // Starts a complete host: the kernel with all built-in kinds, the initial namespaces and the handlers for node
 // requests.
 
+import { withinAccount } from '../messaging/account-needs.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { onCodes } from '../messaging/retry.ts';
 import { isUnanswered, whileProgressing } from '../messaging/start-up.ts';
@@ -222,7 +223,13 @@ function builtInDefinitions(
 }
 
 /** Starts a host; resolves when it serves the API and holds its share of the actors. */
-export async function startHost(options: StartHostOptions): Promise<RunningHost> {
+export function startHost(options: StartHostOptions): Promise<RunningHost> {
+  return options.isStoreExternal
+    ? withinAccount(options.world, options, () => start(options))
+    : start(options);
+}
+
+async function start(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
   const retention = checkedRetention(options.historyRetention);
   const facts = checkedFactRetention(options.factRetention);

@@ -10,6 +10,7 @@ import { type Client, type ClientOptions, clientOf } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
 import type { EmbeddedComputer } from '../daemon/embedded-computer.ts';
 import { diskGauge } from '../daemon/nats-server/disk-space.ts';
+import { withinAccount } from '../messaging/account-needs.ts';
 import { keyOf } from '../messaging/identity.ts';
 import type { JetStream } from '../messaging/jetstream.ts';
 import { jetStreamOf } from '../messaging/jetstream.ts';
@@ -192,7 +193,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       audit = openAuditLog(options.audit, cluster, await worldOf('audit'));
       closers.push(() => audit!.close());
     }
-    if (options.streams) await createStreams(jetStreamOf((await worldOf('streams')).store), options.streams);
+    if (options.streams) await createGivenStreams(await worldOf('streams'), { ...options, cluster });
     const targets = new Map<string, EmbeddedMember>();
     const faults = new ClusterFaults({ cluster, network: transport.network, members: targets, time });
     const starting = startMembers(options, { cluster, targets, worldOf, closers, computer });
@@ -216,6 +217,11 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     await closeAll({ closers, time }).catch(() => {});
     throw error;
   }
+}
+
+function createGivenStreams(world: World, options: ClusterOptions & { cluster: string }): Promise<void> {
+  const create = () => createStreams(jetStreamOf(world.store), options.streams ?? {});
+  return typeof options.nats === 'object' ? withinAccount(world, options, create) : create();
 }
 
 interface Startup {

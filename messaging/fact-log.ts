@@ -1,14 +1,18 @@
 // The optional JetStream stream of facts, reached through the JetStream API on the bus.
+
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { decode, encode } from './envelope.ts';
 import type { Fact } from './fact.ts';
-import { fittingBytes } from './nats/account-limits.ts';
+import { createFitted, fittingBytes } from './nats/account-limits.ts';
+import { readAccount } from './nats/account-quota.ts';
 import {
   type ApiError,
+  createDespiteRace,
   fromJetStreamError,
   isWindowTooLong,
   JetStreamError,
   JS_ERROR,
+  mayExist,
 } from './nats/jetstream-errors.ts';
 import type { AccountInfo, StreamInfo } from './nats/stream-api.ts';
 import type { Bus, Headers } from './ports.ts';
@@ -48,51 +52,58 @@ export class FactLog {
     return this.#request(`$JS.API.STREAM.INFO.${stream}`, {});
   }
 
-  /** `wantedBytes`, or less if that would leave too little of the account's quota. A stream keeps its size. */
-  async fittingBytes(wantedBytes: number): Promise<number> {
-    const existing = Number((await this.info())?.config.max_bytes);
-    if (existing > 0) return existing;
-    const objects = await this.info(`KV_${bucketsOf(this.#cluster).objects}`);
-    const account = await this.#request<AccountInfo>('$JS.API.INFO', undefined).catch((error: unknown) => {
-      if (!hasCode(error, 'FORBIDDEN')) throw error;
-      return undefined;
-    });
-    const storage = { storage: 'file', num_replicas: objects?.config.num_replicas ?? 1 } as const;
-    return fittingBytes(storage, account, wantedBytes, QUOTA_SHARE);
+  /**
+   * Creates the stream with `maxBytes`, or less if that would leave too little of the account's quota. Resolves to its
+   * size. An existing stream keeps its own.
+   */
+  async reserve(limits: FactLogLimits): Promise<number> {
+    const { config } = (await this.info()) ?? (await this.#create(limits, true));
+    if (Number(config.max_bytes) > 0) return Number(config.max_bytes);
+    return fittingBytes(config, await this.#account(), { ...limits, share: QUOTA_SHARE });
   }
 
   /** Creates the stream with as many replicas as the objects have, or updates its limits. Errors: `CONFLICT`. */
-  async ensure({ maxAgeMs, maxBytes }: FactLogLimits): Promise<void> {
-    const { name } = this;
+  async ensure(limits: FactLogLimits): Promise<void> {
     const subject = this.#subjects.storedFacts();
-    const limits = {
-      max_age: Math.round(maxAgeMs) * NANOS_PER_MS,
-      max_bytes: Math.round(maxBytes),
-      duplicate_window: Math.min(Math.round(maxAgeMs), DUPLICATE_WINDOW_MS) * NANOS_PER_MS,
+    const { config } = (await this.info()) ?? (await this.#create(limits, false));
+    if (String(config.subjects) !== subject)
+      throw new TroupeError('CONFLICT', `stream ${this.name} exists, but its subject is not ${subject}`);
+    const wanted = { ...config, ...settingsOf(limits) };
+    if (config.max_age === wanted.max_age && config.max_bytes === wanted.max_bytes) return;
+    const update = `$JS.API.STREAM.UPDATE.${this.name}`;
+    await this.#request(update, wanted).catch((error: unknown) => {
+      if (!isWindowTooLong(error)) throw error;
+      return this.#request(update, { ...wanted, duplicate_window: 0 });
+    });
+  }
+
+  /** If another process has created the stream first, resolves to that one. */
+  async #create(limits: FactLogLimits, mayShrink: boolean): Promise<StreamInfo> {
+    const { name } = this;
+    const objects = await this.info(`KV_${bucketsOf(this.#cluster).objects}`);
+    const storage = { storage: 'file', num_replicas: objects?.config.num_replicas ?? 1 } as const;
+    const sizing = { maxBytes: limits.maxBytes, share: QUOTA_SHARE };
+    const account = () => this.#account();
+    const maxBytes = mayShrink ? fittingBytes(storage, await account(), sizing) : limits.maxBytes;
+    const config = {
+      name,
+      subjects: [this.#subjects.storedFacts()],
+      ...storage,
+      ...settingsOf({ ...limits, maxBytes }),
     };
-    const config = (await this.info())?.config;
-    if (!config) {
-      const objects = await this.info(`KV_${bucketsOf(this.#cluster).objects}`);
-      const storage = { storage: 'file', num_replicas: objects?.config.num_replicas };
-      await this.#configure('CREATE', {
-        name,
-        subjects: [subject],
-        ...storage,
-        ...limits,
-      });
-    } else if (String(config.subjects) !== subject) {
-      throw new TroupeError('CONFLICT', `stream ${name} exists, but its subject is not ${subject}`);
-    } else if (config.max_age !== limits.max_age || config.max_bytes !== limits.max_bytes) {
-      await this.#configure('UPDATE', { ...config, ...limits });
+    const create = async (fitted: object) =>
+      (await createDespiteRace(() => this.#request<StreamInfo>(`$JS.API.STREAM.CREATE.${name}`, fitted)))!;
+    try {
+      return await createFitted(config, { sizing, mayShrink, account, create });
+    } catch (error) {
+      const existing = mayExist(error) && (await this.info());
+      if (!existing) throw error;
+      return existing;
     }
   }
 
-  async #configure(verb: 'CREATE' | 'UPDATE', config: object): Promise<void> {
-    const subject = `$JS.API.STREAM.${verb}.${this.name}`;
-    await this.#request(subject, config).catch((error: Error) => {
-      if (!isWindowTooLong(error.cause)) throw error;
-      return this.#request(subject, { ...config, duplicate_window: 0 });
-    });
+  #account(): Promise<AccountInfo | undefined> {
+    return readAccount((verb) => this.#request(`$JS.API.${verb}`, undefined));
   }
 
   /** Fails unless the stream ends at `lastSequence`. Resolves to the sequence to expect next time. */
@@ -165,6 +176,14 @@ export class FactLog {
     if (code === JS_ERROR.streamNotFound || code === JS_ERROR.messageNotFound) return undefined;
     throw fromJetStreamError(new JetStreamError(response.error), `stream ${this.name}`);
   }
+}
+
+function settingsOf({ maxAgeMs, maxBytes }: FactLogLimits) {
+  return {
+    max_age: Math.round(maxAgeMs) * NANOS_PER_MS,
+    max_bytes: Math.round(maxBytes),
+    duplicate_window: Math.min(Math.round(maxAgeMs), DUPLICATE_WINDOW_MS) * NANOS_PER_MS,
+  };
 }
 
 function factIn(base64 = ''): Fact | undefined {

@@ -2,17 +2,13 @@
 //
 // Under `images.<id>`, an archive has its description (`archive`, of which the last one counts), its bytes (`chunk`),
 // and a receipt for each node that has had it (`node.<uid>`).
-import { hasCode, TroupeError } from '../schemas/errors.ts';
+
+import { TroupeError } from '../schemas/errors.ts';
 import { decode, encode } from './envelope.ts';
 import { toToken } from './identity.ts';
-import { fittingBytes } from './nats/account-limits.ts';
-import {
-  type ApiError,
-  fromJetStreamError,
-  isJetStreamError,
-  JetStreamError,
-  JS_ERROR,
-} from './nats/jetstream-errors.ts';
+import { createFitted, fittingBytes } from './nats/account-limits.ts';
+import { readAccount } from './nats/account-quota.ts';
+import { type ApiError, fromJetStreamError, JetStreamError, JS_ERROR } from './nats/jetstream-errors.ts';
 import type { AccountInfo, StreamInfo } from './nats/stream-api.ts';
 import type { Bus, Headers, Random } from './ports.ts';
 import { bucketsOf, imageStreamOf, type Subjects, subjectsOf } from './subjects.ts';
@@ -24,6 +20,8 @@ const QUOTA_SHARE = 1 / 4;
 const HEADROOM_SHARE = 1 / 256;
 const MAX_CHUNK_BYTES = 512 * 1024;
 const REQUEST_MS = 30_000;
+
+const sizing = () => ({ maxBytes: IMAGE_STORE_LIMITS.bytes, share: QUOTA_SHARE });
 
 export interface KeptArchive {
   readonly id: string;
@@ -106,15 +104,9 @@ export class ImageStore {
       discard: 'new',
       ...storage,
     };
-    const create = async (limit: object) =>
-      (await this.#request<StreamInfo>(
-        `$JS.API.STREAM.CREATE.${this.name}`,
-        encode({ ...config, ...limit }),
-      ))!;
-    return create({}).catch(async (error: Error) => {
-      if (!isJetStreamError(error.cause, JS_ERROR.maxBytesRequired)) throw error;
-      return create({ max_bytes: await this.#fittingBytes(storage) });
-    });
+    const create = async (fitted: object) =>
+      (await this.#request<StreamInfo>(`$JS.API.STREAM.CREATE.${this.name}`, encode(fitted)))!;
+    return createFitted(config, { sizing: sizing(), account: () => this.#account(), create });
   }
 
   async describe(archive: KeptArchive): Promise<void> {
@@ -135,7 +127,10 @@ export class ImageStore {
     const limit =
       Number(config.max_bytes) > 0
         ? Number(config.max_bytes)
-        : Math.min(IMAGE_STORE_LIMITS.bytes, state.bytes + (await this.#fittingBytes(config)));
+        : Math.min(
+            IMAGE_STORE_LIMITS.bytes,
+            state.bytes + fittingBytes(config, await this.#account(), sizing()),
+          );
     // A chunk is read back in base64.
     const chunkBytes = Math.min(MAX_CHUNK_BYTES, Math.floor(this.#bus.maxPayloadBytes / 2));
     let bytes = 0;
@@ -191,14 +186,8 @@ export class ImageStore {
     return this.#subjects.image(id, `node.${toToken(metadata.uid ?? '')}`);
   }
 
-  async #fittingBytes(storage: Parameters<typeof fittingBytes>[0]): Promise<number> {
-    const account = await this.#request<AccountInfo>('$JS.API.INFO', new Uint8Array()).catch(
-      (error: unknown) => {
-        if (!hasCode(error, 'FORBIDDEN')) throw error;
-        return undefined;
-      },
-    );
-    return fittingBytes(storage, account, IMAGE_STORE_LIMITS.bytes, QUOTA_SHARE);
+  #account(): Promise<AccountInfo | undefined> {
+    return readAccount((verb) => this.#request(`$JS.API.${verb}`, new Uint8Array()));
   }
 
   async *#messages(filter: string): AsyncGenerator<Uint8Array> {

@@ -3,6 +3,7 @@
 
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { checkBytes, MAX_NAME_BYTES } from './checks.ts';
+import { isRefusal, JS_ERROR } from './nats/jetstream-errors.ts';
 
 /** An unacknowledged message is delivered again after this long. */
 export const ACK_WAIT_MS = 10_000;
@@ -114,6 +115,22 @@ export interface JetStream extends Consumers {
   createStream(stream: string, subjects: readonly string[], replicas?: number): Promise<void>;
   /** Deletes a stream with its consumers; does nothing if it does not exist. */
   deleteStream(stream: string): Promise<void>;
+  /** @internal The limits of the account that are too low. It never rejects, and is absent without accounts. */
+  shortfalls?(needs: AccountNeeds): Promise<Shortfall[]>;
+}
+
+/** The options of a process that decide what it needs of its NATS account. */
+export interface AccountNeeds {
+  readonly cluster: string;
+  readonly replicas?: number;
+  readonly streams?: Readonly<Record<string, unknown>>;
+  readonly factRetention?: object | false;
+  readonly definitions?: readonly { readonly subscribes?: readonly { readonly stream: string }[] }[];
+}
+
+export interface Shortfall {
+  readonly found: string;
+  readonly fix: string;
 }
 
 /** Errors: `UNSUPPORTED`. */
@@ -131,7 +148,10 @@ export async function withMostReplicas<T>(
     return await create(replicas);
   } catch (error) {
     if (replicas <= 1 || !hasCode(error, 'INVALID')) throw error;
-    return withMostReplicas(replicas - 1, create);
+    return withMostReplicas(replicas - 1, create).catch((later: unknown) => {
+      // That the account has no tier for fewer replicas would hide the cause.
+      throw isRefusal(later, JS_ERROR.noTier) ? error : later;
+    });
   }
 }
 

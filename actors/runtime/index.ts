@@ -62,7 +62,13 @@ export { isHostResponding } from './sharding/unique-name.ts';
 export { OUTSIDE_WRITE } from './sharding/unseen-writes.ts';
 export { Waker } from './sharding/waker.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
-export { headersAfter, MANY_WATCHES, readEntries, untilCurrent } from './store/bucket-reads.ts';
+export {
+  followEntries,
+  headersAfter,
+  MANY_WATCHES,
+  readEntries,
+  untilCurrent,
+} from './store/bucket-reads.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';

@@ -14,6 +14,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { withoutSecrets } from '../errors.ts';
+import { accountChecks } from './account-checks.ts';
 import { expiryChecks } from './expiry-checks.ts';
 import { lostQuorum, quorumChecks } from './quorum-check.ts';
 import { retentionChecks } from './retention-checks.ts';
@@ -126,6 +127,7 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
     return [
       ...durabilityChecks(durability),
       ...retention,
+      ...(await accountChecks(world.store, cluster)),
       ...(exists ? await expiryChecks(world, cluster) : []),
       ...(await streamChecks(world.bus, cluster)),
       await consumerCheck(world, cluster),

@@ -1,11 +1,20 @@
 // Restores the streams of a backup. JetStream cannot rename a stream, so a live one must be deleted before its snapshot
 // is restored. Each snapshot is therefore restored on a temporary server first. That proves nothing about servers that
 // Troupe does not run, so there a stream that has had messages is never deleted.
+
 import { type Account, subjectsOverlap } from '../../messaging/jetstream.ts';
+import { createFitted, USER_STREAM } from '../../messaging/nats/account-limits.ts';
+import { allowedReplicas } from '../../messaging/nats/account-quota.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { supports } from '../../messaging/nats/features.ts';
 import { completeReplicas } from '../../messaging/nats/followers.ts';
-import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
+import {
+  isJetStreamError,
+  isNoLeaderError,
+  JetStreamError,
+  JS_ERROR,
+  limitError,
+} from '../../messaging/nats/jetstream-errors.ts';
 import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
 import { resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
@@ -37,6 +46,8 @@ const ELECTION = { delayMs: 250, withinMs: 30_000 };
 const ASSIGNMENT = { delayMs: 100, withinMs: 5_000 };
 /** Replicas copy a stream at this speed or faster. */
 const CATCH_UP_BYTES_PER_MS = 1_000;
+/** A stream that must get a size has at least this multiple of its bytes. */
+const ROOM_TO_GROW = 1.25;
 
 interface Accounts {
   admin(account: Account): Promise<NatsAdmin>;
@@ -118,8 +129,11 @@ export async function verifyStreams(
   });
 }
 
-const cannotRestore = (stream: SavedStream, cause: unknown): string =>
-  `cannot restore ${describeStream(stream)}: ${(cause as Error).message}`;
+function cannotRestore(stream: SavedStream, cause: unknown): string {
+  const what = `cannot restore ${describeStream(stream)}`;
+  const named = cause instanceof JetStreamError ? limitError(cause, what) : undefined;
+  return named?.message ?? `${what}: ${(cause as Error).message}`;
+}
 
 function overlapWith({ account, config }: SavedStream, kept: readonly StoredStream[]): Error | undefined {
   const overlaps = (subject: string) => config.subjects?.some((own) => subjectsOverlap(own, subject));
@@ -224,7 +238,12 @@ export async function restoreMissingStreams(
       }
       checkCanRead(admin, stream);
       if (live) await deleteStream(admin, name);
-      const replicas = admin.connectedServer.isClustered ? config.num_replicas : 1;
+      const { isClustered } = admin.connectedServer;
+      const replicas = isClustered ? allowedReplicas(await admin.account(), config.num_replicas) : 1;
+      if (isClustered && replicas !== config.num_replicas)
+        transfer.warn(
+          `${describeStream(stream)} gets num_replicas ${replicas}, to fit the tiers of the NATS account`,
+        );
       await restoreStream(admin, stream, replicas, publications, transfer);
       restored.push(stream);
     } catch (cause) {
@@ -249,16 +268,30 @@ async function load(
   const { clock, signal } = transfer;
   const { name, state } = stream;
   const { isClustered } = admin.connectedServer;
-  const config: StreamConfig = {
+  const wanted: StreamConfig = {
     ...stream.config,
     num_replicas: replicas,
     ...(!isClustered && { placement: undefined }),
   };
   // Without its consumers, an interest stream would drop every message.
-  const awaitsConsumers = config.retention === 'interest' && !stream.hasConsumerState;
-  const first = awaitsConsumers ? { ...config, retention: 'limits' } : config;
-  const chunks = withProgress(transfer, verb, stream, stream.chunks());
-  const found = await admin.restoreSnapshot({ config: first, state }, chunks, TIMEOUT_MS);
+  const awaitsConsumers = wanted.retention === 'interest' && !stream.hasConsumerState;
+  const { config, found } = await createFitted(wanted, {
+    sizing: { ...USER_STREAM, minBytes: Math.ceil(state.bytes * ROOM_TO_GROW) },
+    account: () => admin.account(),
+    async create(config) {
+      const first = awaitsConsumers ? { ...config, retention: 'limits' } : config;
+      const chunks = withProgress(transfer, verb, stream, stream.chunks());
+      return { config, found: await admin.restoreSnapshot({ config: first, state }, chunks, TIMEOUT_MS) };
+    },
+  });
+  if (config.max_bytes !== wanted.max_bytes)
+    transfer.warn(
+      `${describeStream(stream)} gets max_bytes ${config.max_bytes} and discard new, to fit the NATS account`,
+    );
+  if (config.duplicate_window !== wanted.duplicate_window)
+    transfer.warn(
+      `${describeStream(stream)} gets a shorter duplicate_window, to fit the limit of the NATS servers`,
+    );
   const policy = { ...ELECTION, clock, retryIf: isTransient };
   if (replicas > 1) {
     transfer.step?.update(`replicating ${describeStream(stream)}`);
@@ -303,7 +336,11 @@ async function ensureConsumer(
     if (stream.hasConsumerState && position <= Math.max(last, ackFloor)) return;
     await admin.deleteConsumer(stream.name, name);
   }
-  const config = { ...saved, num_replicas: Math.min(saved.num_replicas ?? 0, stream.config.num_replicas) };
+  const own =
+    saved.num_replicas && isClustered
+      ? allowedReplicas(await admin.account(), saved.num_replicas)
+      : saved.num_replicas;
+  const config = { ...saved, num_replicas: Math.min(own ?? 0, stream.config.num_replicas) };
   const isFromStart = saved.deliver_policy === 'all';
   // A work queue has only unacknowledged messages, and allows no other deliver policy.
   const isInPlace = isFromStart && (ackFloor === 0 || stream.config.retention === 'workqueue');

@@ -1,4 +1,5 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
+import { withinAccount } from '../../messaging/account-needs.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { currentContext, detached } from '../../messaging/system/detached.ts';
 import { checkArgument, refuse } from '../../schemas/options.ts';
@@ -35,9 +36,10 @@ import { WebTier } from './web-tier.ts';
  */
 export async function serve(options: ServeOptions): Promise<App> {
   const inStartContext = currentContext();
-  return open('serve', options, (given) =>
-    startReplica(options, { ...given, world: { ...given.world, inStartContext } }),
-  );
+  return open('serve', options, (given) => {
+    const start = () => startReplica(options, { ...given, world: { ...given.world, inStartContext } });
+    return options.nats === undefined ? start() : withinAccount(given.world, { ...options, ...given }, start);
+  });
 }
 
 /**

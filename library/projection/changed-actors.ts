@@ -2,10 +2,13 @@
 //
 // It reads only the headers of commits, and holds each actor once. So it keeps up with the store while the user's
 // database is slow, and a busy actor neither fills it nor loses its place.
-import type { Bucket, Entry } from '../../messaging/ports.ts';
+import { followEntries } from '../../actors/runtime/index.ts';
+import type { Bucket, Clock, Entry } from '../../messaging/ports.ts';
 
 /** At about 200 bytes each. Further headers wait in the store. */
 export const CHANGED_LIMITS = { actors: 50_000, batchBytes: 8 * 2 ** 20 };
+/** Under a lower limit of consumers, a projection polls and holds none, because the replicas need them more. */
+const ENOUGH_WATCHES = 32;
 
 export interface ChangedActor {
   readonly key: string;
@@ -40,11 +43,16 @@ export class ChangedActors {
   }
 
   /** Reads headers until `signal` is aborted. Errors: `GONE` when the store begins a new epoch. */
-  async follow(signal: AbortSignal, onChange: () => void): Promise<void> {
+  async follow(clock: Clock, signal: AbortSignal, onChange: () => void): Promise<void> {
     signal.addEventListener('abort', () => this.#onRoom());
-    const fromRevision = Math.max(this.seen + 1, (await this.#bucket.usage()).firstRevision);
-    const options = { filter: this.#filter, fromRevision, headersOnly: true, signal };
-    for await (const event of this.#bucket.watch(options)) {
+    const { firstRevision, maxWatches = ENOUGH_WATCHES } = await this.#bucket.usage();
+    const fromRevision = Math.max(this.seen + 1, firstRevision);
+    const options = { filter: this.#filter, headersOnly: true, signal };
+    const events =
+      maxWatches < ENOUGH_WATCHES
+        ? followEntries(this.#bucket, clock, { ...options, after: fromRevision - 1 })
+        : this.#bucket.watch({ ...options, fromRevision });
+    for await (const event of events) {
       if (event.type === 'entry' && event.entry.revision > this.seen) this.#add(event.entry);
       onChange();
       while (this.#waiting.size >= CHANGED_LIMITS.actors && !signal.aborted)
@@ -89,7 +97,7 @@ export class ChangedActors {
     this.#onRoom();
   }
 
-  #add({ key, revision, sizeBytes = 0 }: Entry): void {
+  #add({ key, revision, value, sizeBytes = value.length }: Entry): void {
     this.seen = revision;
     const delivered = this.#ahead.get(key) ?? 0;
     if (revision >= delivered) this.#ahead.delete(key);

@@ -90,7 +90,7 @@ export class Run {
     if (stop.aborted) end();
     this.#requests = world.bus.subscribe(subject, (message) => void this.#answer(message));
     const loops = [
-      this.#changed.follow(signal, () => this.#wake()),
+      this.#changed.follow(this.#options.world.clock, signal, () => this.#wake()),
       this.#deliver(onProgress),
       this.#checkPeriodically(),
     ];

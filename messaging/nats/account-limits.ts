@@ -1,10 +1,15 @@
 // Adapts the configuration of a new stream to the limits of the account or server, after JetStream has rejected it,
 // and refuses an existing stream whose own limits would lose entries.
 import { TroupeError } from '../../schemas/errors.ts';
-import { isJetStreamError, isWindowTooLong, JS_ERROR } from './jetstream-errors.ts';
+import { type Placement, quotaOf } from './account-quota.ts';
+import { isRefusal, isWindowTooLong, JS_ERROR } from './jetstream-errors.ts';
 import type { AccountInfo, StreamConfig } from './stream-api.ts';
 
 const MIB = 1_048_576;
+/** No bucket can work with less, so such a stream is not created. */
+const MIN_STREAM_BYTES = 16_384;
+/** With less memory left in the account, leases and Events are stored on disk. */
+const MIN_MEMORY_BYTES = MIB;
 /** Marks a stream that uses file storage in place of memory. */
 const ON_DISK = 'Transient Troupe data, on disk because memory storage is unavailable';
 
@@ -28,38 +33,65 @@ export function checkKeepsEntries(config: StreamConfig): void {
     throw refuse(`"retention: ${config.retention}"`, 'Delete the stream, and Troupe creates its own');
 }
 
-/** The configuration to try next; undefined if no change can help. */
-export async function fitToAccount(
-  config: StreamConfig,
-  error: unknown,
-  account: () => Promise<AccountInfo | undefined>,
-): Promise<StreamConfig | undefined> {
-  if (config.storage === 'memory' && isJetStreamError(error, JS_ERROR.memoryExceeded))
-    return { ...config, storage: 'file', description: ON_DISK, max_bytes: -1 };
-  if (config.max_bytes === -1 && isJetStreamError(error, JS_ERROR.maxBytesRequired))
-    return { ...config, max_bytes: maxBytesFor(config, await account()) };
-  if (config.duplicate_window !== 0 && isWindowTooLong(error)) return { ...config, duplicate_window: 0 };
-  return undefined;
+/** `max_bytes` reserves quota, so a stream that must have it takes only a share of what is free. */
+export interface Sizing {
+  readonly share: number;
+  readonly maxBytes: number;
+  readonly minBytes?: number;
 }
 
-/** `max_bytes` reserves quota, so a stream takes only a share of the free quota. */
-function maxBytesFor(config: StreamConfig, account: AccountInfo | undefined): number {
-  const [defaultBytes, share] = isTransient(config) ? [64 * MIB, 1 / 8] : [1_024 * MIB, 1 / 2];
-  return fittingBytes(config, account, defaultBytes, share);
+export const USER_STREAM: Sizing = { share: 1 / 8, maxBytes: 1_024 * MIB };
+
+export function bucketSizing(config: StreamConfig): Sizing {
+  return isTransient(config) ? { share: 1 / 8, maxBytes: 64 * MIB } : { share: 1 / 2, maxBytes: 1_024 * MIB };
 }
 
-/** At most `defaultBytes`, a share of the account's free quota, and the account's limit for one stream. */
-export function fittingBytes(
-  config: Pick<StreamConfig, 'storage' | 'num_replicas'>,
-  account: AccountInfo | undefined,
-  defaultBytes: number,
-  share: number,
-): number {
-  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
-  if (!tier) return defaultBytes;
-  const type = config.storage === 'memory' ? 'memory' : 'storage';
-  const takenBytes = Math.max(tier[type] ?? 0, tier[`reserved_${type}`] ?? 0);
-  const freeBytes = (tier.limits[`max_${type}`] ?? -1) - takenBytes;
-  const limits = [(freeBytes * share) / config.num_replicas, tier.limits[`${type}_max_stream_bytes`] ?? -1];
-  return Math.floor(Math.min(defaultBytes, ...limits.filter((bytes) => bytes >= 1)));
+export function hasMemoryFor(config: Placement, account: AccountInfo | undefined): boolean {
+  const { freeBytes, streamBytes } = quotaOf(config, account);
+  return Math.min(freeBytes, streamBytes) >= MIN_MEMORY_BYTES;
+}
+
+export function onDisk(config: StreamConfig): StreamConfig {
+  return { ...config, storage: 'file', description: ON_DISK, max_bytes: -1 };
+}
+
+export function fittingBytes(config: Placement, account: AccountInfo | undefined, sizing: Sizing): number {
+  const { limitBytes, usedBytes, reservedBytes, streamBytes } = quotaOf(config, account);
+  const { share, maxBytes, minBytes = 0 } = sizing;
+  const shareBytes = (limitBytes - Math.max(usedBytes, reservedBytes)) * share;
+  return Math.floor(Math.max(MIN_STREAM_BYTES, minBytes, Math.min(maxBytes, shareBytes, streamBytes)));
+}
+
+export interface Fitting<Config, Result> {
+  readonly sizing: Sizing;
+  /** True if the given `max_bytes` is Troupe's choice, and so may be lowered. */
+  readonly mayShrink?: boolean;
+  account(): Promise<AccountInfo | undefined>;
+  create(config: Config): Promise<Result>;
+}
+
+/**
+ * Creates a stream, and changes what the account refuses. A stream that gets a size refuses messages when it is full,
+ * so it drops none that it has accepted. Errors: the last of `create`.
+ */
+export async function createFitted<Config extends Placement & Readonly<Record<string, unknown>>, Result>(
+  config: Config,
+  fitting: Fitting<Config, Result>,
+): Promise<Result> {
+  try {
+    return await fitting.create(config);
+  } catch (error) {
+    const { sizing, mayShrink } = fitting;
+    if (config.duplicate_window !== 0 && isWindowTooLong(error))
+      return createFitted({ ...config, duplicate_window: 0 }, fitting);
+    if (!mayShrink && isRefusal(error, JS_ERROR.maxBytesRequired)) {
+      const size = { max_bytes: fittingBytes(config, await fitting.account(), sizing), discard: 'new' };
+      return createFitted({ ...config, ...size }, { ...fitting, mayShrink: true });
+    }
+    // More can be reserved than the account's info shows.
+    const bytes = Number(config.max_bytes);
+    const smaller = Math.max(Math.floor(bytes / 3), MIN_STREAM_BYTES, sizing.minBytes ?? 0);
+    if (!mayShrink || smaller >= bytes || !isRefusal(error, JS_ERROR.storageExceeded)) throw error;
+    return createFitted({ ...config, max_bytes: smaller }, fitting);
+  }
 }

@@ -5,6 +5,7 @@ import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import type { StoredMessage } from '../jetstream.ts';
 import { type RetryPolicy, retry } from '../retry.ts';
+import { readAccount } from './account-quota.ts';
 import {
   type ApiError,
   createDespiteRace,
@@ -18,7 +19,7 @@ import type { NatsOptions } from './options.ts';
 import { type Replica, readReplicas } from './replica-reader.ts';
 import { requestFromAll } from './scatter-gather.ts';
 import { type MessageInfo, storedMessageOf } from './stored-message.ts';
-import type { ClusterInfo, ConsumerInfo, StreamConfig, StreamInfo } from './stream-api.ts';
+import type { AccountInfo, ClusterInfo, ConsumerInfo, StreamConfig, StreamInfo } from './stream-api.ts';
 import { restoreSnapshot, type SnapshotInfo, type SnapshotOptions, withSnapshot } from './stream-snapshot.ts';
 
 /** A request that is sent during an election gets no reply. */
@@ -132,6 +133,11 @@ export class NatsAdmin implements AsyncDisposable {
       names.push(...(page.streams ?? []));
       if (names.length >= page.total || !page.streams?.length) return names;
     }
+  }
+
+  /** Undefined if this user may not read it. */
+  account(): Promise<AccountInfo | undefined> {
+    return readAccount((verb) => this.#api(verb, undefined));
   }
 
   info(stream: string): Promise<StreamInfo> {

@@ -30,6 +30,8 @@ export const JS_ERROR = {
   maxStreams: 10027,
   maxConsumers: 10026,
   noTier: 10120,
+  maxAckPending: 10121,
+  maxRequestBatch: 10125,
   inactiveThresholdExceeded: 10153,
   invalidStreamConfig: 10052,
   streamSealed: 10109,
@@ -65,6 +67,19 @@ export function isJetStreamError(error: unknown, code: number): boolean {
   return error instanceof JetStreamError && error.apiError.err_code === code;
 }
 
+/** Like {@link isJetStreamError}, also for an error that one has caused. */
+export function isRefusal(error: unknown, code: number): boolean {
+  return isJetStreamError(error, code) || isJetStreamError((error as Error | undefined)?.cause, code);
+}
+
+/** True if the stream may exist. A server can check the account's limits before the name. */
+export function mayExist(error: unknown): boolean {
+  const { streamNameInUse, maxStreams, maxStreamBytes, storageExceeded, noTier } = JS_ERROR;
+  return [streamNameInUse, maxStreams, maxStreamBytes, storageExceeded, noTier].some((code) =>
+    isRefusal(error, code),
+  );
+}
+
 /** True if the stream has no responders, or the responding server reports that it has no leader. */
 export function isNoLeaderError(error: unknown): boolean {
   return (
@@ -78,12 +93,14 @@ const NO_LEADER_CODES = [JS_ERROR.clusterNotAvailable, JS_ERROR.clusterNotLeader
 
 /** The setting behind each error that only the operator of the NATS servers can resolve. */
 const LIMITS: Readonly<Record<number, string>> = {
-  [JS_ERROR.maxStreams]:
-    'Raise "max_streams" of the account: a cluster needs 3 streams, and 1 for stored facts',
+  [JS_ERROR.maxStreams]: 'Raise "max_streams" of the account, or delete a stream',
   [JS_ERROR.maxConsumers]:
     'Raise "max_consumers" of the account or stream: each host and service reads through its own',
   [JS_ERROR.maxStreamBytes]: 'Raise "disk_max_stream_bytes" or "memory_max_stream_bytes" of the account',
   [JS_ERROR.storageExceeded]: 'Raise "max_file_store" of the server, or "max_file" of the account',
+  [JS_ERROR.maxBytesRequired]: 'Set "max_bytes" of the stream, because the account has "max_bytes_required"',
+  [JS_ERROR.maxAckPending]: 'Raise "max_ack_pending" of the account or server to that of the consumer',
+  [JS_ERROR.maxRequestBatch]: 'Raise "max_request_batch" of the server to "max_batch" of the consumer',
   [JS_ERROR.noTier]:
     'Give the account JetStream limits for this number of replicas, or set --replicas (replicas)',
   [JS_ERROR.streamSealed]: 'A stream that is "sealed" accepts no writes: restore a backup into a new one',
@@ -98,7 +115,7 @@ export function limitError(error: JetStreamError, what: string): TroupeError | u
 
 /** True if the server's limit is below the stream's `duplicate_window`. A window of 0 stands for that limit. */
 export function isWindowTooLong(error: unknown): boolean {
-  return isJetStreamError(error, JS_ERROR.invalidStreamConfig) && /window.*server limit/.test(String(error));
+  return isRefusal(error, JS_ERROR.invalidStreamConfig) && /window.*server limit/.test(String(error));
 }
 
 /** Converts a JetStream error to a TroupeError for the user. Returns other errors unchanged. */
@@ -130,8 +147,7 @@ export async function createDespiteRace<T>(create: () => Promise<T>): Promise<T>
   try {
     return await create();
   } catch (error) {
-    if (![error, (error as Error).cause].some((one) => isJetStreamError(one, JS_ERROR.subjectsOverlap)))
-      throw error;
+    if (!isRefusal(error, JS_ERROR.subjectsOverlap)) throw error;
     return create();
   }
 }

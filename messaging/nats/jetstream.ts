@@ -1,4 +1,5 @@
 // The JetStream port over the JetStream API of nats-server 2.9 and later.
+
 import type { Msg } from '@nats-io/transport-node';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { APPLICATION_API, importsApplicationApi } from '../application-account.ts';
@@ -6,6 +7,7 @@ import { checkSubject } from '../checks.ts';
 import { decode, encode } from '../envelope.ts';
 import {
   ACK_WAIT_MS,
+  type AccountNeeds,
   type ConsumerOptions,
   type ConsumerPosition,
   type ConsumerRef,
@@ -18,19 +20,25 @@ import {
   type ManageRequest,
   missingConsumer,
   missingStream,
+  type Shortfall,
   type StoredMessage,
   withMostReplicas,
 } from '../jetstream.ts';
 import { resumedSubjects } from '../paused-subjects.ts';
 import { sha256 } from '../system/digest.ts';
+import { accountShortfalls } from './account-check.ts';
+import { createFitted, USER_STREAM } from './account-limits.ts';
+import { readAccount } from './account-quota.ts';
 import { NatsBus } from './bus.ts';
 import {
   type ApiError,
   createDespiteRace,
   fromJetStreamError,
+  isRefusal,
   JetStreamError,
   JS_ERROR,
   limitError,
+  mayExist,
 } from './jetstream-errors.ts';
 import { type Link, offline } from './link.ts';
 import { NANOS_PER_MS, PullConsumer, type PullRequest, pullSubject } from './pull-consumer.ts';
@@ -47,6 +55,11 @@ const MAX_LIMITED_CONSUMERS = 1_024;
 const DEFAULT_MAX_ACK_PENDING = 1_000;
 /** Of the errors that JetStream reports with the status 500 or above, these pass without a change of the request. */
 const TRANSIENT = /temporarily unavailable|offline|not leader|not enabled|no metadata leader|incomplete/i;
+/** Marks a stream whose `max_bytes` Troupe has chosen. */
+const SIZED = 'Sized by Troupe, because the account requires max_bytes';
+const SIZED_WARNING =
+  'the NATS account requires "max_bytes", so a stream has a size, and refuses messages when it is full. ' +
+  'Change its size or give it a "max_age" with "nats stream edit"';
 const EMPTY = new Uint8Array(0);
 
 interface ConsumerInfo {
@@ -114,6 +127,10 @@ export class NatsJetStream implements JetStream {
     }
   }
 
+  shortfalls(needs: AccountNeeds): Promise<Shortfall[]> {
+    return accountShortfalls(this.#link, needs);
+  }
+
   async createStream(stream: string, subjects: readonly string[], replicas?: number): Promise<void> {
     const wanted = replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : 1);
     const info = await withMostReplicas(wanted, (num_replicas) =>
@@ -135,16 +152,26 @@ export class NatsJetStream implements JetStream {
 
   /** Resolves to the existing stream if there is one. */
   async #create(stream: string, subjects: readonly string[], num_replicas: number): Promise<StreamInfo> {
-    const body = { name: stream, subjects, num_replicas };
-    try {
-      return await createDespiteRace(() =>
+    const create = async (config: object) => {
+      const maxBytes = 'max_bytes' in config && config.max_bytes;
+      const body = maxBytes ? { ...config, description: SIZED } : config;
+      const info = await createDespiteRace(() =>
         this.#call<StreamInfo>(`STREAM.CREATE.${stream}`, { stream }, body),
       );
+      if (maxBytes) this.#link.trace.log('warn', SIZED_WARNING, { stream, maxBytes });
+      return info;
+    };
+    const account = () => readAccount((verb) => this.#call(verb, { stream }));
+    try {
+      const config = { name: stream, subjects, storage: 'file', num_replicas } as const;
+      return await createFitted(config, { sizing: USER_STREAM, account, create });
     } catch (error) {
-      const code = ((error as Error).cause as JetStreamError | undefined)?.apiError?.err_code;
-      if (code === JS_ERROR.subjectsOverlap) throw new TroupeError('CONFLICT', (error as Error).message);
-      if (code !== JS_ERROR.streamNameInUse) throw num_replicas > 1 ? asRefusal(error, stream) : error;
+      if (isRefusal(error, JS_ERROR.subjectsOverlap))
+        throw new TroupeError('CONFLICT', (error as Error).message);
+      const refusal = num_replicas > 1 ? asRefusal(error, stream) : error;
+      if (!mayExist(error)) throw refusal;
       return this.#call<StreamInfo>(`STREAM.INFO.${stream}`, { stream }).catch((denial: unknown) => {
+        if (!isRefusal(error, JS_ERROR.streamNameInUse)) throw refusal;
         // A user who may only create the stream finds it by asking for the replicas that it has.
         throw num_replicas > 1 && hasCode(denial, 'FORBIDDEN') ? error : denial;
       });
@@ -287,11 +314,15 @@ function asRefusal(error: unknown, stream: string): unknown {
   const { cause } = error as Error;
   if (!(cause instanceof JetStreamError)) return error;
   if (TRANSIENT.test(cause.message) && cause.apiError.err_code !== JS_ERROR.clusterNoPeers) return error;
-  return new TroupeError('INVALID', `stream "${stream}": ${cause.message}`, { cause });
+  const what = `stream "${stream}"`;
+  return new TroupeError('INVALID', limitError(cause, what)?.message ?? `${what}: ${cause.message}`, {
+    cause,
+  });
 }
 
 /** False if someone has configured the stream, and so may have chosen its replicas too. */
 function hasDefaultSettings(config: StreamConfig): boolean {
+  if (config.description === SIZED) return hasDefaultSettings({ ...config, description: '', max_bytes: -1 });
   const limits = [
     'max_age',
     'max_bytes',

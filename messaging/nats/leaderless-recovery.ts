@@ -92,6 +92,8 @@ export class LeaderlessRecovery {
       } catch (error) {
         // The bucket was destroyed. After any other error, the next check finds the stream missing.
         if (hasCode(error, 'NOT_FOUND')) return;
+        if (hasCode(error, 'FORBIDDEN'))
+          trace.log('warn', 'cannot re-create an in-memory stream', { stream, message: error.message });
       }
     }
   }

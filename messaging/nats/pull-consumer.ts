@@ -1,12 +1,14 @@
 // Pulls messages from one JetStream consumer, for watches, reads of headers and replicas, and users' streams. It has
 // one pull request at a time, and stops at its first failure. What follows a failure is the reader's decision.
 //
-// An ephemeral consumer has one reader and one replica, so a gap in its sequences is a message that was lost on the
-// way. That is a failure, because the reader would take the entry for removed. A durable consumer can be replicated.
-// It then holds back its messages until a quorum has them, so the status that ends a pull can overtake them.
+// An ephemeral consumer has one reader and takes no acknowledgements, so a gap in its sequences is a message that was
+// lost on the way. That is a failure, because the reader would take the entry for removed. A durable consumer that is
+// replicated holds back its messages until a quorum has them, so the status that ends a pull can overtake them.
+
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
+import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import type { ConsumerInfo, StreamApi } from './stream-api.ts';
 import { controlStatusOf, forbidden } from './wire.ts';
@@ -14,6 +16,8 @@ import { controlStatusOf, forbidden } from './wire.ts';
 export const NANOS_PER_MS = 1_000_000;
 /** For headers only. A delete marker has up to 60 KiB of them, and a server drops a client that is 64 MiB behind. */
 export const HEADER_BATCH = 500;
+/** A replicated consumer elects a leader before it responds. */
+const REPLICATED_CREATE_MS = 2_000;
 
 export interface Position {
   readonly revision: number;
@@ -199,7 +203,10 @@ export interface EphemeralOptions {
   readonly withinMs: number;
 }
 
-/** A consumer that NATS places on a lost server gets no response. Errors: those of {@link StreamApi.call}. */
+/**
+ * It has one replica, or those of its stream if the account has no tier R1. A consumer that NATS places on a lost
+ * server gets no response. Errors: those of {@link StreamApi.call}.
+ */
 export async function createEphemeral(
   api: StreamApi,
   stream: string,
@@ -213,10 +220,24 @@ export async function createEphemeral(
     ack_policy: 'none',
     inactive_threshold: Math.min(inactiveMs * NANOS_PER_MS, maxInactiveNanos || Infinity),
     mem_storage: true,
-    num_replicas: 1,
   };
   const verb = `CONSUMER.CREATE.${stream}.${name}${filter ? `.${filter}` : ''}`;
-  return (await api.call(verb, { stream_name: stream, config }, withinMs)) as ConsumerInfo;
+  const create = async (num_replicas: number) => {
+    const body = { stream_name: stream, config: { ...config, num_replicas } };
+    const timeoutMs = withinMs + (num_replicas > 1 ? REPLICATED_CREATE_MS : 0);
+    return (await api.call(verb, body, timeoutMs)) as ConsumerInfo;
+  };
+  const known = api.consumerReplicas.get(stream);
+  try {
+    return await create(known ?? 1);
+  } catch (error) {
+    // The tiers or the stream's replicas may have changed.
+    api.consumerReplicas.delete(stream);
+    if (!isJetStreamError(error, JS_ERROR.noTier)) throw error;
+    const { num_replicas: replicas } = (await api.info(stream)).config;
+    api.consumerReplicas.set(stream, replicas);
+    return create(replicas);
+  }
 }
 
 /** Does not wait for the deletion. */

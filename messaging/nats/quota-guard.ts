@@ -1,10 +1,10 @@
 // Keeps writes within the account's quota on servers before 2.10.11. They store a write that exceeds it and then
 // remove it, so a watcher can see a rejected write. Before 2.9.16 they also lose track of the key's current value.
 import { storeFull } from '../buckets.ts';
+import { freeInAccount } from './account-quota.ts';
 import { supports } from './features.ts';
 import type { Link } from './link.ts';
 import type { AccountInfo, StreamApi, StreamConfig } from './stream-api.ts';
-import { freeInAccount } from './usage.ts';
 import { RAISE_QUOTA } from './write-outcome.ts';
 
 /** An account without a quota is queried again after this time. */

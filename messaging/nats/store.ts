@@ -8,13 +8,21 @@ import { checkBucketName } from '../checks.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
 import { retry } from '../retry.ts';
 import { sharedAbortController } from '../shared-abort.ts';
-import { checkKeepsEntries, fitToAccount, isTransient } from './account-limits.ts';
+import {
+  bucketSizing,
+  checkKeepsEntries,
+  createFitted,
+  hasMemoryFor,
+  isTransient,
+  onDisk,
+} from './account-limits.ts';
+import { readAccount } from './account-quota.ts';
 import { NatsBucket } from './bucket.ts';
 import { durabilityOf } from './durability.ts';
 import { duringFailover, ELECTION_MS, isFailoverError, PEER_DISCOVERY_MS } from './failover.ts';
 import { featuresOf } from './features.ts';
 import { NatsJetStream } from './jetstream.ts';
-import { fromJetStreamError, isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import { fromJetStreamError, isJetStreamError, JS_ERROR, mayExist } from './jetstream-errors.ts';
 import {
   LeaderlessRecovery,
   needsRecovery,
@@ -140,10 +148,10 @@ export class NatsStore implements Store {
     }
     if (options.create === false) throw missingBucket(name);
     const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
-    return this.#create(
-      streamConfig(name, { ...options, replicas }, this.#link.serverVersion),
-      options.replicas === undefined,
-    );
+    const config = streamConfig(name, { ...options, replicas }, this.#link.serverVersion);
+    const fits =
+      config.storage === 'file' || hasMemoryFor(config, await this.#api.account().catch(() => undefined));
+    return this.#create(fits ? config : onDisk(config), options.replicas === undefined);
   }
 
   #info(stream: string): Promise<StreamInfo> {
@@ -155,19 +163,27 @@ export class NatsStore implements Store {
   /** Creates the stream. If another process created it first, returns the existing stream. */
   async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
     const hasTooFewPeers = (error: unknown) => isJetStreamError(error, JS_ERROR.clusterNoPeers);
-    const create = () =>
-      retry(duringFailover(this.#link, ELECTION_MS, isFailoverError), undefined, () =>
-        this.#api.create(config),
+    const create = (fitted: StreamConfig) =>
+      retry(duringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers), undefined, () =>
+        retry(duringFailover(this.#link, ELECTION_MS, isFailoverError), undefined, () =>
+          this.#api.create(fitted),
+        ),
       );
     try {
-      return await retry(duringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers), undefined, create);
+      return await createFitted(config, {
+        sizing: bucketSizing(config),
+        account: () => readAccount((verb) => this.#api.call(verb)),
+        create,
+      });
     } catch (error) {
       if (isJetStreamError(error, JS_ERROR.streamNameInUse)) return this.#info(config.name);
+      const existing = mayExist(error) && (await this.#info(config.name).catch(() => undefined));
+      if (existing) return existing;
       // A leaf node does not reveal whether the JetStream behind it is clustered.
       if (hasDefaultReplicas && isJetStreamError(error, JS_ERROR.replicasNotSupported))
         return this.#create({ ...config, num_replicas: 1 });
-      const fitted = await fitToAccount(config, error, () => this.#api.account());
-      if (fitted) return this.#create(fitted, hasDefaultReplicas);
+      if (config.storage === 'memory' && isJetStreamError(error, JS_ERROR.memoryExceeded))
+        return this.#create(onDisk(config), hasDefaultReplicas);
       if (
         isJetStreamError(error, JS_ERROR.clusterNoPeers) ||
         isJetStreamError(error, JS_ERROR.replicasNotSupported)

@@ -39,6 +39,7 @@ export interface StreamInfo {
     readonly messages: number;
     readonly bytes: number;
     readonly num_subjects?: number;
+    readonly consumer_count?: number;
     readonly num_deleted?: number;
     /** Only with `deleted_details`. */
     readonly lost?: { readonly bytes: number };
@@ -68,15 +69,21 @@ export interface ConsumerInfo {
 export interface AccountInfo {
   readonly storage: number;
   readonly memory?: number;
+  readonly streams?: number;
+  readonly api?: { readonly level?: number };
   readonly reserved_storage?: number;
   readonly reserved_memory?: number;
   readonly limits: {
     readonly max_storage: number;
     readonly max_memory?: number;
+    readonly max_bytes_required?: boolean;
+    readonly max_streams?: number;
     readonly max_consumers?: number;
     readonly storage_max_stream_bytes?: number;
     readonly memory_max_stream_bytes?: number;
   };
+  /** Added by `readAccount`: the streams, if the server does not report what they reserve. */
+  readonly listed?: readonly StreamConfig[];
   readonly tiers?: Readonly<Record<string, AccountInfo>>;
 }
 
@@ -113,6 +120,8 @@ const NO_MESSAGE = { seq: 0, no_erase: true };
 const NO_SUBJECT = { filter: 'troupe-barrier', seq: 2 };
 
 export class StreamApi {
+  /** By stream, the replicas of an ephemeral consumer if the account has refused a single one. */
+  readonly consumerReplicas = new Map<string, number>();
   readonly #link: Link;
   readonly #timeoutMs: number;
 

@@ -1,14 +1,17 @@
 // A bucket's size and remaining quota, from its stream and its account.
+
 import type { BucketUsage } from '../ports.ts';
-import type { AccountInfo, StreamConfig, StreamInfo } from './stream-api.ts';
+import { freeInAccount, maxWatchesIn } from './account-quota.ts';
+import type { AccountInfo, StreamInfo } from './stream-api.ts';
 
 export function usageOf({ config, state }: StreamInfo, account: AccountInfo | undefined): BucketUsage {
   const free: number[] = [];
   if (Number(config.max_bytes) > 0) free.push(Number(config.max_bytes) - state.bytes);
   const inAccount = freeInAccount(config, account);
   if (inAccount !== undefined) free.push(inAccount);
-  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
-  const watches = [config.max_consumers, tier?.limits.max_consumers].map(Number).filter((max) => max > 0);
+  const watches = [config.max_consumers, maxWatchesIn(account, config.num_replicas)]
+    .map(Number)
+    .filter((max) => max > 0);
   return {
     entries: state.messages,
     keys: state.num_subjects ?? 0,
@@ -18,12 +21,4 @@ export function usageOf({ config, state }: StreamInfo, account: AccountInfo | un
     canErase: config.deny_delete !== true,
     ...(watches.length > 0 && { maxWatches: Math.min(...watches) }),
   };
-}
-
-/** What the account's quota still allows this stream to store on disk; undefined without a quota. */
-export function freeInAccount(config: StreamConfig, account: AccountInfo | undefined): number | undefined {
-  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
-  if (!tier || config.storage !== 'file' || tier.limits.max_storage <= 0) return undefined;
-  // An account is charged for every replica.
-  return (tier.limits.max_storage - tier.storage) / config.num_replicas;
 }

@@ -16,7 +16,7 @@ import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import { onCodes, retry } from '../retry.ts';
-import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import { isJetStreamError, isRefusal, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { OwnWrites } from './own-writes.ts';
 import type { RemovalRecords } from './removal-list.ts';
@@ -42,6 +42,9 @@ const MISSING_MS = 5_000;
 const DROPS_TO_WARN = 3;
 const DROPS_WARNING =
   'NATS keeps closing the connection during a read: check its "max_pending" and "write_deadline"';
+const REFUSALS_TO_WARN = 3;
+const REFUSALS_WARNING =
+  'NATS has no server for a consumer: check that the servers run, and their "max_ha_assets"';
 
 export interface StreamWatchInput {
   readonly link: Link;
@@ -164,6 +167,8 @@ async function openConsumer(
     stale.delete(active.consumer);
     return active;
   } catch (error) {
+    if (failures >= REFUSALS_TO_WARN && isRefusal(error, JS_ERROR.serverResourcesExceeded))
+      link.trace.log('warn', REFUSALS_WARNING, { bucket: input.name });
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
     throw error;
   }

@@ -85,7 +85,10 @@ export function connectFailure(
     const text = `NATS at ${where} refused the connection: ${limit}`;
     return isControlLineError(error as Error)
       ? new TroupeError('SETUP', `${text}. ${RAISE_CONTROL_LINE}`)
-      : new TroupeError('UNAVAILABLE', `${text}. Raise "max_connections" of the server or account`);
+      : new TroupeError(
+          'UNAVAILABLE',
+          `${text}. Raise "max_connections" of the server or account ("conn" in a JWT): each process needs one`,
+        );
   }
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError) {
     const text = `NATS at ${where} rejected the credentials: ${error.message}`;

@@ -5,7 +5,7 @@ import { decode } from '../envelope.ts';
 import { type ApiError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { NoReply } from './reply-mux.ts';
 
-export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account';
+export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account ("max_file" or "max_mem")';
 
 export interface Write {
   readonly key: string;

@@ -1,52 +1,15 @@
-// Troupe under the limits that only account and user JWTs, or the servers of a NATS cluster, can set.
+// A cluster under the limits that only account and user JWTs, or the servers of a NATS cluster, can set.
 // nats-limits.spec.ts covers those of a single server's configuration file.
-import { join } from 'node:path';
-import {
-  createAccount,
-  createOperator,
-  createUser,
-  encodeAccount,
-  encodeOperator,
-  encodeUser,
-  fmtCreds,
-} from '@nats-io/jwt';
-import { type ClusterOptions, startCluster } from '../../index.ts';
+
+import { startCluster } from '../../index.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
+import { type HostedLimits, type HostedNats, hostedNats } from '../support/hosted-nats.ts';
 import { newerServer } from '../support/newer-server.ts';
-import { expectPodRuns, JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
+import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
 
 const MIB = 1_048_576;
-const CORE = { conn: -1, subs: -1, data: -1, payload: -1, imports: -1, exports: -1, wildcards: true };
-const STORAGE = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 };
 
-interface Limits {
-  readonly account?: object;
-  /** JetStream's limits by the number of replicas. They replace those of the whole account. */
-  readonly tiers?: Record<string, object>;
-  readonly user?: object;
-}
-
-/** An operator-mode server, with the credentials of its one user in `app.creds`. */
-async function serverWith({ account, tiers, user }: Limits): Promise<UserNats> {
-  const [operator, system, app, login] = [createOperator(), createAccount(), createAccount(), createUser()];
-  const limits = { ...CORE, ...(tiers ? { tiered_limits: tiers } : STORAGE), ...account };
-  const jwts = [
-    `${system.getPublicKey()}: "${await encodeAccount('SYS', system, { limits: CORE }, { signer: operator })}"`,
-    `${app.getPublicKey()}: "${await encodeAccount('APP', app, { limits }, { signer: operator })}"`,
-  ];
-  const creds = new TextDecoder().decode(fmtCreds(await encodeUser('app', login, app, user), login));
-  const configuration = `${JETSTREAM}
-operator: "${await encodeOperator('own', operator)}"
-system_account: ${system.getPublicKey()}
-resolver: MEMORY
-resolver_preload { ${jwts.join(', ')} }`;
-  return userNats(configuration, { 'app.creds': creds }, newerServer);
-}
-
-function start({ url, directory }: UserNats, options: ClusterOptions = {}) {
-  const nats = { servers: url, creds: join(directory, 'app.creds') };
-  return startCluster({ nats, limits: { shards: 4 }, ...options });
-}
+const start = ({ nats }: HostedNats) => startCluster({ nats, limits: { shards: 4 } });
 
 test('pods run in a small tier that has no memory storage and requires max_bytes', async () => {
   const R1 = {
@@ -58,24 +21,24 @@ test('pods run in a small tier that has no memory storage and requires max_bytes
     streams: 4,
     consumer: 4,
   };
-  await using server = await serverWith({ tiers: { R1 }, account: { payload: 65_536, leaf: 0 } });
+  await using server = await hostedNats({ tiers: { R1 }, account: { payload: 65_536, leaf: 0 } });
   await using cluster = await start(server);
   await expectPodRuns(cluster);
 });
 
-test.each<[string, Limits]>([
+test.each<[string, HostedLimits]>([
   ['max_connections', { account: { conn: 1 } }],
   ['"subs"', { account: { subs: 10 } }],
   ['"subs"', { user: { subs: 10 } }],
   ['max_payload', { account: { payload: 256 } }],
   ['max_payload', { user: { payload: 256 } }],
   ['max_streams', { account: { streams: 1 } }],
-  ['max_streams', { tiers: { R1: { ...STORAGE, streams: 1 } } }],
+  ['max_streams', { tiers: { R1: { streams: 1 } } }],
   ['max_file', { account: { disk_storage: 0 } }],
-  ['tiered limit', { tiers: { R3: STORAGE } }],
+  ['tiered limit', { tiers: { R3: {} } }],
   ['JetStream', { account: { mem_storage: 0, disk_storage: 0 } }],
 ])('a cluster that cannot start names %s for %j', async (setting, limits) => {
-  await using server = await serverWith(limits);
+  await using server = await hostedNats(limits);
   await expect(start(server)).rejects.toThrow(setting);
 });
 

@@ -60,12 +60,16 @@ function responseIn(data: Uint8Array): StreamResponse {
   return orElse({}, () => decode(data) ?? {});
 }
 
-/** A stream that is full or has no leader answers 503, and gets the message again. A forbidden rollup is a 500. */
+/**
+ * A stream that is full or has no leader answers 503, and gets the message again. So does one in a full account,
+ * although that is a 400. A forbidden rollup is a 500.
+ */
 function refusalIn({ data }: Message, stream: string): Status | undefined {
   const { error, stream: storedIn } = responseIn(data);
   if (!error && storedIn === stream) return undefined;
   const text = `stream "${stream}": ${error?.description ?? 'the response is not an acknowledgement'}`;
-  if (error?.code === 400 || error?.err_code === JS_ERROR.rollupFailed)
+  const isInvalid = error?.code === 400 && error.err_code !== JS_ERROR.accountResourcesExceeded;
+  if (isInvalid || error?.err_code === JS_ERROR.rollupFailed)
     return statusOf(new TroupeError('BAD_REQUEST', text));
   throw new TroupeError('UNAVAILABLE', text);
 }

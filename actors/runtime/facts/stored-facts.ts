@@ -40,7 +40,7 @@ export async function saveFactSetting(
   const before = settingOf((await readPlainRecord(bucket, clusterId(cluster)))?.record);
   const log = new FactLog(bus, cluster);
   const hasSize = !wanted || (wanted.maxBytes ?? before?.maxBytes) !== undefined;
-  const maxBytes = hasSize ? DEFAULT_LIMITS.maxBytes : await log.fittingBytes(DEFAULT_LIMITS.maxBytes);
+  const maxBytes = hasSize ? DEFAULT_LIMITS.maxBytes : await log.reserve({ ...DEFAULT_LIMITS, ...wanted });
   const factRetention = wanted
     ? { ...DEFAULT_LIMITS, maxBytes, afterRevision: await bucket.lastRevision(), ...before, ...wanted }
     : undefined;

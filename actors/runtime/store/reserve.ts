@@ -61,7 +61,11 @@ export async function freeReserve(bucket: Bucket): Promise<void> {
  * Reserves the space if `spareBytes` would still be free. Resolves to the revision of the complete reserve, or to
  * undefined if it does not fit. Errors: those of the store; `STALE_REVISION` if another host changes it meanwhile.
  */
-export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<number | undefined> {
+export async function holdReserve(
+  bucket: Bucket,
+  spareBytes: number,
+  maxPayloadBytes: number,
+): Promise<number | undefined> {
   const entries = await bucket.history(RESERVE_KEY);
   const current = entries.at(-1);
   const status =
@@ -70,7 +74,7 @@ export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<n
   let revision = current?.revision ?? 0;
   const { sizeBytes, freeBytes } = await bucket.usage();
   const share = freeBytes === undefined ? MIN_BYTES : (sizeBytes + freeBytes) * QUOTA_SHARE;
-  const bytes = Math.floor(Math.min(MAX_BYTES, share));
+  const bytes = Math.floor(Math.min(MAX_BYTES, share, CHUNKS * Math.max(0, maxPayloadBytes - ENTRY_BYTES)));
   // A restored backup has no padding, and an interrupted attempt leaves only part of it.
   const heldBytes = entries.slice(0, -1).reduce((sum, { value }) => sum + value.length, 0);
   if (status && !wasFreed && !status.padding && heldBytes >= bytes / 2) return revision;

@@ -164,7 +164,8 @@ class StoreSpace {
 
   private restoreReserve(spareBytes: number): Promise<void> {
     return this.step('restore the reserve', async () => {
-      this.heldAt = (await holdReserve(this.raw, spareBytes)) ?? this.heldAt;
+      this.heldAt =
+        (await holdReserve(this.raw, spareBytes, this.options.world.bus.maxPayloadBytes)) ?? this.heldAt;
     });
   }
 

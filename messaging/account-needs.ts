@@ -1,0 +1,25 @@
+// Reports at the start of a process which limits of its NATS account are too low. It refuses nothing itself, since a
+// process that uses little can run below them.
+import { TroupeError } from '../schemas/errors.ts';
+import type { AccountNeeds } from './jetstream.ts';
+import type { World } from './ports.ts';
+
+/** Warns of each limit that is too low. If `start` fails, its error names them too. */
+export async function withinAccount<T>(
+  { store, trace }: Pick<World, 'store' | 'trace'>,
+  needs: AccountNeeds,
+  start: () => Promise<T>,
+): Promise<T> {
+  const shortfalls = (await store.jetStream?.shortfalls?.(needs)) ?? [];
+  const texts = shortfalls.map(({ found, fix }) => `${found}: ${fix}`);
+  for (const text of texts) trace.log('warn', text);
+  try {
+    return await start();
+  } catch (cause) {
+    if (texts.length === 0 || !(cause instanceof TroupeError)) throw cause;
+    throw new TroupeError(cause.code, [cause.message, ...texts].join('\n'), {
+      cause,
+      details: cause.details,
+    });
+  }
+}
