@@ -5,6 +5,7 @@
 import { decode, encode, HEADER } from '../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../messaging/identity.ts';
 import type { Bus, Clock, Message } from '../messaging/ports.ts';
+import { ownersIn, withAddress } from '../messaging/replica-address.ts';
 import { HOLD_MS, WAIT, type WaitRequest } from '../messaging/state-wait.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { RESERVED_EVENT, shardsInRoute } from '../messaging/user-event.ts';
@@ -20,6 +21,13 @@ const MAX_EVENT_BYTES = 64 * 1024;
 const WAIT_TIMEOUT_MS = HOLD_MS + 1_000;
 
 export type RequestBus = Pick<Bus, 'request'>;
+
+interface Route {
+  readonly shards: number;
+  readonly untilMs: number;
+  /** By shard, the address of its owner. Undefined if the owners subscribe to each shard. */
+  readonly owners: readonly (string | undefined)[] | undefined;
+}
 
 interface DirectEvent {
   readonly verb: string;
@@ -44,7 +52,7 @@ export class DirectRoutes {
   readonly #bus: Bus;
   readonly #clock: Clock;
   readonly #subjects: Subjects;
-  readonly #byPlural = new Map<string, { readonly shards: number; readonly untilMs: number }>();
+  readonly #byPlural = new Map<string, Route>();
   /** NATS has denied this connection a mailbox subject. */
   #isDenied = false;
 
@@ -89,7 +97,8 @@ export class DirectRoutes {
       this.#learn(id.plural, await this.#bus.request(...request));
     const route = this.#byPlural.get(id.plural);
     if (!route || route.untilMs < this.#clock.monotonic() || this.#isDenied) return { request: viaHost };
-    const mailbox = this.#subjects.hosted(id.plural).mailbox(shardOf(id, route.shards), id);
+    const mailbox = this.#mailboxOf(id, route);
+    if (!mailbox) return { request: viaHost };
     return {
       request: async (subject, data, given) => {
         try {
@@ -104,9 +113,19 @@ export class DirectRoutes {
     };
   }
 
+  /** Undefined if the shard had no owner when the route was offered. */
+  #mailboxOf(id: ActorId, { shards, owners }: Route): string | undefined {
+    const shard = shardOf(id, shards);
+    const mailbox = this.#subjects.hosted(id.plural).mailbox(shard, id);
+    return owners ? owners[shard] && withAddress(mailbox, owners[shard]) : mailbox;
+  }
+
   #learn(plural: string, reply: Message): Message {
     const shards = shardsInRoute(reply.headers[HEADER.route]);
-    if (shards) this.#byPlural.set(plural, { shards, untilMs: this.#clock.monotonic() + ROUTE_MS });
+    if (!shards || this.#isDenied) return reply;
+    const header = reply.headers[HEADER.owners];
+    const owners = header ? ownersIn(header) : undefined;
+    this.#byPlural.set(plural, { shards, owners, untilMs: this.#clock.monotonic() + ROUTE_MS });
     return reply;
   }
 }

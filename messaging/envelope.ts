@@ -59,6 +59,10 @@ export const HEADER = {
   prefer: 'Prefer',
   /** On the reply to an event: the client may send further events of this kind straight to their mailboxes. */
   route: 'Troupe-Route',
+  /** Beside `Troupe-Route`, without a cluster: the address of each shard's owner (replica-address.ts). */
+  owners: 'Troupe-Owners',
+  /** Between replicas: the reply subject of a forwarded mailbox message. */
+  replyTo: 'Troupe-Reply-To',
   /** On the reply to a message from an outbox: what the receiver has stored, as `named`, `acked` or `unstored`. */
   delivery: 'Troupe-Delivery',
   /** The result of an apply: `created`, `configured` or `unchanged`. */

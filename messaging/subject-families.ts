@@ -20,7 +20,9 @@ export const SUBJECTS = {
   },
   mail: {
     form: 'troupe.<cluster>.mail.<shard>.<plural>.<namespace>.<name>',
-    about: "An actor's mailbox, subscribed by the host that holds the shard.",
+    about:
+      "An actor's mailbox, served by the host that holds the shard. Without a cluster, any replica forwards it to " +
+      '`mail.<address>.<plural>.<namespace>.<name>.<shard>`, which senders that know the owner use directly.',
   },
   node: {
     form: 'troupe.<cluster>.node.<node>.<verb>',

@@ -21,6 +21,7 @@ import {
   Compactor,
   checkedFactRetention,
   checkedRetention,
+  ReplicaMail,
   type Retention,
   saveFactSetting,
   Waker,
@@ -106,8 +107,10 @@ async function startKernel(
   const keptKinds = reconciledKinds(options.definitions);
   const isSelective = !options.skipsTime && (await allowsSelection(opened.buckets.objects));
   const followedKinds = isSelective ? BUILT_IN.map(({ kind }) => kind.plural) : undefined;
+  // The replay files of simulations depend on the subjects and the order of messages.
+  const mail = options.skipsTime ? undefined : new ReplicaMail(options);
   const kernel = await Host.start(
-    { ...options, ...own, keptKinds, followedKinds, omitsWaiting: true },
+    { ...options, ...own, mail, keptKinds, followedKinds, omitsWaiting: true },
     opened,
   );
   const compactor = new Compactor(kernel, checkedRetention(options.historyRetention));
@@ -123,14 +126,14 @@ async function startKinds(
   kernel: Host,
   opened: OpenBuckets,
 ): Promise<Standalone> {
-  const { view, stopped } = kernel;
+  const { view, stopped, mail } = kernel;
   const step = {
     waitingFor: 'the hosted kinds',
     progress: () => `${view.revision} ${kernel.shardCount}`,
     retryIf: (error: unknown) => isUnanswered(error) && !stopped.aborted,
   };
   const builtIn = BUILT_IN.map(({ kind }) => passiveActor(kind));
-  const start = () => startKindHosts({ ...options, kernel, view, builtIn, opened });
+  const start = () => startKindHosts({ ...options, kernel, view, mail, builtIn, opened });
   const kinds = await whileProgressing(options.world, step, start).catch(async (error) => {
     await kernel.stop();
     throw error;

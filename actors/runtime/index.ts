@@ -56,6 +56,7 @@ export { heartbeatIn, releaseFields, releaseOf } from './sharding/heartbeat.ts';
 export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
 export type { OldestRelease } from './sharding/peer-releases.ts';
+export { ReplicaMail } from './sharding/replica-mail.ts';
 export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding } from './sharding/unique-name.ts';

@@ -22,6 +22,7 @@ import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listene
 import { MixedReleases } from './sharding/mixed-releases.ts';
 import { NewerRecords } from './sharding/newer-records.ts';
 import { PeerReleases } from './sharding/peer-releases.ts';
+import type { ReplicaMail } from './sharding/replica-mail.ts';
 import { type ActorResponse, type LocalState, Router, type Sender } from './sharding/router.ts';
 import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
 import { ShardOwnership } from './sharding/shard-ownership.ts';
@@ -52,6 +53,8 @@ export interface RuntimeOptions extends HostViewOptions, Omit<StoreSpaceOptions,
   readonly shardGroup?: string;
   /** A running view in the same process, to share instead of starting another. */
   readonly view?: View;
+  /** @internal Shared by the hosts of a replica without a cluster. */
+  readonly mail?: ReplicaMail;
   /** @internal */
   readonly indexRules?: (view: View) => IndexRules;
 }
@@ -74,6 +77,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly leaseBucket: Bucket;
   /** @internal */
   readonly auditCounts = new AuditCounts();
+  /** @internal */
+  readonly mail: ReplicaMail | undefined;
   readonly router: Router;
   readonly requester: ActorRequester;
   readonly acks: AckQueue;
@@ -112,13 +117,14 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   private messages = 0;
 
   constructor(options: RuntimeOptions) {
-    const { world, cluster, name, limits, shardGroup } = options;
+    const { world, cluster, name, limits, shardGroup, mail } = options;
     const { clock, bus, random, trace } = world;
     this.world = world;
     this.cluster = cluster;
     this.name = name;
     this.limits = limits;
     this.shardGroup = shardGroup;
+    this.mail = mail;
     this.secretPlural = options.secretPlural;
     this.subjects = subjectsFor(cluster, shardGroup);
     this.incarnation = random.uuid();
@@ -129,27 +135,20 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.objects = options.objects instanceof ObjectBucket ? options.objects : undefined;
     this.index = new IndexReader(this.bucket, options.indexRules?.(view) ?? WAKE_RULES, clock, view);
     this.leaseBucket = options.leases;
-    const newId = () => this.nextId();
-    const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
-    const local: LocalState = {
-      // A subscription sends as `stream.KEY`, which is no actor.
-      untilResumed: (key) => (key.startsWith('stream.') ? undefined : this.untilResumed(idOfKey(key))),
-      hasQueued: (id) => listener.hasQueued(id),
-      roundTripMs: () => hosts.roundTripMs,
-      leaseChanges: () => this.leases.changes,
-    };
-    this.router = new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local });
+    const listener = this.createListener();
+    this.router = this.createRouter(listener);
     this.acks = new AckQueue({ clock, router: this.router, limits, view });
     this.catalog = new Catalog(this);
     this.requester = new ActorRequester(this);
     this.deadlines = new Deadlines(clock, this);
     this.facts = new FactPublisher(world, subjects, `troupe/${cluster}/${name}`);
-    const onChange = () => this.shards?.scheduleBalance();
+    const onChange = () => this.onMembersOrLeases();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
     const hosts = new HostMembership({
       ...shared,
       bus,
       subjects,
+      address: mail?.address,
       runsUsersCode: shardGroup !== undefined,
       reads: () => this.reads,
       ...(view.isSelective && {
@@ -168,14 +167,41 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.hosts = hosts;
     this.releases = new MixedReleases(hosts, name, clock);
     const objects = view.isSelective ? this.objects : undefined;
-    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, objects, shardGroup });
+    const routing = { address: mail?.address, directory: shardGroup ? undefined : mail?.directory };
+    this.leases = new Leases({
+      ...shared,
+      ...routing,
+      bucket: options.leases,
+      hosts,
+      view,
+      objects,
+      shardGroup,
+    });
     const { leases } = this;
     this.peers = new PeerReleases({ world, cluster, host: name, shardGroup, limits, hosts, leases });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
     this.departures = new Departures(shared);
     this.shards = this.createShards();
-    const listener = this.createListener();
     this.ownership = this.createOwnership(listener);
+  }
+
+  private onMembersOrLeases(): void {
+    if (!this.shardGroup) this.mail?.observePeers(this.hosts, this.leases);
+    this.shards?.scheduleBalance();
+  }
+
+  private createRouter(listener: MailboxListener): Router {
+    const { world, subjects, limits, view, mail } = this;
+    const newId = () => this.nextId();
+    const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
+    const local: LocalState = {
+      // A subscription sends as `stream.KEY`, which is no actor.
+      untilResumed: (key) => (key.startsWith('stream.') ? undefined : this.untilResumed(idOfKey(key))),
+      hasQueued: (id) => listener.hasQueued(id),
+      roundTripMs: () => this.hosts.roundTripMs,
+      leaseChanges: () => this.leases.changes,
+    };
+    return new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local, mail });
   }
 
   private createShards(): Shards {
@@ -212,6 +238,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return new MailboxListener({
       ...this.world,
       subjects: this.subjects,
+      mail: this.mail,
+      shardGroup: this.shardGroup,
       newId: () => this.nextId(),
       rules: () => this.nodeAuthorizer,
       deliver: (id, message) => {
@@ -340,6 +368,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   protected close(): void {
     this.acks.close();
     this.ownership.close();
+    if (!this.shardGroup) this.mail?.directory.close();
     this.deadlines.stop();
     this.catalog.stop();
   }

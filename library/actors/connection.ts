@@ -1,4 +1,5 @@
 // Connects an app to its store: in memory, in a directory, or on NATS.
+import { subscriptionsNeeded } from '../../actors/cluster/subscription-count.ts';
 import { memoryNetwork } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
@@ -30,7 +31,13 @@ export async function connect(options: ServeOptions, ports: Ports, name: string)
   const identity = podIdentityFor(natsTargetOf(nats));
   if (identity) return PodConnection.open(identity, { ...ports, name });
   const target = await resolveTarget(natsTargetOf(nats));
-  const connection = await connectNats({ ...target, ...ports, name }).catch(throwWithNextStep);
+  const subscriptions = {
+    sharesSubscriptions: true,
+    subscriptionsNeeded: subscriptionsNeeded(options.kinds),
+  };
+  const connection = await connectNats({ ...target, ...ports, ...subscriptions, name }).catch(
+    throwWithNextStep,
+  );
   return { ...connection, cluster: target.cluster };
 }
 

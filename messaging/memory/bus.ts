@@ -3,6 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { backgroundOf } from '../background-clock.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
+import { isDeclined } from '../no-responders.ts';
 import type {
   Bus,
   BusStatus,
@@ -81,7 +82,9 @@ export class MemoryBus implements Bus {
     checkSubject(subject);
     const given = prepareHeaders(data, headers, this.maxPayloadBytes, subject);
     const reply = this.#newInbox();
-    const interest = this.#interest(onMessage);
+    const interest = this.#interest((message) =>
+      isDeclined(message.headers) ? onFailure(noResponders(subject)) : onMessage(message),
+    );
     this.#network.inboxes.set(reply, interest);
     this.#pendingRequests.add(onFailure);
     return {
@@ -171,7 +174,8 @@ export class MemoryBus implements Bus {
     };
     const interest = this.#interest((message) => {
       end();
-      resolve(message);
+      if (isDeclined(message.headers)) reject(noResponders(subject));
+      else resolve(message);
     });
     const clock = isBackground ? backgroundOf(this.#clock) : this.#clock;
     const timer = clock.after(timeoutMs, () => fail(timedOut(subject, timeoutMs)));

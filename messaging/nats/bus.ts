@@ -3,6 +3,7 @@
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkHeaders, checkPattern, checkSize, checkSubject, safeReplySubject } from '../checks.ts';
+import { decline, isDeclined, noResponders } from '../no-responders.ts';
 import type {
   Bus,
   BusStatus,
@@ -17,17 +18,22 @@ import type {
 import { streamReplies } from '../reply-stream.ts';
 import { serveMicroService } from '../service.ts';
 import { credentialOfInbox, SERVICE_SUBSCRIPTION } from '../user-subjects.ts';
-import { type Link, noResponders, offline } from './link.ts';
+import { type Link, offline } from './link.ts';
 import { isStrayAck } from './publish-ack.ts';
-import { controlStatusOf, forbidden, fromWire, toWire } from './wire.ts';
+import { type Callback, SubscriptionPool, subscribeAlone } from './subscription-pool.ts';
+import { controlStatusOf, forbidden, fromWire, NO_RESPONDERS, toWire } from './wire.ts';
 
 export class NatsBus implements Bus {
   readonly #link: Link;
   /** The subjects of denied subscriptions, collected for each `serve` in progress. */
   readonly #denied = new Set<Set<string>>();
+  readonly #pool: SubscriptionPool | undefined;
 
-  constructor(link: Link) {
+  constructor(link: Link, sharesSubscriptions = false) {
     this.#link = link;
+    // A limited credential may subscribe only to the subjects of its own kinds.
+    if (sharesSubscriptions && !link.credential)
+      this.#pool = new SubscriptionPool(link, (message) => deliver(link, message, decline));
   }
 
   get maxPayloadBytes(): number {
@@ -58,7 +64,8 @@ export class NatsBus implements Bus {
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message> {
     checkSubject(subject);
     this.#check(subject, data, options.headers);
-    return streamReplies(this, this.#link.clock, subject, data, options);
+    const replies = streamReplies(this, this.#link.clock, subject, data, options);
+    return this.#pool ? afterMeasuring(this.#pool, replies) : replies;
   }
 
   channel(
@@ -71,18 +78,18 @@ export class NatsBus implements Bus {
     checkSubject(subject);
     this.#check(subject, data, headers);
     const link = this.#link;
-    const reply = link.newInbox();
+    const reply = (this.#pool ?? link).newInbox();
     const stopStatus = link.onStatus(() =>
       onFailure(new TroupeError('TIMEOUT', 'the connection was lost before the response arrived')),
     );
     if (link.status !== 'connected') onFailure(offline(subject));
-    const inbox = link.subscribe(reply, {
-      callback: (error, message) => {
-        if (error) onFailure(forbidden('subscribe', reply));
-        else if (controlStatusOf(message) === 503) onFailure(noResponders(subject));
-        else if (!isStrayAck(message, subject, headers)) deliver(link, message, onMessage);
-      },
-    });
+    const callback: Callback = (error, message) => {
+      if (error) onFailure(forbidden('subscribe', reply));
+      else if (controlStatusOf(message) === 503) onFailure(noResponders(subject));
+      else if (!isStrayAck(message, subject, headers)) deliver(link, message, onMessage);
+    };
+    const interest = { subject: reply, callback };
+    const inbox = this.#pool?.subscribeToInbox(interest) ?? subscribeAlone(link, interest);
     const stopDenials = link.onDenied(link.route(subject), onFailure);
     return {
       reply,
@@ -113,22 +120,13 @@ export class NatsBus implements Bus {
       !SERVICE_SUBSCRIPTION.test(subject)
     )
       throw forbidden('subscribe', subject, '. A limited credential can watch objects instead.');
-    const subscription = link.subscribe(subject, {
-      queue: options.queue,
-      callback: (error, message) => {
-        if (!error) return deliver(link, message, onMessage);
-        link.trace.log('error', 'NATS closed a subscription', { subject, error: error.message });
-        for (const subjects of this.#denied) subjects.add(subject);
-      },
-    });
-    return {
-      unsubscribe() {
-        // After a drain, the NATS client would send a second UNSUB.
-        if (!subscription.isClosed()) subscription.unsubscribe();
-      },
-      // Draining fails if the connection is lost, which also ends the subscription.
-      drain: () => subscription.drain().catch(() => {}),
+    const callback: Callback = (error, message) => {
+      if (!error) return deliver(link, message, onMessage);
+      link.trace.log('error', 'NATS closed a subscription', { subject, error: error.message });
+      for (const subjects of this.#denied) subjects.add(subject);
     };
+    const interest = { subject, queue: options.queue, callback };
+    return this.#pool?.subscribe(interest) ?? subscribeAlone(link, interest);
   }
 
   async serve(
@@ -168,6 +166,14 @@ export class NatsBus implements Bus {
     checkSize(data, headers, this.maxPayloadBytes, subject);
     this.#link.controlLine.check(subject);
   }
+}
+
+async function* afterMeasuring(
+  pool: SubscriptionPool,
+  replies: AsyncIterable<Message>,
+): AsyncGenerator<Message> {
+  while (pool.measure()) await pool.measure();
+  yield* replies;
 }
 
 /** Calls a handler and logs its errors. The NATS client would treat a thrown error as a broken connection. */
@@ -217,6 +223,7 @@ class NatsMessage implements Message {
     checkSize(data, headers, this.#link.maxPayloadBytes, this.subject);
     if (!this.#link.canPublish) return;
     this.#link.controlLine.check(reply);
-    this.#link.connection.publish(reply, data, headers && { headers: toWire(headers) });
+    const wire = isDeclined(headers) ? NO_RESPONDERS : headers && toWire(headers);
+    this.#link.connection.publish(reply, data, wire && { headers: wire });
   }
 }

@@ -50,7 +50,7 @@ export async function openNatsWorld(options: NatsOptions, waitsLonger: boolean):
     const { credential, serverVersion } = link;
     const advertised = () => link.connection.info?.connect_urls ?? [];
     return {
-      bus: new NatsBus(link),
+      bus: new NatsBus(link, options.sharesSubscriptions),
       store,
       features: featuresOf(serverVersion),
       credential,

@@ -1,5 +1,6 @@
 // One NATS connection, with its status, status listeners and requests that always time out. Requests are held only
 // for a moment while it changes servers. In an outage they fail with UNAVAILABLE, and the caller may retry.
+
 import type {
   Msg,
   NatsConnection,
@@ -9,6 +10,7 @@ import type {
   SubscriptionOptions,
 } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
+import { noResponders } from '../no-responders.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
 import { asUserSubject, credentialOfInbox } from '../user-subjects.ts';
 import { ControlLine } from './control-line.ts';
@@ -344,10 +346,6 @@ export interface Outage {
 
 export function offline(subject: string): TroupeError {
   return new TroupeError('UNAVAILABLE', `${subject}: there is no connection to NATS`);
-}
-
-export function noResponders(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: no responders`, { details: { noResponders: true } });
 }
 
 function requestFailure(subject: string, why: unknown, timeoutMs: number): unknown {

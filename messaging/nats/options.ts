@@ -37,6 +37,10 @@ export interface NatsOptions extends NatsSettings {
   readonly connectTimeoutMs?: number;
   /** After this long without an acknowledgement, a write is UNSURE and a read fails. Default 2000. */
   readonly writeTimeoutMs?: number;
+  /** @internal For an app: see subscription-pool.ts. */
+  readonly sharesSubscriptions?: boolean;
+  /** @internal For a replica: the number that the error at the subscription limit names. */
+  readonly subscriptionsNeeded?: number;
   /** A system account user, used to query server settings. */
   readonly system?: Login;
   /** Whether the servers sync each write to disk, for servers that do not report it. */

@@ -3,25 +3,29 @@
 import { setImmediate } from 'node:timers/promises';
 import type { PermissionViolationError } from '@nats-io/transport-node';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import type { Clock, Trace } from '../ports.ts';
 import { SERVICE_SUBSCRIPTION } from '../user-subjects.ts';
+import type { NatsOptions } from './options.ts';
 import { forbidden } from './wire.ts';
 
 /** How long a refusal fails flushes and new watches. The limit or the permissions may change afterwards. */
 const RECENT_MS = 10_000;
 const LIMIT =
   'NATS refused a subscription, because the connection has reached its subscription limit. Raise ' +
-  '"max_subscriptions" of the server, account or user ("subs" in a JWT): a host needs about 200, and 70 more for ' +
-  'each kind from defineKind';
+  '"max_subscriptions" of the server, account or user ("subs" in a JWT): ';
+const HOST_NEEDS = 'about 200, and 70 more for each kind from defineKind';
 const TOKEN_LIMIT =
   'NATS refused a subscription, because its subject has too many tokens. Raise "max_subscription_tokens" of the server';
 
+type Ports = Pick<NatsOptions, 'clock' | 'trace' | 'subscriptionsNeeded'>;
+
 export class SubscriptionErrors {
-  readonly #ports: { readonly clock: Clock; readonly trace: Trace };
+  readonly #ports: Ports;
   readonly #credential: string | undefined;
   #last: { readonly error: TroupeError; readonly atMs: number } | undefined;
+  /** Set during {@link countRefusals}. */
+  #refusals: number | undefined;
 
-  constructor(ports: { readonly clock: Clock; readonly trace: Trace }, credential: string | undefined) {
+  constructor(ports: Ports, credential: string | undefined) {
     this.#ports = ports;
     this.#credential = credential;
   }
@@ -29,12 +33,23 @@ export class SubscriptionErrors {
   /** Called with every error that the server sends. */
   observe(reported: Error): void {
     const { operation, subject } = reported as PermissionViolationError;
-    if (/maximum subscriptions exceeded/i.test(reported.message))
-      this.#record(new TroupeError('FORBIDDEN', LIMIT));
+    if (/maximum subscriptions exceeded/i.test(reported.message)) this.#onLimit();
     else if (/too many tokens/i.test(reported.message))
       this.#record(new TroupeError('FORBIDDEN', TOKEN_LIMIT));
     else if (this.#credential && operation === 'subscription' && SERVICE_SUBSCRIPTION.test(subject))
       this.#record(forbidden('subscribe', subject, '. Grant what "troupe credential create" has printed.'));
+  }
+
+  /** Counts the subscriptions of `trial` that exceed the limit, without reporting them. It must end with a flush. */
+  async countRefusals(trial: () => Promise<void>): Promise<number> {
+    this.#refusals = 0;
+    try {
+      await trial();
+      await setImmediate();
+      return this.#refusals;
+    } finally {
+      this.#refusals = undefined;
+    }
   }
 
   /** Errors: `FORBIDDEN`. */
@@ -58,6 +73,15 @@ export class SubscriptionErrors {
     return this.#last && this.#ports.clock.monotonic() - this.#last.atMs < RECENT_MS
       ? this.#last.error
       : undefined;
+  }
+
+  #onLimit(): void {
+    const needed = this.#ports.subscriptionsNeeded;
+    const advice = needed
+      ? `this app needs at least ${needed}. With a cluster or beside Troupe 0.5, it needs ${HOST_NEEDS}`
+      : `a host needs ${HOST_NEEDS}`;
+    if (this.#refusals === undefined) this.#record(new TroupeError('FORBIDDEN', LIMIT + advice));
+    else this.#refusals += 1;
   }
 
   #record(error: TroupeError): void {

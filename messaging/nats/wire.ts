@@ -22,6 +22,9 @@ export function toWire(headers: Headers | undefined, lines = ''): MsgHdrs {
   return { encode: () => bytes } as unknown as MsgHdrs;
 }
 
+/** The status with which a server answers a request that has no subscriber. */
+export const NO_RESPONDERS = { encode: () => Buffer.from('NATS/1.0 503\r\n\r\n') } as unknown as MsgHdrs;
+
 /** The private fields in which the NATS client keeps a message as it arrived. */
 interface ReceivedMsg {
   readonly _rdata?: Uint8Array;

@@ -1,6 +1,7 @@
 // Conformance spec for the NATS and in-memory Bus adapters.
 
 import { decode, encode, HEADER, respondError } from '../../messaging/envelope.ts';
+import { decline } from '../../messaging/no-responders.ts';
 import type { Bus, Message } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { Arrivals, type ConformanceWorld, codeOf, read, text, untilStatus, WORLDS } from './worlds.ts';
@@ -118,6 +119,15 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     await a.flush();
     data.set(text('after!'));
     expect(read((await arrivals.count(1))[0]!.data)).toBe('before');
+  });
+
+  test('fails a request or a stream that its subscriber declines with "no responders"', async () => {
+    b.subscribe(topic, decline);
+    await b.flush();
+    const error = { code: 'UNAVAILABLE', details: { noResponders: true } };
+    await expect(a.request(topic, text(''), { timeoutMs: 30_000 })).rejects.toMatchObject(error);
+    const replies = a.stream(topic, text(''), { idleMs: 30_000 })[Symbol.asyncIterator]();
+    await expect(replies.next()).rejects.toMatchObject(error);
   });
 
   test('delivers nothing after unsubscribe', async () => {

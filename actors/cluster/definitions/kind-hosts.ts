@@ -41,6 +41,8 @@ export type KindHostOptions = Pick<
   Pick<ServiceOptions, 'credential'> & {
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
+    /** @internal */
+    readonly mail?: HostOptions['mail'];
     /** With `view`: the host in this process. */
     readonly kernel?: Pick<Host, 'peers'>;
     /** With `view`: the built-in kinds that the process knows, with their admission. */
@@ -84,6 +86,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     name,
     limits,
     freeDiskBytes,
+    mail: options.mail,
     serveApi: false,
     prepare: registerCustomKinds,
   };
@@ -193,12 +196,13 @@ function publishInEachEpoch(host: Host, definition: ActorDefinition): void {
 /** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */
 async function publish(
   body: KubeObject,
-  { world, cluster }: Pick<HostOptions, 'world' | 'cluster'>,
+  { world, cluster, mail }: Pick<HostOptions, 'world' | 'cluster' | 'mail'>,
   shards: number,
 ): Promise<void> {
   const limits = { ...KERNEL_LIMITS, shards };
   const router = new Router({
     ...world,
+    mail,
     subjects: subjectsOf(cluster),
     limits,
     newId: () => world.random.uuid(),

@@ -123,6 +123,8 @@ function reply(
   const shown: Record<string, string> = offersRoute
     ? { [HEADER.route]: routeHeader(host.limits.shards) }
     : {};
+  const owners = offersRoute && host.mail?.ownersHeader(kind.plural, host.limits.shards);
+  if (owners) shown[HEADER.owners] = owners;
   for (const name of [HEADER.result, HEADER.revision, HEADER.warning])
     if (headers[name]) shown[name] = headers[name];
   const object = isStatus(value) || isReply(value) ? undefined : asServed(value as KubeObject, kind);

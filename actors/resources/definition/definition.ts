@@ -48,6 +48,8 @@ export interface VerbHost {
   readonly index: Runtime['index'];
   /** @internal */
   readonly startingKinds?: ReadonlySet<string>;
+  /** @internal */
+  readonly mail?: Runtime['mail'];
   readonly router: Router;
   readonly registry: {
     readonly all: readonly ActorDefinition[];

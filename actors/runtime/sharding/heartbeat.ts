@@ -21,6 +21,8 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly reads: ReadableVersions;
   /** The shards that it holds. */
   readonly holds: readonly number[];
+  /** @internal Only a replica without a cluster has one (replica-mail.ts). */
+  readonly address?: string;
   /** The number of its release of Troupe. Read it with {@link releaseOf}. */
   readonly troupe?: number;
   /** Set if it was not sent by `host`, but to make that process stop (peer-releases.ts). */

@@ -35,6 +35,8 @@ export interface HostMembershipOptions {
   readonly host: string;
   readonly incarnation: string;
   readonly limits: RuntimeLimits;
+  /** @internal */
+  readonly address?: string;
   readonly runsUsersCode?: boolean;
   readonly reads: () => ReadableVersions;
   /** Undefined if the host does not announce them. */
@@ -303,6 +305,7 @@ export class HostMembership {
       reads: reads(),
       stored: this.options.stored?.(),
       holds,
+      address: this.options.address,
       ...releaseFields('heartbeat'),
       ...this.options.release?.(),
     };

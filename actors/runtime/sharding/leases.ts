@@ -5,14 +5,18 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
+import { isAddress } from '../../../messaging/replica-address.ts';
 import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { HostMembership } from './host-membership.ts';
+import type { ShardDirectory } from './shard-directory.ts';
 
 export interface ShardLease {
   /** Empty if the last holder gave up the lease. */
   readonly host: string;
   readonly incarnation: string;
+  /** Where the holder receives the shard's messages, if it is a replica without a cluster (replica-mail.ts). */
+  readonly address?: string;
   /** True if it was given up with no work in flight, so the next holder need not resume its actors' effects. */
   readonly finished?: boolean;
   /** The revision of the object store that its writer had seen. */
@@ -28,6 +32,9 @@ export interface LeasesOptions {
   readonly trace: Trace;
   readonly host: string;
   readonly incarnation: string;
+  readonly address?: string;
+  /** Gets every lease that the watch shows, also those of other shard groups. */
+  readonly directory?: ShardDirectory;
   readonly hosts: HostMembership;
   readonly view: { readonly revision: number; readonly epoch: number };
   /** Needed with a selective view, which does not show this host's last commits. */
@@ -91,8 +98,8 @@ export class Leases {
 
   /** Acquires a shard's lease. Resolves to false if another host won or the outcome is unknown. */
   acquire(shard: number): Promise<boolean> {
-    const { host, incarnation } = this.options;
-    return this.write(shard, { host, incarnation });
+    const { host, incarnation, address } = this.options;
+    return this.write(shard, { host, incarnation, address });
   }
 
   /** Gives up a shard's lease. */
@@ -178,7 +185,8 @@ export class Leases {
   private applyEntry(entry: Entry): void {
     const [prefix = '', token = ''] = entry.key.split('.');
     this.changes += 1;
-    if (prefix !== this.keyPrefix && this.since !== undefined) return;
+    const { directory } = this.options;
+    if (prefix !== this.keyPrefix && this.since !== undefined && !directory) return;
     // A deleted key is a lease without a holder.
     const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as
       | Partial<ShardLease>
@@ -187,10 +195,13 @@ export class Leases {
     const lease = {
       host: text(value?.host),
       incarnation: text(value?.incarnation),
+      address: isAddress(value?.address) ? value.address : undefined,
       finished: value?.finished === true,
       seen: Number.isSafeInteger(value?.seen) ? value!.seen : undefined,
       revision: entry.revision,
     };
+    const id = { group: prefix === HOSTS_PREFIX ? undefined : prefix, shard: Number(token) };
+    directory?.set(id, lease.host === '' ? undefined : lease);
     if (prefix === this.keyPrefix) this.cacheLease(Number(token), lease);
     if (this.since === undefined && lease.seen === undefined) this.addUndated(lease.host, prefix);
   }

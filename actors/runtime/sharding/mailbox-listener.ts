@@ -14,6 +14,7 @@ import {
   parseNumberHeader,
   respond,
 } from '../message.ts';
+import type { ReplicaMail } from './replica-mail.ts';
 
 const CACHED_ADDRESSES = 1_024;
 
@@ -37,6 +38,10 @@ export interface MailboxListenerOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly subjects: Subjects;
+  /** @internal Subscribes in place of `bus`. */
+  readonly mail?: ReplicaMail;
+  /** @internal */
+  readonly shardGroup?: string;
   /** While it returns undefined, the node subjects are not subscribed. */
   readonly rules: () => NodeAuthorizer | undefined;
   readonly newId: () => string;
@@ -61,7 +66,8 @@ export class MailboxListener {
 
   /** Subscribes to the mailboxes of a shard. */
   listen(shard: number): Subscription {
-    const { bus, subjects, rules } = this.options;
+    const { bus, subjects, rules, mail, shardGroup: group } = this.options;
+    if (mail) return mail.listen({ group, shard }, (message, mailbox) => this.receive(message, mailbox));
     const shardSubjects = [subjects.mailShard(shard)];
     if (rules()) shardSubjects.push(subjects.fromNodes.mailShard(shard));
     const subscriptions = shardSubjects.map((subject) =>
@@ -77,7 +83,7 @@ export class MailboxListener {
     };
   }
 
-  private receive(message: Message): void {
+  private receive(message: Message, mailbox = message.subject): void {
     const { clock, trace, rules, newId, deliver } = this.options;
     const messageId = message.headers[HEADER.id];
     if (messageId !== undefined) this.queued.add(messageId);
@@ -87,7 +93,7 @@ export class MailboxListener {
     };
     const refuse = (error: unknown) => answer({ ok: false, error: asTroupeError(error) });
     try {
-      const { node, id } = this.addresses.get(message.subject) ?? this.parse(message.subject);
+      const { node, id } = this.addresses.get(mailbox) ?? this.parse(mailbox);
       const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
       if (node === undefined) {
         deliver(id, actorMessage);

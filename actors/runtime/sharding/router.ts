@@ -41,6 +41,8 @@ export interface LocalState {
 export interface RouterOptions {
   readonly local?: LocalState;
   readonly bus: Bus;
+  /** @internal Sends in place of `bus`. */
+  readonly mail?: Pick<Bus, 'request'>;
   readonly clock: Clock;
   readonly subjects: Subjects;
   readonly limits: RuntimeLimits;
@@ -184,7 +186,7 @@ export class Router {
       const stamped = stamp && { [HEADER.session]: stampHeader(stamp(isRetry)) };
       let reply: Message | undefined;
       try {
-        const sent = bus.request(subject, data, {
+        const sent = (this.options.mail ?? bus).request(subject, data, {
           timeoutMs: isForNode ? lateMs : waitMs,
           headers: Object.assign({}, headers, stamped, { [HEADER.timeout]: timeout }),
         });

@@ -3,8 +3,9 @@ import { unfitStream } from '../../../actors/machines/outbox/destinations.ts';
 import { importsApplicationApi } from '../../../messaging/application-account.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
-import { noResponders, offline } from '../../../messaging/nats/link.ts';
+import { offline } from '../../../messaging/nats/link.ts';
 import { publishToStream } from '../../../messaging/nats/stream-publish.ts';
+import { noResponders } from '../../../messaging/no-responders.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
