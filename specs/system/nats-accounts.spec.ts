@@ -29,7 +29,7 @@ type Row = string | { readonly low: unknown; readonly named?: string; readonly b
 type Rows<Limits> = Record<keyof Limits, Row>;
 
 const CONNECTION: Rows<NatsLimits> = {
-  subs: { low: 1_000 },
+  subs: { low: 20, named: 'max_subscriptions' },
   payload: { low: 512, named: 'max_payload' },
   data: { low: 1 },
 };
@@ -148,7 +148,7 @@ const PLAN = { streams: 10, consumer: 10, mem_storage: 0, disk_storage: 64 * MIB
 
 describe('three servers', () => {
   test('run ten kinds in a small plan that has only the tier R3, also after one is lost', async () => {
-    await using hosted = await hostedNats({ tiers: { R3: PLAN } }, 3);
+    await using hosted = await hostedNats({ account: { subs: 100 }, tiers: { R3: PLAN } }, 3);
     await expectWorks(hosted, 10, {}, async (web) => {
       const fits = async () => (await hosted.request('$JS.API.INFO')).consumers <= 10 || undefined;
       await until('all streams together have at most 10 consumers', fits);
