@@ -89,7 +89,7 @@ const version = struct(
     served: meta(flag, 'Whether the API serves this version.'),
     storage: meta(flag, 'Whether objects are stored in this version. True for exactly one version.'),
     deprecated: meta(flag, 'If true, requests for this version get a warning.'),
-    deprecationWarning: meta(text, 'Your own text for that warning.'),
+    deprecationWarning: meta(text, 'Your own text for the warning about a deprecated version.'),
     subresources: meta(
       struct(
         'CustomResourceSubresources',

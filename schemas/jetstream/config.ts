@@ -58,7 +58,7 @@ const transform = struct(
 );
 const source = struct(
   'NatsStreamSource',
-  { name: meta(text, 'The stream to copy from.') },
+  { name: meta(text, 'The stream to copy from, or in a NatsBucket the bucket.') },
   {
     opt_start_seq: meta(int64, 'The first sequence number to copy.'),
     opt_start_time: meta(time, 'The time to copy from.'),
@@ -97,8 +97,11 @@ const STORAGE_FIELDS = {
     ),
     'Which NATS servers may hold the data.',
   ),
-  mirror: meta(source, 'A stream to copy with its sequence numbers. A mirror takes no other messages.'),
-  sources: meta(list(source), 'Streams whose messages are copied into this one.'),
+  mirror: meta(
+    source,
+    'A stream or bucket to copy with its sequence numbers. A mirror takes no other messages.',
+  ),
+  sources: meta(list(source), 'Streams or buckets whose messages are copied into this one.'),
   republish: meta(
     struct(
       'NatsRepublish',

@@ -46,7 +46,7 @@ export type JetStreamObject = KubeObject<
 
 const STREAM_STATE = {
   messages: meta(int64, 'The number of stored messages.'),
-  bytes: meta(int64, 'Their size.'),
+  bytes: meta(int64, 'The size of the stored messages.'),
   first_seq: meta(int64, 'The sequence number of the oldest message.'),
   last_seq: meta(int64, 'The sequence number of the newest message.'),
   consumer_count: meta(int64, 'The number of its consumers.'),

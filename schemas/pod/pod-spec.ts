@@ -114,7 +114,10 @@ const networkFields = {
 const processFields = {
   hostPID: meta(flag, "If true, uses the node's PID namespace."),
   hostIPC: meta(flag, "True uses the node's IPC."),
-  hostUsers: meta(flag, 'If false, the pod gets its own user namespace.'),
+  hostUsers: meta(
+    flag,
+    'False asks for a user namespace, which is not supported: containers will not start.',
+  ),
   shareProcessNamespace: meta(flag, 'If true, the containers share one PID namespace.'),
   securityContext: meta(
     podSecurityContext,

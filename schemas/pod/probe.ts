@@ -99,7 +99,7 @@ export const lifecycle = struct(
   {
     postStart: meta(lifecycleHandler, 'Runs right after the container is created.'),
     preStop: meta(lifecycleHandler, 'Runs before the container is terminated.'),
-    stopSignal: meta(text, 'Signal that stops the container.'),
+    stopSignal: meta(text, 'Signal that stops the container. Not supported: the container will not start.'),
   },
 );
 

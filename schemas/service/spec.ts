@@ -14,7 +14,7 @@ export const servicePort = struct(
     appProtocol: meta(text, 'Application protocol, such as kubernetes.io/ws.'),
     name: meta(text, 'Unique in the Service; needed when there is more than one port.'),
     nodePort: meta(int32, 'The port on every node; allocated when absent.'),
-    protocol: meta(protocol, { description: 'TCP, UDP or SCTP.', default: 'TCP' }),
+    protocol: meta(protocol, { description: 'TCP or UDP. SCTP is stored, but not proxied.', default: 'TCP' }),
     targetPort: meta(intOrString, 'The port of the pods, by number or by name; the same port when absent.'),
   },
 );

@@ -26,7 +26,7 @@ export const claimSpec = struct(
         'VolumeResourceRequirements',
         {},
         {
-          limits: meta(quantities, 'The largest acceptable size, under the key storage.'),
+          limits: meta(quantities, 'Stored, but Troupe sizes and binds a volume only by requests.'),
           requests: meta(
             quantities,
             'The smallest acceptable size, such as storage: 1Gi. Raise it to expand the volume.',

@@ -32,10 +32,13 @@ const driverSpec = struct(
       description: "Which volumes get the pod's fsGroup: all, none, or ReadWriteOnce volumes with an fsType.",
       default: 'ReadWriteOnceWithFSType',
     }),
-    nodeAllocatableUpdatePeriodSeconds: meta(int64, 'How often a node reads its volume limit again.'),
+    nodeAllocatableUpdatePeriodSeconds: meta(
+      int64,
+      'How often a node reads its volume limit again. It has no effect in Troupe.',
+    ),
     podInfoOnMount: meta(flag, "If true, NodePublishVolume gets the pod's name, UID and ServiceAccount."),
     requiresRepublish: meta(flag, 'If true, NodePublishVolume is repeated while the pod runs.'),
-    seLinuxMount: meta(flag, 'The driver supports the mount option `context`.'),
+    seLinuxMount: meta(flag, 'The driver supports the mount option `context`. It has no effect in Troupe.'),
     storageCapacity: meta(flag, 'If true, the scheduler checks CSIStorageCapacity objects.'),
     tokenRequests: meta(list(tokenRequest), {
       description: "Tokens of the pod's ServiceAccount that NodePublishVolume gets.",

@@ -85,7 +85,7 @@ export const volumeSpec = struct(
       'Nodes with access to the volume; all when absent.',
     ),
     persistentVolumeReclaimPolicy: meta(choice('Delete', 'Recycle', 'Retain'), {
-      description: 'What happens to the volume when its claim is deleted.',
+      description: 'What happens to the volume when its claim is deleted. Recycle is treated as Retain.',
       default: 'Retain',
     }),
     storageClassName: meta(anyText, 'Only claims of the same class can bind the volume.'),
