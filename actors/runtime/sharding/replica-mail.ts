@@ -180,7 +180,11 @@ export class ReplicaMail {
   private async forward(message: Message, id: ShardId): Promise<void> {
     const { subject, data, reply = '' } = message;
     const address = this.ownerOf(id);
-    if (!address) return this.refuse(message, id);
+    if (!address) {
+      // The sender chooses the group, so an unknown one must not add a listener.
+      if (this.directory.hasGroup(id.group)) this.directory.doubt(id.group);
+      return this.refuse(message, id);
+    }
     const headers = { ...message.headers, [HEADER.replyTo]: reply };
     try {
       await this.bus.request(withAddress(subject, address), data, { headers, timeoutMs: FORWARD_MS });

@@ -37,6 +37,10 @@ export class ShardDirectory {
     return this.groups.get(group)?.get(shard);
   }
 
+  hasGroup(group: ShardId['group']): boolean {
+    return this.groups.has(group);
+  }
+
   set({ group, shard }: ShardId, owner: Owner | undefined): void {
     const owners = this.groups.get(group) ?? new Map<number, Owner>();
     this.groups.set(group, owners);
@@ -61,8 +65,9 @@ export class ShardDirectory {
     const subjects = subjectsFor(this.cluster, group);
     const heartbeats = bus.subscribe(subjects.hostBeats, (message) => {
       const { state, holds, address } = heartbeatIn(message, subjects) ?? {};
-      if (state !== 'serving' || !Array.isArray(holds) || !isAddress(address)) return;
-      for (const shard of holds) this.set({ group, shard }, { address });
+      if ((state !== 'serving' && state !== 'leaving') || !Array.isArray(holds)) return;
+      const owner = isAddress(address) ? { address } : {};
+      for (const shard of holds) this.set({ group, shard }, owner);
     });
     const stop = () => {
       heartbeats.unsubscribe();

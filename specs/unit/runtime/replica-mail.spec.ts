@@ -9,10 +9,10 @@ const NO_RESPONDERS = { code: 'UNAVAILABLE', details: { noResponders: true } };
 function twoReplicas() {
   const ports = { clock: new ManualClock(), random: seededRandom(1) };
   const network = memoryNetwork(ports);
-  const setPeers = (mail: ReplicaMail, peers: object[], hasHeardAll = true) =>
+  const setPeers = (mail: ReplicaMail, peers: object[], hasHeardAll = true, leases: object[] = []) =>
     mail.observePeers(
       { runningPeers: () => peers, hasHeardAll, hasRecentHeartbeat: true } as any,
-      { isCurrent: true, byShard: new Map() } as any,
+      { isCurrent: true, byShard: leases, isHeld: () => true } as any,
     );
   const start = (name: string, shard: number) => {
     const mail = new ReplicaMail({
@@ -30,7 +30,13 @@ function twoReplicas() {
   other.directory.set(SHARD, owner);
   const ask = async (sender: Pick<ReplicaMail, 'request'>) =>
     decodeReply(await ports.clock.until(sender.request(MAILBOX, encode({}), { timeoutMs: 1_000 })));
-  return { ...ports, network, owner, other, client: network.bus('client'), shard, received, ask, setPeers };
+  const client = network.bus('client');
+  const beat = (fields: object) => {
+    const heartbeat = { host: 'holder', number: 1, reads: {}, holds: [SHARD.shard], ...fields };
+    client.publish('troupe.dev.beat.kind.carts.holder', encode(heartbeat));
+    return ports.clock.advance(1);
+  };
+  return { network, owner, other, client, shard, received, ask, beat, setPeers };
 }
 
 test.each([
@@ -68,12 +74,31 @@ test.each(['has not heard all peers', 'knows an owner without an address'])(
   },
 );
 
-test('a heartbeat corrects a stale lease', async () => {
-  const { clock, owner, other, client, ask } = twoReplicas();
-  other.directory.set(SHARD, { address: 'r000000000000' });
+describe.each([
+  ['names a former owner', { address: 'r000000000000' }],
+  ['has no holder', undefined],
+])('if a stale lease %s', (_name, stale) => {
+  test.each([
+    ['serving', 'other'],
+    ['serving', 'client'],
+    ['leaving', 'other'],
+  ] as const)('the heartbeat of a %s owner corrects it for the sender "%s"', async (state, sender) => {
+    const { owner, ask, beat, setPeers, ...senders } = twoReplicas();
+    // The owner leaves the queue group, so that the other replica gets each of the client's messages.
+    setPeers(owner, [], true, [{}]);
+    senders.other.directory.set(SHARD, stale);
+    await expect(ask(senders[sender])).rejects.toMatchObject(NO_RESPONDERS);
+    await beat({ state, address: owner.address });
+    expect(await ask(senders[sender])).toBe(1);
+  });
+});
+
+test('the heartbeat of an owner without an address replaces the address of a former owner', async () => {
+  const { network, other, ask, beat, setPeers } = twoReplicas();
+  network.crash('owner');
+  network.bus('older').subscribe(MAILBOX, (message) => message.respond(encode('older')));
+  setPeers(other, [{}]);
   await expect(ask(other)).rejects.toMatchObject(NO_RESPONDERS);
-  const beat = { host: 'owner', number: 1, reads: {}, state: 'serving', holds: [3], address: owner.address };
-  client.publish('troupe.dev.beat.kind.carts.owner', encode(beat));
-  await clock.advance(1);
-  expect(await ask(other)).toBe(1);
+  await beat({ state: 'serving' });
+  expect(await ask(other)).toBe('older');
 });
