@@ -17,11 +17,23 @@ const PARTS = {
   ),
   nodes: named(
     'system',
-    'up pod node csi images registry registries runtime lifecycle machines join run-a-service large-scale volume-directory',
+    'up node agent lifecycle machines join run-a-service large-scale restore-nodes emulator',
+  ),
+  pods: named(
+    'system',
+    'pod csi images? nginx registry registries runtime volume loop storage hidden nested dns eviction workloads',
   ),
   api: named(
     'system',
-    'kubectl charts helm differential embedded access audit nats install package released',
+    'kubectl charts helm differential embedded access audit api gateway certificates custom extensions flow policy',
+  ),
+  nats: named(
+    'system',
+    'nats jetstream subscription local-store doctor sync full-store atomic batch renewable',
+  ),
+  package: named(
+    'system',
+    'install global package released readme tutorial actor-guides operating-guides serve-package completion',
   ),
   actors: /^specs\/system\//,
   // specs/machine is not part of the suite.

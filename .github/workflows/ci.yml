@@ -31,7 +31,10 @@ jobs:
           - { command: "npm run test:system -- --part=members", minutes: 35 }
           - { command: "npm run test:system -- --part=data", minutes: 35 }
           - { command: "npm run test:system -- --part=nodes", minutes: 35 }
+          - { command: "npm run test:system -- --part=pods", minutes: 35 }
           - { command: "npm run test:system -- --part=api", minutes: 35 }
+          - { command: "npm run test:system -- --part=nats", minutes: 35 }
+          - { command: "npm run test:system -- --part=package", minutes: 35 }
           - { command: "npm run test:system -- --part=actors", minutes: 35 }
           # Without `nats`, this part runs on Debian 13's nats-server 2.10.
           - { command: "npm run test:system -- --part=nats-version", minutes: 35 }
