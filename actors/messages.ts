@@ -59,7 +59,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'As `send`, but 409 if the current state does not handle the event. With `until`, a state or a list of ' +
       'states, the `value` of the reply is a ticket for `wait`.',
     'the event',
-    OBJECT,
+    '`{ kind: "Reply", value }` if the event has a reply, and otherwise the object',
   ),
   row(
     'wait',

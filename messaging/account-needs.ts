@@ -1,6 +1,7 @@
 // Reports at the start of a process which limits of its NATS account are too low. It refuses nothing itself, since a
 // process that uses little can run below them.
 import { TroupeError } from '../schemas/errors.ts';
+import { isStoreFull } from './buckets.ts';
 import type { AccountNeeds } from './jetstream.ts';
 import type { World } from './ports.ts';
 
@@ -17,7 +18,9 @@ export async function withinAccount<T>(
     return await start();
   } catch (cause) {
     if (texts.length === 0 || !(cause instanceof TroupeError)) throw cause;
-    throw new TroupeError(cause.code, [cause.message, ...texts].join('\n'), {
+    // A full store advises deleting objects, which does not help in an account that is too small for an empty one.
+    const lines = isStoreFull(cause) ? [...texts, cause.message] : [cause.message, ...texts];
+    throw new TroupeError(cause.code, lines.join('\n'), {
       cause,
       details: cause.details,
     });

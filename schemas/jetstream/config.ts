@@ -12,7 +12,7 @@ import {
   StructShape,
   struct,
 } from '../shape.ts';
-import { parseDuration } from '../time.ts';
+import { daysAdvice, parseDuration } from '../time.ts';
 
 /** A configuration in the form of the JetStream API. */
 export type Config = Readonly<Record<string, unknown>>;
@@ -39,7 +39,7 @@ function amount(name: string, min: number, rule: string): ScalarShape<number | s
       const value = typeof given === 'string' ? PARSERS[name]!(given) : given;
       if (typeof value === 'number' && Number.isInteger(value) && value >= min && value < 2 ** 63)
         return given as number | string;
-      findings.wrongType(path, given, rule);
+      findings.wrongType(path, given, name === 'Duration' ? rule + daysAdvice(given) : rule);
       return 0;
     },
   });
@@ -135,7 +135,7 @@ export const STREAM_FIELDS = {
   max_msgs: meta(int64, 'The most messages to keep. Default: no limit.'),
   max_msgs_per_subject: meta(int64, 'The most messages to keep for each subject. Default: no limit.'),
   max_msg_size: meta(size, 'The largest message that it accepts, such as 64Ki.'),
-  max_age: meta(duration, 'How long a message is kept, such as 24h. Default: no limit.'),
+  max_age: meta(duration, 'How long a message is kept, such as 168h for a week. Default: no limit.'),
   duplicate_window: meta(
     duration,
     'How long a second message with the same Nats-Msg-Id is dropped. Default: 2m, or max_age if that is shorter.',

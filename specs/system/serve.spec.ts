@@ -144,6 +144,45 @@ test('replicas and commands work with only the documented permissions', async ()
   expect(logged.filter((line) => line.includes('Permissions Violation'))).toEqual([]);
 });
 
+test('a plain client with the least permissions asks and watches an actor as the guide shows', async () => {
+  const guide = (name: string) =>
+    readFileSync(join(import.meta.dirname, `../../docs/guides/${name}.md`), 'utf8');
+  await using server = await userNats(
+    `${JETSTREAM}\n${/^authorization \{.*?^\}/ms.exec(guide('shared-nats'))![0]}`,
+  );
+  const as = (user: string) => ({
+    servers: server.url,
+    user,
+    pass: 'CHANGE-ME',
+    inboxPrefix: `_TROUPE.${user}`,
+  });
+  await using _replica = await start(as('cluster'));
+  const nc = await connectToNats(as('client'));
+  await using _connection = { [Symbol.asyncDispose]: () => nc.close() };
+  const facts = nc.subscribe('troupe.dev.fact.counters_actors_troupe_dev.>');
+  const subject = 'troupe.dev.actor.ask.counters.default.Ada@example.com';
+  const ask = async () => (await nc.request(subject, JSON.stringify(ADD), { timeout: 30_000 })).json();
+  expect(await ask()).toEqual({ kind: 'Reply', value: 1 });
+
+  const seen: unknown[] = [];
+  const code = /^```js\n(.*?)^```/ms.exec(guide('nats'))![1]!.replace('carts', 'counters');
+  const watching = new Function('nc', 'console', `return (async () => { ${code} })()`)(nc, {
+    log: (type: string, status: { context: { n: number } }) => seen.push([type, status.context.n]),
+  });
+  await until('the watch starts', () => seen[0]);
+  await ask();
+  await until('the change arrives', () => seen[1]);
+  expect([seen, facts.getReceived()]).toEqual([
+    [
+      ['ADDED', 1],
+      ['MODIFIED', 2],
+    ],
+    1,
+  ]);
+  await nc.close();
+  await watching;
+});
+
 test('a cluster adopts the store while replicas run, and serve then acts as a service', async () => {
   await using server = await userNats(JETSTREAM);
   const nats = { servers: server.url };

@@ -159,6 +159,7 @@ test("rejects every field that names Troupe's streams or subjects, and other bad
     ['Stream', { republish: { src: 'a.*', dest: '{{wildcard(1)}}.dev' } }, 'spec.republish.dest'],
     ['Stream', { republish: { dest: '$KV.other.>' } }, 'spec.republish.dest'],
     ['Stream', { max_age: '30' }, 'must be a duration'],
+    ['Stream', { max_age: '7d' }, 'so write "168h"'],
     ['Stream', { max_bytes: 'much' }, 'must be a size'],
     ['Bucket', { bucket: 'troupe_dev' }, 'spec.bucket'],
     ['Bucket', { mirror: { name: 'troupe_dev' } }, 'spec.mirror.name'],
