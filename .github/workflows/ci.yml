@@ -67,8 +67,12 @@ jobs:
           VERSION: v${{ matrix.nats }}
         run: |
           name="nats-server-$VERSION-linux-amd64"
-          curl --fail --location --retry 3 --output /tmp/nats.tar.gz \
-            "https://github.com/nats-io/nats-server/releases/download/$VERSION/$name.tar.gz"
-          tar --extract --file /tmp/nats.tar.gz --directory /opt
+          cd "$(mktemp --directory)"
+          for file in "$name.tar.gz" SHA256SUMS; do
+            curl --fail --location --retry 3 --remote-name \
+              "https://github.com/nats-io/nats-server/releases/download/$VERSION/$file"
+          done
+          sha256sum --check --ignore-missing SHA256SUMS
+          tar --extract --file "$name.tar.gz" --directory /opt
           echo "NATS_SERVER=/opt/$name/nats-server" >> "$GITHUB_ENV"
       - run: ${{ matrix.command }}
