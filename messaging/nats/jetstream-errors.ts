@@ -29,6 +29,7 @@ export const JS_ERROR = {
   maxStreamBytes: 10122,
   maxStreams: 10027,
   maxConsumers: 10026,
+  invalidDeliverPolicy: 10094,
   noTier: 10120,
   maxAckPending: 10121,
   maxRequestBatch: 10125,

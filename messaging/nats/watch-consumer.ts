@@ -13,10 +13,11 @@ import { filtersOf } from '../buckets.ts';
 import { matchesAny } from '../memory/subject-tree.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { supports } from './features.ts';
-import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
+import { fromJetStreamError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import {
   createEphemeral,
   dropEphemeral,
+  type EphemeralOptions,
   NANOS_PER_MS,
   type Position,
   PullConsumer,
@@ -53,7 +54,7 @@ export class WatchConsumer {
   readonly #consumer: string;
   readonly #stopSignal: AbortSignal;
   /** The subjects that the server selects. */
-  readonly #subjects: readonly string[];
+  #subjects: readonly string[];
   readonly #buffered: (Entry | 'current')[] = [];
   /** Set from `open` until `close`. */
   #puller: PullConsumer | undefined;
@@ -121,9 +122,8 @@ export class WatchConsumer {
     let pending: number;
     try {
       if (removals) this.#removed = (await removals.read()).list;
-      const created = await createEphemeral(api, stream, {
+      const created = await this.#create({
         name: this.#consumer,
-        filters: this.#subjects,
         config: { ...start, ...(options.headersOnly && { headers_only: true }) },
         inactiveMs: INACTIVE_MS,
         maxInactiveNanos: initial.maxInactiveNanos,
@@ -143,6 +143,22 @@ export class WatchConsumer {
     if (pending === 0) this.#onIdle();
     this.#refill();
     this.#monitorHeartbeats();
+  }
+
+  /**
+   * The stream's server can be older than the connected one, behind a leaf node or during an upgrade. If it refuses or
+   * ignores several filters, the watch receives every key.
+   */
+  async #create(options: Omit<EphemeralOptions, 'filters'>): ReturnType<typeof createEphemeral> {
+    const { api, stream, prefix } = this.#input;
+    const create = () => createEphemeral(api, stream, { ...options, filters: this.#subjects });
+    if (this.#subjects.length <= 1) return create();
+    const created = await create().catch((error: unknown) => {
+      if (!isJetStreamError(error, JS_ERROR.invalidDeliverPolicy)) throw error;
+      return undefined;
+    });
+    if (!created?.config?.filter_subjects) this.#subjects = [`${prefix}>`];
+    return created ?? create();
   }
 
   /** The next event, or undefined when the consumer has ended. */
