@@ -14,7 +14,10 @@ import { natsTargetOf, type ServeOptions } from './options.ts';
 
 type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
 export type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> &
-  Partial<Pick<PodConnection, 'cluster' | 'namespace'>>;
+  Partial<Pick<PodConnection, 'cluster' | 'namespace'>> & {
+    /** The faults of a private server, for `health()`. */
+    readonly warnings?: readonly string[];
+  };
 
 const NOT_SYNCED =
   'this nats-server cannot sync each write, so a power cut can lose the last two minutes. ' +
@@ -50,13 +53,14 @@ async function connectLocally(
   const local = await openLocalStore({ ...ports, directory, cluster, environment: process.env });
   const { url: servers, credentials, syncAlways } = local;
   try {
-    if (!syncAlways) ports.trace.log('warn', NOT_SYNCED);
+    const warnings = syncAlways ? [] : [NOT_SYNCED];
+    for (const warning of warnings) ports.trace.log('warn', warning);
     // A server that stops just now is restarted.
     const policy = { clock: ports.clock, delayMs: 250, withinMs: 10_000, retryIf: onCodes('UNAVAILABLE') };
     const nats = await retry(policy, undefined, () =>
       connectNats({ ...ports, ...credentials, servers, syncAlways, name }),
     );
-    return { ...nats, close: () => nats.close().finally(local.close) };
+    return { ...nats, warnings, close: () => nats.close().finally(local.close) };
   } catch (error) {
     await local.close();
     throw error;

@@ -135,7 +135,7 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const records = { source: () => current().source, opened: () => current().opened() };
   const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
   const probes = {
-    health: () => inTime(withWarnings(check(), slot.newest?.durability)),
+    health: () => inTime(withWarnings(check(), slot.newest?.durability?.warnings() ?? connection.warnings)),
     metrics: () => inTime(metricsOf([current(), projections], check())),
   };
   const { namespace } = connection;

@@ -4,7 +4,6 @@ import type { World } from '../../messaging/ports.ts';
 import { render } from '../../messaging/telemetry/exposition.ts';
 import { type Family, single } from '../../messaging/telemetry/metrics.ts';
 import type { RecordSource } from '../http/records.ts';
-import type { DurabilityMonitor } from './durability-monitor.ts';
 
 const CONFIRM_MS = 2_000;
 
@@ -30,7 +29,7 @@ export interface Health {
   readonly ready: boolean;
   /** Why it is not ready. */
   readonly reason?: string;
-  /** Faults of NATS that put writes at risk, as `troupe doctor` words them. Absent if there are none. */
+  /** Faults of NATS that put writes at risk. Absent if there are none. */
   readonly warnings?: readonly string[];
 }
 
@@ -50,9 +49,9 @@ export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: bo
 
 export async function withWarnings(
   check: Promise<Health>,
-  monitor: DurabilityMonitor | undefined,
+  found: Promise<readonly string[]> | readonly string[] | undefined,
 ): Promise<Health> {
-  const [health, warnings = []] = await Promise.all([check, monitor?.warnings()]);
+  const [health, warnings = []] = await Promise.all([check, found]);
   return warnings.length > 0 ? { ...health, warnings } : health;
 }
 

@@ -66,6 +66,23 @@ async function addOnce(at = directory): Promise<number> {
   return await Counter.of(app, 'a').add();
 }
 
+test.each([
+  ['installed', process.env],
+  ['newer', newerServer],
+])('health warns only if the %s server cannot sync each write', async (_, environment) => {
+  const local = await openLocalStore({
+    directory,
+    cluster: 'dev',
+    environment,
+    clock: systemClock(),
+    trace: silentTrace,
+  });
+  await using _local = { [Symbol.asyncDispose]: local.close };
+  await using app = await open();
+  const warnings = local.syncAlways ? undefined : [expect.stringContaining('cannot sync each write')];
+  expect(await app.health()).toEqual({ live: true, ready: true, warnings });
+});
+
 describe('processes', () => {
   test('that start together share one server, which lives until the last is killed', async () => {
     await using first = start();
