@@ -25,11 +25,13 @@ import {
   withMostReplicas,
 } from '../jetstream.ts';
 import { resumedSubjects } from '../paused-subjects.ts';
+import { poll } from '../retry.ts';
 import { sha256 } from '../system/digest.ts';
 import { accountShortfalls } from './account-check.ts';
 import { createFitted, USER_STREAM } from './account-limits.ts';
 import { readAccount } from './account-quota.ts';
 import { NatsBus } from './bus.ts';
+import { isLeaderless } from './followers.ts';
 import {
   type ApiError,
   createDespiteRace,
@@ -43,12 +45,15 @@ import {
 import { type Link, offline } from './link.ts';
 import { NANOS_PER_MS, PullConsumer, type PullRequest, pullSubject } from './pull-consumer.ts';
 import { type MessageInfo, storedMessageOf } from './stored-message.ts';
-import { CLUSTER_REPLICAS, type StreamConfig, type StreamInfo } from './stream-api.ts';
+import { CLUSTER_REPLICAS, type ClusterInfo, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { fromWire } from './wire.ts';
 
 const REQUEST_MS = 5_000;
 /** Nobody answers a lookup while the servers elect their meta leader. */
 const LOOKUP_MS = 1_000;
+/** The server logs each denial, so a denied lookup is not repeated for this long. */
+const DENIAL_MS = 600_000;
+const STARTING = { delayMs: 100, withinMs: REQUEST_MS };
 /** How long after its expiry a pull request may still be answered. */
 const PULL_MARGIN_MS = 2_000;
 const MAX_LIMITED_CONSUMERS = 1_024;
@@ -69,6 +74,7 @@ interface ConsumerInfo {
   readonly delivered: { readonly stream_seq: number; readonly consumer_seq: number };
   readonly num_pending: number;
   readonly num_ack_pending: number;
+  readonly cluster?: ClusterInfo;
 }
 
 export class NatsJetStream implements JetStream {
@@ -81,6 +87,9 @@ export class NatsJetStream implements JetStream {
   readonly #maxBatch = new Map<string, number>();
   /** A connection knows nothing about its server while it reconnects. */
   #hadElections: boolean;
+  /** The streams that had several replicas when a consumer was last opened on them. */
+  readonly #replicated = new Set<string>();
+  #deniedLookup: { readonly error: unknown; readonly untilMs: number } | undefined;
 
   constructor(link: Link) {
     this.#link = link;
@@ -93,7 +102,15 @@ export class NatsJetStream implements JetStream {
   }
 
   async storesSubject(subject: string): Promise<boolean> {
-    const reply = await this.#link.request('$JS.API.STREAM.NAMES', encode({ subject }), undefined, LOOKUP_MS);
+    const { clock } = this.#link;
+    if (this.#deniedLookup && clock.monotonic() < this.#deniedLookup.untilMs) throw this.#deniedLookup.error;
+    const reply = await this.#link
+      .request('$JS.API.STREAM.NAMES', encode({ subject }), undefined, LOOKUP_MS)
+      .catch((error: unknown) => {
+        if (hasCode(error, 'FORBIDDEN'))
+          this.#deniedLookup = { error, untilMs: clock.monotonic() + DENIAL_MS };
+        throw error;
+      });
     const { streams, error } = decode(reply.data) as { streams?: string[] | null; error?: ApiError };
     if (error && error.err_code !== JS_ERROR.notEnabledForAccount)
       throw new TroupeError('UNAVAILABLE', `${subject}: ${error.description}`);
@@ -187,6 +204,9 @@ export class NatsJetStream implements JetStream {
   async open(options: ConsumerOptions): Promise<ConsumerRef> {
     const { stream, subject, prefix, ackWaitMs = ACK_WAIT_MS } = options;
     const { config, created } = await this.#call<StreamInfo>(`STREAM.INFO.${stream}`, { stream });
+    if (this.#replicated.size >= MAX_LIMITED_CONSUMERS) this.#replicated.clear();
+    if (config.num_replicas > 1) this.#replicated.add(stream);
+    else this.#replicated.delete(stream);
     // The creation time only names a new consumer, because a restore or a restart of the server can change it.
     const found = await this.#findConsumer(stream, prefix);
     if (found) return { stream, consumer: found };
@@ -206,7 +226,7 @@ export class NatsJetStream implements JetStream {
   }
 
   async position(ref: ConsumerRef): Promise<ConsumerPosition> {
-    const info = await this.#call<ConsumerInfo>(`CONSUMER.INFO.${ref.stream}.${ref.consumer}`, ref);
+    const info = await this.#infoFromLeader(ref);
     const limit = info.config.max_ack_pending ?? -1;
     this.#limitBatch(ref, limit);
     return {
@@ -247,6 +267,22 @@ export class NatsJetStream implements JetStream {
   async read(stream: string, subject: string, sequence: number): Promise<StoredMessage | undefined> {
     const query = { seq: sequence, next_by_subj: subject };
     return storedMessageOf(await this.#call<MessageInfo>(`STREAM.MSG.GET.${stream}`, { stream }, query));
+  }
+
+  /**
+   * A replica that is starting also answers, and reports no pending messages. Its reply names no leader, or has no
+   * `cluster` at all, like that of a standalone server.
+   */
+  async #infoFromLeader(ref: ConsumerRef): Promise<ConsumerInfo> {
+    const { stream, consumer } = ref;
+    const found = await poll({ ...STARTING, clock: this.#link.clock }, undefined, async () => {
+      const info = await this.#call<ConsumerInfo>(`CONSUMER.INFO.${stream}.${consumer}`, ref);
+      const isStarting = info.cluster ? isLeaderless(info.cluster) : this.#replicated.has(stream);
+      return !isStarting && info;
+    });
+    if (!found)
+      throw new TroupeError('UNAVAILABLE', `consumer "${consumer}" of stream "${stream}" has no leader`);
+    return found;
   }
 
   #limitBatch({ consumer }: ConsumerRef, count: number): void {

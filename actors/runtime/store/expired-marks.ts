@@ -1,7 +1,9 @@
 // Removes the stream marks of a deleted actor from its tombstone, once their messages can no longer be redelivered.
 import type { ConsumerPosition, ConsumerRef, JetStream } from '../../../messaging/jetstream.ts';
+import { isLeaderless } from '../../../messaging/nats/followers.ts';
+import type { ConsumerInfo } from '../../../messaging/nats/stream-api.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 import { encodeTombstone } from './record.ts';
 
@@ -15,7 +17,8 @@ export async function expireMarks(
   let isNeeded = false;
   for (const { stream, consumer, sequence } of Object.values(table.marks ?? {})) {
     isNeeded ||= await positionOf(jetStream, { stream, consumer }).then(
-      ({ ackFloor, pending }) => pending > 0 && ackFloor < sequence,
+      // The consumer has delivered the marked message, so a position of zero is that of a replica that is starting.
+      ({ ackFloor, delivered, pending }) => (pending > 0 || delivered === 0) && ackFloor < sequence,
       (error) => !hasCode(error, 'NOT_FOUND', 'SETUP'),
     );
   }
@@ -32,13 +35,18 @@ export async function expireMarks(
 async function positionOf(
   jetStream: JetStream,
   ref: ConsumerRef,
-): Promise<Pick<ConsumerPosition, 'ackFloor' | 'pending'>> {
+): Promise<Pick<ConsumerPosition, 'ackFloor' | 'delivered' | 'pending'>> {
   try {
     return await jetStream.position(ref);
   } catch (error) {
     if (!hasCode(error, 'NOT_FOUND') || !(await jetStream.hasApplicationAccount())) throw error;
   }
-  type Info = { ack_floor: { stream_seq: number }; num_pending: number; num_ack_pending: number };
-  const info = (await jetStream.manage({ account: 'Application', verb: 'INFO', ...ref })) as Info;
-  return { ackFloor: info.ack_floor.stream_seq, pending: info.num_pending + info.num_ack_pending };
+  const info = (await jetStream.manage({ account: 'Application', verb: 'INFO', ...ref })) as ConsumerInfo;
+  if (isLeaderless(info.cluster))
+    throw new TroupeError('UNAVAILABLE', `consumer "${ref.consumer}" has no leader`);
+  return {
+    ackFloor: info.ack_floor.stream_seq,
+    delivered: info.delivered.stream_seq,
+    pending: info.num_pending + info.num_ack_pending,
+  };
 }
