@@ -11,13 +11,18 @@ export async function withinAccount<T>(
   needs: AccountNeeds,
   start: () => Promise<T>,
 ): Promise<T> {
-  const shortfalls = (await store.jetStream?.shortfalls?.(needs)) ?? [];
-  const texts = shortfalls.map(({ found, fix }) => `${found}: ${fix}`);
-  for (const text of texts) trace.log('warn', text);
+  const check = async (checked: AccountNeeds) =>
+    ((await store.jetStream?.shortfalls?.(checked)) ?? []).map(({ found, fix }) => `${found}: ${fix}`);
+  // A user may be allowed to create its streams but not to read them, so they are counted only after a failure.
+  const warnings = await check({ ...needs, streams: undefined });
+  for (const text of warnings) trace.log('warn', text);
   try {
     return await start();
   } catch (cause) {
-    if (texts.length === 0 || !(cause instanceof TroupeError)) throw cause;
+    if (!(cause instanceof TroupeError)) throw cause;
+    const withStreams = needs.streams ? await check(needs) : [];
+    const texts = withStreams.length > 0 ? withStreams : warnings;
+    if (texts.length === 0) throw cause;
     // A full store advises deleting objects, which does not help in an account that is too small for an empty one.
     const lines = isStoreFull(cause) ? [...texts, cause.message] : [cause.message, ...texts];
     throw new TroupeError(cause.code, lines.join('\n'), {

@@ -6,7 +6,7 @@ import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { StoreServerInfo } from '../ports.ts';
 import { connect } from './dial.ts';
-import { featuresOf, supports } from './features.ts';
+import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import { addressesOf, asSystem, authOptions, type NatsOptions } from './options.ts';
@@ -21,7 +21,7 @@ const NANOS_PER_MS = 1_000_000;
 const REUSE_MS = 600_000;
 
 /**
- * The last probe that found one safe version, by the INFO message that the connection had. A version changes only with
+ * The last probe that found only one version, by the INFO message that the connection had. A version changes only with
  * a restart, which a server that advertises its peers announces with a new INFO.
  */
 const probed = new WeakMap<object, { readonly untilMs: number; readonly servers: StoreServerInfo[] }>();
@@ -128,10 +128,14 @@ async function probeServers(
     return [own];
   const last = probed.get(info);
   if (last && link.clock.monotonic() < last.untilMs) return last.servers;
-  const addresses = knownServerAddresses(link, options);
-  const others = await Promise.all(addresses.map((address) => probeServer(address, authOptions(options))));
-  const servers = [own, ...others].filter((serverInfo) => serverInfo !== undefined);
-  if (supports(own.version, 'safeReplicas') && servers.every(({ version }) => version === own.version))
+  const servers = [own];
+  // One at a time: servers that together admit more than the account's `max_connections` disconnect other clients too.
+  for (const address of knownServerAddresses(link, options)) {
+    if (link.status === 'closed') break;
+    const other = await probeServer(address, authOptions(options));
+    if (other) servers.push(other);
+  }
+  if (servers.every(({ version }) => version === own.version))
     probed.set(info, { untilMs: link.clock.monotonic() + REUSE_MS, servers });
   return servers;
 }

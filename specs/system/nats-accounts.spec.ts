@@ -9,6 +9,8 @@ import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
 import { type App, connectApp, defineHandlers, serve } from '../../library/actors/index.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { JetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
+import { StreamApi } from '../../messaging/nats/stream-api.ts';
 import { type HostedLimits, type HostedNats, hostedNats } from '../support/hosted-nats.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
 import { newerServer } from '../support/newer-server.ts';
@@ -16,6 +18,7 @@ import { until } from '../support/real-cluster.ts';
 import { expectPodRuns } from '../support/user-nats.ts';
 
 jest.setTimeout(120_000);
+afterEach(() => jest.restoreAllMocks());
 
 const MIB = 2 ** 20;
 const PORTS = { name: 'spec', clock: systemClock(), random: systemRandom(), trace: silentTrace };
@@ -121,8 +124,11 @@ async function expectWorks(hosted: HostedNats, kindCount = 2, more = {}, then = 
 }
 
 async function open({ nats }: HostedNats) {
-  const world = await connectNats({ ...nats, ...PORTS });
-  return { ...world, [Symbol.asyncDispose]: world.close };
+  const logged: string[] = [];
+  const log = (...entry: unknown[]) => void logged.push(JSON.stringify(entry));
+  const trace: typeof silentTrace = { ...silentTrace, log, with: () => trace };
+  const world = await connectNats({ ...nats, ...PORTS, trace });
+  return { ...world, logged, [Symbol.asyncDispose]: world.close };
 }
 
 describe.each(PLACES)('%s', (_, rows, limitsOf) => {
@@ -163,6 +169,48 @@ describe('three servers', () => {
       await until('a new consumer reads the history', changes, 60_000);
       expect(await COUNTERS[0]!.of(web, 'a').add()).toBe(2);
     });
+  });
+
+  test('warn of a consumer that max_ha_assets refuses', async () => {
+    await using hosted = await hostedNats({ tiers: { R3: {} }, server: { max_ha_assets: 2 } }, 3);
+    await using world = await open(hosted);
+    const bucket = await world.store.bucket('a');
+    await world.store.bucket('b');
+    const stop = new AbortController();
+    const first = bucket.watch({ signal: stop.signal })[Symbol.asyncIterator]().next();
+    const warning = () => world.logged.find((line) => /warn.*consumer.*max_ha_assets/.test(line));
+    await until('the watch names the limit', warning, 60_000);
+    stop.abort();
+    expect(await first).toMatchObject({ done: true });
+  });
+
+  test('warn of an in-memory bucket that two of them cannot re-create without the tier R2', async () => {
+    await using hosted = await hostedNats({ tiers: { R3: {} } }, 3);
+    await using world = await open(hosted);
+    const leases = () => world.store.bucket('leases', { storage: 'memory' });
+    await leases();
+    await hosted.request('$JS.API.STREAM.DELETE.KV_leases');
+    // Whether a server places a replica on a peer that is down depends on its version and on how long it is down.
+    const { create } = StreamApi.prototype;
+    const noPeers = new JetStreamError({
+      code: 400,
+      err_code: JS_ERROR.clusterNoPeers,
+      description: 'peer offline',
+    });
+    const placement = jest.spyOn(StreamApi.prototype, 'create').mockImplementation(function (
+      this: StreamApi,
+      config,
+    ) {
+      return config.num_replicas === 3 ? Promise.reject(noPeers) : create.call(this, config);
+    });
+    await expect(leases()).rejects.toThrow('tiered limit');
+    const warning = () => world.logged.find((line) => /warn.*cannot re-create.*tiered limit/.test(line));
+    await until('the recovery names the tier', warning, 60_000);
+    placement.mockRestore();
+    await until(
+      'the bucket is back',
+      async () => (await hosted.request('$JS.API.STREAM.INFO.KV_leases')).config,
+    );
   });
 
   test('name the replicas for which the account has a tier', async () => {
@@ -252,6 +300,23 @@ test('a replica starts with too few consumers, and doctor and a later read name 
   expect(JSON.stringify(await accountChecks(world.store, 'dev'))).toMatch(/warning.*max_consumers.*at least/);
   const watch = (await world.store.bucket('troupe_dev')).watch()[Symbol.asyncIterator]();
   await expect(watch.next()).rejects.toThrow('max_consumers');
+});
+
+test('a start causes no permission violation for a user who may only create its stream', async () => {
+  const deny = ['INFO.FILES', 'NAMES', 'LIST'].map((verb) => `$JS.API.STREAM.${verb}`);
+  await using hosted = await hostedNats({ account: { streams: 10 }, user: { pub: { deny } } });
+  const { start, warnings } = serviceOn(hosted);
+  await using app = await start({ streams: { FILES: ['files'], ...STREAMS } });
+  await app.health();
+  expect(warnings.filter((text) => /Violation/.test(text))).toEqual([]);
+});
+
+test('denied lookups of a subject cause one permission violation', async () => {
+  await using hosted = await hostedNats({ user: { pub: { deny: ['$JS.API.STREAM.NAMES'] } } });
+  await using world = await open(hosted);
+  for (const subject of 'abc')
+    await expect(world.store.jetStream!.storesSubject!(subject)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  expect(world.logged.filter((line) => /Violation/.test(line))).toHaveLength(1);
 });
 
 test('a process for which no connection is left says how many it needs', async () => {

@@ -3,11 +3,13 @@ import { connectNats, silentTrace, systemClock, systemRandom } from '../../index
 import { Link } from '../../messaging/nats/link.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
+afterEach(() => jest.restoreAllMocks());
+
 test.each([undefined, 1])(
   'a watch with several filters from revision %s yields only their keys',
   async (fromRevision) => {
     await using server = await userNats(JETSTREAM);
-    using _version = jest.spyOn(Link.prototype, 'serverVersion', 'get').mockReturnValue('2.10.18');
+    jest.spyOn(Link.prototype, 'serverVersion', 'get').mockReturnValue('2.10.18');
     const ports = { name: 'spec', clock: systemClock(), random: systemRandom(), trace: silentTrace };
     const world = await connectNats({ servers: server.url, ...ports });
     await using _world = { [Symbol.asyncDispose]: world.close };

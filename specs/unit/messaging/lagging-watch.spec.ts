@@ -20,6 +20,7 @@ test.each([
     onDenied: ignore,
   };
   const api = {
+    consumerReplicas: new Map(),
     call: async () => ({ num_pending: 0 }),
     info: async () => ({ state: { last_seq: 5 } }),
     message: async (_stream: string, query: object) => ('last_by_subj' in query ? undefined : older),

@@ -33,6 +33,7 @@ function setup(
     },
   };
   const api = {
+    consumerReplicas: new Map(),
     call: async () => ({ num_pending: pendingCount }),
     info: async () => ({ state }),
     message: async (_: string, which: object) => {
