@@ -8,7 +8,13 @@ import { sameJson } from '../../schemas/json.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { filesIn, isInstalledIn, ownPackage, tarballOf } from '../init/own-package.ts';
-import { completed, dependencyOf, parsePackageJson, SCRIPTS } from '../init/package-json.ts';
+import {
+  completed,
+  dependencyOf,
+  formatPackageJson,
+  parsePackageJson,
+  SCRIPTS,
+} from '../init/package-json.ts';
 import type { Session } from '../session.ts';
 
 /** A new repository often has these, and the project runs with any content of them. */
@@ -30,13 +36,13 @@ export const command: CommandDefinition = {
   async run(session, [directory = '.']) {
     const own = ownPackage();
     const path = resolve(directory, 'package.json');
-    const text = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
-    const given = parsePackageJson(text ?? '{ "private": true, "type": "module" }');
+    const existing = existsSync(path) ? readFileSync(path) : undefined;
+    const given = parsePackageJson(existing ?? Buffer.from('{ "private": true, "type": "module" }'));
     const tarball = `vendor/troupe-${own.version}.tgz`;
     const whole = completed(given, own, tarball);
-    const json = `${JSON.stringify(whole, null, /^[ \t]+/m.exec(text ?? '')?.[0] ?? 2)}\n`;
+    const json = formatPackageJson(whole, existing?.toString());
     const files = starterFiles(join(own.root, 'examples/starter'));
-    if (text === undefined) files.set('package.json', Buffer.from(json));
+    if (!existing) files.set('package.json', Buffer.from(json));
     if (dependencyOf(given, 'troupe') === undefined) files.set(tarball, await tarballOf(own));
     else if (!isInstalledIn(resolve(directory), own))
       throw new UsageError(
@@ -44,7 +50,7 @@ export const command: CommandDefinition = {
           'nothing was written. Install it, or remove that dependency.',
       );
     writeMissing(session, directory, files);
-    if (text !== undefined && !sameJson(given, whole)) {
+    if (existing && !sameJson(given, whole)) {
       writeFileSync(path, json);
       session.print('added the missing scripts and dependencies to package.json');
     }

@@ -1,5 +1,5 @@
 // Adds the entries that a new project needs to its package.json. Every existing value stays.
-import { orElse } from '../../schemas/errors.ts';
+import { isUtf8 } from 'node:buffer';
 import { isPlainObject } from '../../schemas/json.ts';
 import { UsageError } from '../errors.ts';
 import type { OwnPackage } from './own-package.ts';
@@ -10,30 +10,45 @@ export const SCRIPTS = {
   test: 'tsc && cd dist && node --test',
 };
 
-const SECTIONS = ['scripts', 'dependencies', 'devDependencies'] as const;
+const DEPENDENCIES = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'] as const;
+const SECTIONS = ['scripts', ...DEPENDENCIES] as const;
 
 type PackageJson = Partial<Record<(typeof SECTIONS)[number], Record<string, string>>>;
 
-export function parsePackageJson(text: string): PackageJson {
-  const value: unknown = orElse(undefined, () => JSON.parse(text.trim()));
-  if (isPlainObject(value) && SECTIONS.every((name) => isPlainObject(value[name] ?? {}))) return value;
-  throw new UsageError('package.json is not valid, so nothing was written');
+export function parsePackageJson(bytes: Buffer): PackageJson {
+  const invalid = (reason: string) =>
+    new UsageError(`package.json is not valid, so nothing was written: ${reason}`);
+  if (!isUtf8(bytes) || bytes.includes(0)) throw invalid('save it as UTF-8');
+  let value: unknown;
+  try {
+    value = JSON.parse(new TextDecoder().decode(bytes));
+  } catch (error) {
+    throw invalid((error as Error).message);
+  }
+  if (!isPlainObject(value)) throw invalid('it must be an object');
+  for (const name of SECTIONS)
+    if (!isPlainObject(value[name] ?? {})) throw invalid(`"${name}" must be an object`);
+  return value;
 }
 
-export function dependencyOf(
-  { dependencies, devDependencies }: PackageJson,
-  name: string,
-): string | undefined {
-  return dependencies?.[name] ?? devDependencies?.[name];
+/** Keeps the indentation and the line endings of `original`. */
+export function formatPackageJson(value: PackageJson, original = ''): string {
+  const text = `${JSON.stringify(value, null, /^[ \t]+(?=")/m.exec(original)?.[0] ?? 2)}\n`;
+  return original.includes('\r\n') ? text.replaceAll('\n', '\r\n') : text;
+}
+
+export function dependencyOf(given: PackageJson, name: string): string | undefined {
+  return DEPENDENCIES.map((section) => given[section]?.[name]).find((range) => range !== undefined);
 }
 
 export function completed(given: PackageJson, own: OwnPackage, tarball: string): PackageJson {
   const missing = (wanted: Record<string, string>) =>
     Object.fromEntries(Object.entries(wanted).filter(([name]) => dependencyOf(given, name) === undefined));
+  const scripts = Object.entries(SCRIPTS).filter(([name]) => given.scripts?.[name] === undefined);
   const { typescript, '@types/node': types } = own.devDependencies;
   return {
     ...given,
-    scripts: { ...SCRIPTS, ...given.scripts },
+    scripts: { ...given.scripts, ...Object.fromEntries(scripts) },
     dependencies: {
       ...given.dependencies,
       ...missing({ troupe: `file:${tarball}`, xstate: own.peerDependencies.xstate }),
