@@ -117,6 +117,8 @@ export class Session {
     const earlier = this.#localStore;
     this.#localStore = opened;
     await earlier?.close();
+    // Ctrl-C during the start has closed the session, so nothing would cancel or close a new connection.
+    if (this.io.signal.aborted) throw this.interrupted();
     return { cluster: chosen.cluster, server: opened.url, ...opened.credentials };
   }
 

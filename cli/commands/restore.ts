@@ -86,8 +86,8 @@ export const command: CommandDefinition<RestoreFlags> = {
       session.print(`restored ${contents}; ${next}`);
       if (streams.length > 0) session.print(`restored ${streamSummary(streams)}`);
     };
-    const plan = readPlan(paths);
-    const external = await externalServer(session, paths);
+    const external = await externalServer(session, paths, snapshot);
+    const plan = session.localStore ? undefined : readPlan(paths);
     const target =
       external?.cluster ?? plan?.cluster ?? named ?? (await storedCluster(paths.nats)) ?? DEFAULT_CLUSTER;
     if (target !== cluster)
@@ -241,9 +241,15 @@ async function applyKeys(
 type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
 
 /** Undefined if the target is the private server of the directory. */
-async function externalServer(session: Session, paths: StateDirectory): Promise<ExternalServer | undefined> {
+async function externalServer(
+  session: Session,
+  paths: StateDirectory,
+  backup: Backup,
+): Promise<ExternalServer | undefined> {
   const { globals, io } = session;
   if (isLocalStore(globals.contextFile ?? paths.directory)) {
+    if (!isStandalone(backup))
+      throw new UsageError('this is a backup of a cluster, which a local store cannot run', 'restore');
     const { cluster, server, ...credentials } = await session.context(paths.directory);
     return { cluster, url: server, credentials };
   }

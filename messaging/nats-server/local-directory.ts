@@ -1,15 +1,32 @@
 // The files of a local store. All are in one private folder, so the user's directory can hold other files too.
-import { existsSync, mkdirSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
-import { TroupeError } from '../../schemas/errors.ts';
-import { prepareDirectory, type ServerPaths, serverPaths } from './configuration.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
+import { compareVersions } from '../nats/features.ts';
+import { prepareDirectory, type ServerPaths, serverPaths, writePrivate } from './configuration.ts';
 
 const FOLDER = 'troupe-store';
+/** The first file of a store, which tells it from a user's folder of the same name. */
+const MARKER = '.local-store';
+const VERSION = 'nats-server.version';
 /** The extension of an empty file for each `cluster` name that `serve` has used. */
 const CLUSTER = '.cluster';
 
 export function isLocalStore(directory: string): boolean {
-  return existsSync(join(directory, FOLDER));
+  try {
+    return statSync(join(directory, FOLDER, MARKER)).isFile();
+  } catch (error) {
+    // Another user's store cannot be read.
+    return (error as NodeJS.ErrnoException).code === 'EACCES' && existsSync(join(directory, FOLDER));
+  }
 }
 
 export function isOwnLocalStore(directory: string): boolean {
@@ -29,14 +46,32 @@ export function prepareLocalStore(directory: string, cluster: string | undefined
     throw new TroupeError('SETUP', `the store in ${directory} belongs to another user: run as that user`);
   mkdirSync(join(directory, FOLDER), { recursive: true, mode: 0o700 });
   const paths = serverPaths(realpathSync.native(join(directory, FOLDER)));
-  prepareDirectory(paths);
   const create = (name: string, text: string) => {
     const path = join(paths.directory, name);
     if (!existsSync(path)) writeFileSync(path, text, { mode: 0o600, flush: true });
   };
+  create(MARKER, '');
+  prepareDirectory(paths);
   create('.gitignore', '*\n');
   if (cluster !== undefined) create(cluster + CLUSTER, '');
   return paths;
+}
+
+/**
+ * Call with the lock, before the server starts. A program and a command can find different servers, and an older minor
+ * version can misread the files of a newer one. Errors: `SETUP`.
+ */
+export function recordServerVersion({ directory }: ServerPaths, program: string, version: string): void {
+  const path = join(directory, VERSION);
+  const needed = orElse('0', () => readFileSync(path, 'utf8').trim());
+  const minor = version.split('.', 2).join('.');
+  if (compareVersions(minor, needed) < 0)
+    throw new TroupeError(
+      'SETUP',
+      `nats-server ${needed} has used ${directory}, and ${program} is ${version}, which could damage it: ` +
+        `set NATS_SERVER to the path of ${needed} or later`,
+    );
+  if (minor !== needed) writePrivate(path, `${minor}\n`);
 }
 
 /** An empty store beside another one would look as if the actors were lost. */
@@ -48,4 +83,10 @@ function refuseOtherStores(directory: string): void {
   };
   if (has('up.json', 'nats/access.json', 'nats/trust.json')) refuse('the state of a cluster', 'cluster');
   if (has('jetstream')) refuse('the store of another nats-server', 'server');
+  // Another process may be creating the store, so the marker is checked after the other files.
+  if (has(FOLDER) && readdirSync(join(directory, FOLDER)).length > 0 && !isLocalStore(directory))
+    throw new TroupeError(
+      'SETUP',
+      `${join(directory, FOLDER)} is not a local store: choose another directory`,
+    );
 }

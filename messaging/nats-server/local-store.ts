@@ -1,7 +1,7 @@
 // A local store is a private nats-server in a directory, which the processes that use the directory share. Each of them
 // starts the server if it is not running, also after a crash. It stops when the last of them has gone.
 import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { hasCode, orElse, TroupeError } from '../../schemas/errors.ts';
 import { featuresOf } from '../nats/features.ts';
 import type { Clock, Trace } from '../ports.ts';
@@ -15,7 +15,7 @@ import {
   SYNC_ALWAYS_SETTING,
   writeConfiguration,
 } from './configuration.ts';
-import { isLocalStore, prepareLocalStore } from './local-directory.ts';
+import { isLocalStore, prepareLocalStore, recordServerVersion } from './local-directory.ts';
 import { freePort, isPortFree, runningServerPid, sendSignal } from './process.ts';
 import { isLocked, ServerHold, spawnLocked } from './server-lock.ts';
 import { becomesReady } from './spawn.ts';
@@ -167,7 +167,10 @@ async function start(joining: Joining): Promise<Joined | undefined> {
     if (required && !isFree)
       throw new TroupeError('SETUP', `another program has taken port ${port}: restart this process`);
     access = { port: isFree ? port : await freePort(HOST), credentials };
-    writeConfiguration(paths, { ...access, name: 'troupe', host: HOST, syncAlways, version });
+    recordServerVersion(paths, program, version);
+    // With a relative path, a server whose directory was moved or deleted cannot write to a new store in its place.
+    const store = basename(paths.store);
+    writeConfiguration({ ...paths, store }, { ...access, name: 'troupe', host: HOST, syncAlways, version });
   });
   if (!spawned) return undefined;
   const { server, hold } = spawned;
@@ -181,7 +184,7 @@ async function start(joining: Joining): Promise<Joined | undefined> {
 
 /** Undefined if it was written at another path: a copy must not accept the clients of its original. */
 function savedAccess(paths: ServerPaths): Access | undefined {
-  if (!configurationOf(paths).includes(`"${paths.store}"`)) return undefined;
+  if (!configurationOf(paths).includes(`"${paths.pid}"`)) return undefined;
   const saved = orElse(undefined, () => readSavedSettings(paths));
   return saved?.credentials && { port: saved.port, credentials: saved.credentials };
 }

@@ -116,7 +116,8 @@ export async function isPortFree(host: string, port: number): Promise<boolean> {
 function tryListen(host: string, port: number): Promise<NodeJS.ErrnoException | undefined> {
   return new Promise((resolve) => {
     const probe = createServer().on('error', resolve);
-    probe.listen(port, host, () => probe.close(() => resolve(undefined)));
+    // In a worker of node:cluster, the primary would otherwise hold the port and release it later.
+    probe.listen({ port, host, exclusive: true }, () => probe.close(() => resolve(undefined)));
   });
 }
 

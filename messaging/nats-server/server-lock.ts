@@ -110,6 +110,7 @@ export async function spawnLocked(
       command: ['/bin/sh', '-c', WITH_WATCHDOG, 'troupe-watchdog', program],
       // Ctrl-C signals the user's whole process group, and the handover that follows needs the server.
       detached: true,
+      cwd: paths.directory,
       environment: { PIPES: pipes, PATH: toolPath() },
       descriptors: opened,
     });

@@ -18,6 +18,7 @@ export interface SpawnOptions {
   readonly command: readonly [string, ...string[]];
   /** Gives the server a process group of its own. */
   readonly detached: boolean;
+  readonly cwd?: string;
   readonly environment?: NodeJS.ProcessEnv;
   /** Open files, which the process gets as descriptors 3 and up. */
   readonly descriptors?: readonly number[];
@@ -37,6 +38,7 @@ export function spawnServer(paths: ServerPaths, options: SpawnOptions): SpawnedS
   const child = spawnTracked(paths.directory, 'nats-server', (stdin) =>
     spawn(program, [...args, '--config', paths.configuration], {
       detached: options.detached,
+      cwd: options.cwd,
       stdio: [stdin, log, log, ...(options.descriptors ?? [])],
       env: { ...SERVER_ENVIRONMENT, ...options.environment },
     }),

@@ -1,6 +1,7 @@
 // The installed command: the guide to local stores, which store a command chooses, and what `troupe init` keeps.
 import * as fs from 'node:fs';
 import { join, resolve } from 'node:path';
+import { findServer } from '../../messaging/nats-server/binary.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
 import { serversOf, startJob, untilStopped } from '../support/local-store.ts';
@@ -60,6 +61,13 @@ describe('a local store', () => {
     expect(serversOf(at('data'))).toEqual([]);
   });
 
+  test('ends a command that is interrupted while the server starts', async () => {
+    const script = `#!/bin/sh\n[ "$1" != --version ] || kill -INT $PPID\nexec '${findServer(process.env)}' "$@"`;
+    fs.writeFileSync(at('interrupting'), script, { mode: 0o755 });
+    await using job = background('NATS_SERVER=./interrupting troupe delete pages --all');
+    expect([await job.closed, job.stderr(), serversOf(at('data'))]).toEqual([[130, null], '', []]);
+  });
+
   test('is not chosen in place of anything else', async () => {
     const url = `nats://127.0.0.1:${await freePort('127.0.0.1')}`;
     for (const command of [`NATS_URL=${url} troupe`, `TROUPE_SERVER=${url} troupe`, `troupe --server ${url}`])
@@ -94,6 +102,9 @@ describe('a local store', () => {
     expect(await shell('node moved.mjs')).toBe('5\n');
     const applied = await shell('troupe apply -f node_modules/troupe/examples/starter/manifest.yaml 2>&1');
     expect(applied).toMatch(/^(\S+\/counter created\n){3}$/);
+    await expect(
+      shell('troupe backup all.backup; troupe restore all.backup --directory data'),
+    ).rejects.toThrow('a local store cannot run');
   });
 });
 

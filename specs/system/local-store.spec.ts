@@ -5,6 +5,8 @@ import * as fs from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { connect } from '@nats-io/transport-node';
+import { chooseLocalStore } from '../../cli/local-store.ts';
 import { connectApp, defineHandlers, type ServeOptions, serve } from '../../library/actors/index.ts';
 import { findServer } from '../../messaging/nats-server/binary.ts';
 import { openLocalStore } from '../../messaging/nats-server/local-store.ts';
@@ -250,6 +252,41 @@ describe('the directory', () => {
     await app.close();
     fs.renameSync(directory, `${directory}-moved`);
     expect(await addOnce(`${directory}-moved`)).toBe(3);
+  });
+
+  test.each(['mv "$0" "$0-moved"', 'rm -r "$0"'])(
+    'gets no writes from its earlier server after %s',
+    async (script) => {
+      await using job = start();
+      await job.ask('add');
+      const { port, credentials } = accessOf();
+      const earlier = await connect({ servers: `127.0.0.1:${port}`, ...credentials });
+      await using _connection = { [Symbol.asyncDispose]: () => earlier.close() };
+      void job.signal('SIGSTOP');
+      execFileSync('sh', ['-c', script, directory]);
+      expect(await addOnce()).toBe(1);
+      const files = () => fs.readdirSync(fileOf('jetstream'), { recursive: true });
+      const before = files();
+      await earlier.request('$JS.API.STREAM.CREATE.late', '{"name":"late"}', { timeout: 30_000 });
+      expect(files()).toEqual(before);
+    },
+  );
+
+  test('is not opened by an older minor version of nats-server', async () => {
+    await addOnce();
+    const [major, minor] = fs.readFileSync(fileOf('nats-server.version'), 'utf8').split('.').map(Number);
+    const log = fs.readFileSync(fileOf('nats-server.log'), 'utf8');
+    expect(log).toContain(` ${major}.${minor}.`);
+    fs.writeFileSync(fileOf('nats-server.version'), `${major}.${minor! + 1}\n`);
+    await expect(open()).rejects.toMatchObject(setupError('could damage it: set NATS_SERVER'));
+    expect(fs.readFileSync(fileOf('nats-server.log'), 'utf8')).toBe(log);
+  });
+
+  test("is not mistaken for a store because of a folder's name", async () => {
+    expect(await addOnce(fileOf('.'))).toBe(1);
+    expect(chooseLocalStore({}, {}, directory)).toBeUndefined();
+    await expect(open()).rejects.toMatchObject(setupError('is not a local store'));
+    expect(fs.readdirSync(fileOf('.'))).toEqual(['troupe-store']);
   });
 
   test('stops its server if it is deleted while in use', async () => {
