@@ -42,6 +42,12 @@ const SILENCE_MS = 1_500;
 const SILENCE_CHECK_MS = 500;
 /** The server deletes a consumer that receives no pull for this long. */
 const INACTIVE_MS = 15_000;
+/**
+ * While the store is slow, that time grows by this many allowances, each of two round trips. After an interruption the
+ * reader checks the store, and takes no entry meanwhile. If the new consumer expired during that check, each
+ * interruption would cause the next one.
+ */
+const INACTIVE_ALLOWANCES = 15;
 /** In a cluster, how often an idle watch checks with the stream leader that it has missed nothing. */
 const LEADER_CHECK_MS = 5_000;
 /** A consumer that lags behind the leader for this long is replaced. */
@@ -109,7 +115,7 @@ export class WatchConsumer {
     fromRevision: number | undefined,
     initial: { lastRevision: number; isCurrent: boolean; withinMs: number; maxInactiveNanos?: number },
   ): Promise<void> {
-    const { api, stream, removals, options } = this.#input;
+    const { api, link, stream, removals, options } = this.#input;
     this.#isSnapshot = fromRevision === undefined;
     this.#lastRevision = initial.lastRevision;
     this.#isCurrent = initial.isCurrent;
@@ -125,7 +131,7 @@ export class WatchConsumer {
       const created = await this.#create({
         name: this.#consumer,
         config: { ...start, ...(options.headersOnly && { headers_only: true }) },
-        inactiveMs: INACTIVE_MS,
+        inactiveMs: INACTIVE_MS + Math.round(INACTIVE_ALLOWANCES * link.storeAllowanceMs),
         maxInactiveNanos: initial.maxInactiveNanos,
         withinMs: initial.withinMs,
       });
