@@ -76,12 +76,16 @@ export class PingMonitor {
 
   #ping(): void {
     const generation = this.#generation;
+    const sentAt = this.#clock.monotonic();
     this.#isPingPending = true;
     this.#pendingChecks = 0;
     const onPong = () => {
       if (generation !== this.#generation) return;
       this.#isPingPending = false;
-      this.#roundTripChecks = Math.min(this.#pendingChecks, MAX_ROUND_TRIP_CHECKS);
+      // A stall of this process skips checks, so only the elapsed time shows that the server has become faster.
+      const elapsedChecks = Math.floor((this.#clock.monotonic() - sentAt) / CHECK_INTERVAL_MS);
+      const checks = Math.max(this.#pendingChecks, Math.min(elapsedChecks, this.#roundTripChecks));
+      this.#roundTripChecks = Math.min(checks, MAX_ROUND_TRIP_CHECKS);
     };
     this.#connection.flush().then(onPong, () => {});
   }

@@ -29,6 +29,8 @@ interface PendingRequest {
   readonly headers: Headers | undefined;
   /** On the clock of the wheel. */
   readonly sentAt: number;
+  /** The same moment on the monotonic clock. */
+  readonly startedAt: number;
   readonly timeoutMs: number;
   readonly resolve: (message: Msg) => void;
   readonly reject: (why: unknown) => void;
@@ -61,7 +63,7 @@ export class ReplyMux {
   #tick = 0;
   #tickedAt = 0;
   #stalledMs = 0;
-  readonly #timedOut = new Map<string, Pick<PendingRequest, 'subject' | 'sentAt'>>();
+  readonly #timedOut = new Map<string, Pick<PendingRequest, 'subject' | 'sentAt' | 'startedAt'>>();
 
   constructor(connection: NatsConnection, clock: Clock, inbox: string) {
     this.#connection = connection;
@@ -122,7 +124,9 @@ export class ReplyMux {
       all.signal.addEventListener('abort', () => this.#collected.delete(id));
     }
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, { subject, headers, sentAt: this.#now(), timeoutMs, resolve, reject });
+      const startedAt = this.#clock.monotonic();
+      const sentAt = this.#now(startedAt);
+      this.#pending.set(id, { subject, headers, sentAt, startedAt, timeoutMs, resolve, reject });
       this.#arm(id, timeoutMs);
       if (this.#isAccepted) return this.#send(id, data);
       this.#unsent.set(id, data);
@@ -167,7 +171,8 @@ export class ReplyMux {
     const one = this.#pending.get(id);
     this.#collected.get(id)?.push(message);
     const sent = one ?? this.#timedOut.get(id);
-    if (sent) this.latency.observe(sent.subject, this.#now() - sent.sentAt);
+    const now = this.#clock.monotonic();
+    if (sent) this.latency.observe(sent.subject, this.#now(now) - sent.sentAt, now - sent.startedAt);
     if (!one || isStrayAck(message, one.subject, one.headers)) return;
     this.#pending.delete(id);
     if (controlStatusOf(message) === 503) one.reject('noResponders');
@@ -191,8 +196,7 @@ export class ReplyMux {
   }
 
   /** The monotonic time without the stalls that the wheel has noticed, including one that has just ended. */
-  #now(): number {
-    const now = this.#clock.monotonic();
+  #now(now = this.#clock.monotonic()): number {
     return (this.#wheelTimer ? Math.min(now, this.#tickedAt + STALL_MS) : now) - this.#stalledMs;
   }
 
@@ -218,14 +222,14 @@ export class ReplyMux {
   #timeOut(id: string): void {
     const one = this.#pending.get(id);
     if (one && isStoreRequest(one.subject)) {
-      const { subject, sentAt, timeoutMs } = one;
+      const { subject, sentAt, startedAt, timeoutMs } = one;
       const leftMs = sentAt + timeoutMs + this.latency.allowanceMs - this.#now();
       if (leftMs > 0) {
         this.#arm(id, leftMs);
         return;
       }
       if (this.#timedOut.size >= MAX_TIMED_OUT) this.#timedOut.delete(this.#timedOut.keys().next().value!);
-      this.#timedOut.set(id, { subject, sentAt });
+      this.#timedOut.set(id, { subject, sentAt, startedAt });
     }
     this.#reject(id, 'timeout');
   }

@@ -29,10 +29,14 @@ export class StoreLatency {
     return Math.min(2 * this.#latencyMs, MAX_ALLOWANCE_MS);
   }
 
-  /** Records a reply, also one that came after its timeout. */
-  observe(subject: string, tookMs: number): void {
+  /**
+   * Records a reply, also one that came after its timeout. Unlike `tookMs`, `elapsedMs` includes the stalls of this
+   * process. The latency lies between them, so only `tookMs` raises the estimate, and only `elapsedMs` lowers it.
+   */
+  observe(subject: string, tookMs: number, elapsedMs = tookMs): void {
     if ((tookMs <= USUAL_MS && this.#latencyMs <= USUAL_MS) || !MEASURED.test(subject)) return;
-    this.#latencyMs = Math.max(Math.min(tookMs, MAX_ALLOWANCE_MS), this.#latencyMs * DECAY);
+    const sampleMs = Math.max(tookMs, Math.min(elapsedMs, this.#latencyMs));
+    this.#latencyMs = Math.max(Math.min(sampleMs, MAX_ALLOWANCE_MS), this.#latencyMs * DECAY);
     this.#measuredAt = this.#clock.monotonic();
   }
 }

@@ -54,6 +54,37 @@ test('a stall of this process does not time out a request whose reply is waiting
   expect(await clock.until(result)).toBe('reply');
 });
 
+test('a stall of this process does not make a slow store seem fast', async () => {
+  const { clock, state, request } = connection();
+  state.latencyMs = 2_000;
+  for (let read = 0; read < 4; read += 1) await clock.until(request());
+  // These replies take as long, but most of that time passes during the stall.
+  state.latencyMs = 10;
+  const waiting = Promise.all(Array.from({ length: 50 }, () => request()));
+  state.stalledMs = 1_990;
+  await clock.until(waiting);
+  state.latencyMs = 2_000;
+  expect(await clock.until(request())).toBe('reply');
+});
+
+test('a connection stays on a slow server after a stall of this process', async () => {
+  const clock = new ManualClock();
+  const state = { pings: 0, inBytes: 0, stalledMs: 0 };
+  const flush = async () => {
+    state.pings += 1;
+    const isStalled = state.pings === 5;
+    if (isStalled) state.stalledMs = 1_990;
+    await clock.sleep(isStalled ? 10 : Math.min(2_000, 500 * state.pings));
+    state.inBytes += 1;
+  };
+  const own = { after: clock.after.bind(clock), monotonic: () => clock.monotonic() + state.stalledMs };
+  const onSilent = jest.fn();
+  new PingMonitor({ flush, stats: () => state } as unknown as NatsConnection, own as Clock, onSilent).start();
+  await clock.advance(30_000);
+  expect(onSilent).not.toHaveBeenCalled();
+  expect(state.pings).toBeGreaterThan(10);
+});
+
 test('a connection leaves a silent server once, and stays on a server that is only slow', async () => {
   const clock = new ManualClock();
   let [latencyMs, inBytes, switches] = [1, 0, 0];
