@@ -21,8 +21,11 @@ import { SlowRelay } from '../support/slow-relay.ts';
 const REPLICAS = 200;
 /** What a tenth of a core gives in 15 minutes. */
 const ROLLOUT_CPU_SECONDS = 90;
-/** It only catches a hang. */
 const ROLLOUT_MS = 1_200_000;
+/** A rollout whose counts stay the same for this long is stuck, and so is a verb that does not succeed. */
+const STUCK_MS = 180_000;
+const VERBS = ['get', 'replace', 'create'] as const;
+const LOG_LINES = 60;
 /** The host keeps the unused share of this much time, so that a late timer of the spec does not take it away. */
 const BURST_MS = 1_000;
 const CASES = [
@@ -37,9 +40,10 @@ const priority = getPriority();
 let plane: ControlPlane;
 
 beforeAll(async () => {
-  // The servers and the host inherit it, so that other work on this computer does not add to the faults.
+  // The servers and the host inherit it, so that other specs do not add to the faults. If the kernel schedules by
+  // autogroup, it has no effect against work that was started from another terminal.
   if (process.getuid?.() === 0) setPriority(-15);
-  plane = await startControlPlane({ hosts: 1, nodes: 4, relay: (url) => relay.open(url) });
+  plane = await startControlPlane({ hosts: 1, nodes: 4, relay: (urls) => relay.open(urls) });
 }, 120_000);
 
 afterAll(async () => {
@@ -59,22 +63,50 @@ function deployment(name: string, image: string) {
 
 async function rollOut(name: string, image: string): Promise<void> {
   await plane.client.apply(deployment(name, image));
+  const stuck = new AbortController();
+  const startTimer = () => clock.after(STUCK_MS, () => stuck.abort());
+  let timer = startTimer();
+  let lastCounts = '';
   await plane.client
     .resource('deployments')
     .ref(name)
     .until(
-      ({ metadata, status }) =>
-        status?.observedGeneration === metadata.generation &&
-        [status?.replicas, status?.updatedReplicas, status?.readyReplicas].every(
-          (count) => count === REPLICAS,
-        ),
-      { withinMs: ROLLOUT_MS },
-    );
+      ({ metadata, status }) => {
+        const counts = [status?.replicas, status?.updatedReplicas, status?.readyReplicas];
+        if (counts.join() !== lastCounts) {
+          lastCounts = counts.join();
+          timer.cancel();
+          timer = startTimer();
+        }
+        return (
+          status?.observedGeneration === metadata.generation && counts.every((count) => count === REPLICAS)
+        );
+      },
+      {
+        withinMs: ROLLOUT_MS,
+        signal: stuck.signal,
+        expected: `progress every ${STUCK_MS} ms until the rollout ends`,
+      },
+    )
+    .finally(() => timer.cancel());
+}
+
+/** Adds the host's log to a failure, and its CPU time, which tells a starved host from a stuck one. */
+async function withHostReport(work: (usedSeconds: () => number) => Promise<unknown>): Promise<void> {
+  const host = plane.hosts[0]!;
+  const before = { cpu: cpuSeconds(host.pid), ms: clock.monotonic() };
+  const usedSeconds = () => cpuSeconds(host.pid) - before.cpu;
+  await work(usedSeconds).catch((cause: Error) => {
+    const seconds = (clock.monotonic() - before.ms) / 1_000;
+    const usage = `the host got ${usedSeconds().toFixed(1)} CPU seconds in ${seconds.toFixed(0)} s`;
+    const log = host.log.split('\n').slice(-LOG_LINES).join('\n');
+    throw new Error(`${usage}: ${cause.message}\nIts log ends with:\n${log}`, { cause });
+  });
 }
 
 /** Starts the faults, and returns the function that heals them. */
 async function slowDown({ percent, delayMs }: (typeof CASES)[number]): Promise<() => void> {
-  // After a sudden silence the host would move to another server, which the relay does not delay.
+  // After a sudden silence the host would move to another server.
   while (relay.delayMs < delayMs) {
     relay.delayMs += 500;
     await clock.sleep(1_000);
@@ -102,7 +134,9 @@ test.each(CASES)(
     const { client, cluster, directory, nats } = plane;
     const random = systemRandom();
     await using service = new CounterService('counters', join(directory, 'context.json'));
-    await Promise.all([service.start(), rollOut('web', `web:${faults.percent}-${faults.delayMs}-old`)]);
+    await withHostReport(() =>
+      Promise.all([service.start(), rollOut('web', `web:${faults.percent}-${faults.delayMs}-old`)]),
+    );
     const clients = [libraryClient('library', client, random)];
     const workload = new Workload({
       clients,
@@ -120,30 +154,29 @@ test.each(CASES)(
         return [ready?.status, ready?.lastTransitionTime];
       });
     const readyBefore = await readiness();
-    const connections = relay.connections;
     const created = new Set<string>();
     const facts = nats.bus.subscribe(`${subjectsOf(cluster).root}.fact.pods.default.*.ready`, ({ subject }) =>
       created.add(subject),
     );
 
     const heal = await slowDown(faults);
-    const servedBefore = workload.history.operations.filter(hasSucceeded).length;
-    const usage = () => ({ cpu: cpuSeconds(plane.hosts[0]!.pid), wall: clock.monotonic() / 1_000 });
-    const before = usage();
-    await rollOut('web', `web:${faults.percent}-${faults.delayMs}-new`)
-      .catch((cause) => {
-        const [cpu, wall] = [usage().cpu - before.cpu, usage().wall - before.wall];
-        throw new Error(
-          `the host got ${cpu.toFixed(1)} CPU seconds in ${wall.toFixed(0)} s: ${cause.message}`,
-          { cause },
-        );
-      })
-      .finally(heal);
-    expect(usage().cpu - before.cpu).toBeLessThan(ROLLOUT_CPU_SECONDS);
-    const served = workload.history.operations.filter(hasSucceeded).slice(servedBefore);
+    const connections = relay.connections;
+    const slowSince = clock.monotonic();
+    const isServed = (verb: string) =>
+      workload.history.operations.some(
+        (one) => one.verb === verb && one.startMs > slowSince && hasSucceeded(one),
+      );
+    await withHostReport(async (usedSeconds) => {
+      await rollOut('web', `web:${faults.percent}-${faults.delayMs}-new`);
+      expect(usedSeconds()).toBeLessThan(ROLLOUT_CPU_SECONDS);
+      // The callers choose their requests at random, so the faults last until each verb has had its turn.
+      const deadline = clock.monotonic() + STUCK_MS;
+      while (!VERBS.every(isServed) && clock.monotonic() < deadline) await clock.sleep(1_000);
+      expect(VERBS.filter(isServed)).toEqual(VERBS);
+      expect(relay).toMatchObject({ hasClient: true, connections });
+    }).finally(heal);
 
     expect(summarize(checkHistory(await workload.finish()))).toEqual([]);
-    expect(served.map(({ verb }) => verb)).toEqual(expect.arrayContaining(['get', 'replace', 'create']));
     expect(await readiness()).toEqual(readyBefore.map(([, since]) => ['True', since]));
     // An evicted pod would have been replaced by a further one.
     facts.unsubscribe();

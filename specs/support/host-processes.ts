@@ -27,6 +27,8 @@ const EXIT_TIMEOUT_MS = 20_000;
 export interface HostProcess {
   readonly name: string;
   pid: number;
+  /** What the host has logged since its last start. */
+  readonly log: string;
   kill(signal: NodeJS.Signals): void;
   /** Stops the host gracefully, and kills it after a timeout. */
   stop(): Promise<void>;
@@ -60,8 +62,8 @@ export interface ControlPlaneOptions {
   readonly hosts?: number;
   readonly nodes?: number;
   readonly servers?: number;
-  /** Returns the address through which the hosts reach the first server. */
-  readonly relay?: (url: string) => Promise<string>;
+  /** Returns the address through which the hosts reach the servers. */
+  readonly relay?: (urls: readonly string[]) => Promise<string>;
   /** Called with the servers' directory before they start. */
   readonly prepare?: (directory: string) => Promise<void>;
 }
@@ -90,7 +92,7 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
     await saveContext(context, { cluster, server, ...servers.credentials, system: { user, pass } });
     const hostContext = options.relay ? join(directory, 'relayed.json') : context;
     if (options.relay) {
-      const relayed = await options.relay(servers.urls[0]!);
+      const relayed = await options.relay(servers.urls);
       await saveContext(hostContext, {
         cluster,
         server: relayed,
@@ -169,6 +171,10 @@ class Process implements HostProcess {
   constructor(name: string, context: string) {
     this.name = name;
     this.#context = context;
+  }
+
+  get log(): string {
+    return this.#stderr;
   }
 
   kill(signal: NodeJS.Signals): void {
