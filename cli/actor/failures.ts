@@ -84,7 +84,8 @@ function formatFailure(failure: Failure, nowMs: number, maxFrames: number): stri
     ['Seen:', firstSeen && lastSeen && `first ${ago(firstSeen)}, last ${ago(lastSeen)}`],
     ['Release:', release],
     ['Actors:', ids.join(', ')],
-    ['Next:', command],
+    // No command starts a replica, and the message says what does.
+    ['Next:', failure.sort === 'unserved' ? undefined : command],
   ];
   const lines = [
     `${cause}  ${kind.split('.')[0]}: ${failureHeading(failure)} (${impactText(failure)})`,

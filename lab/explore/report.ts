@@ -82,7 +82,7 @@ export function reportOf({ run, runs, events, reported, exhaustive }: ReportPart
 function depthText({ depth, runs }: Exploration['exhaustive']): string {
   return depth > 0
     ? `Exhaustive to depth ${depth}: ${count(runs, 'run')} covered all sequences of that many events and faults.`
-    : 'Exhaustive to depth 0: the runs did not cover each single event.';
+    : 'Exhaustive to depth 0: the runs did not cover each single event. Raise the number of runs.';
 }
 
 function titleOf({ check, message, source }: ExploreFailure): string {

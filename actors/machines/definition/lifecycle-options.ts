@@ -6,7 +6,7 @@ import { parseSchedule } from '../../../schemas/workload/cron-grammar.ts';
 import { withoutMonthEnd } from '../../../schemas/workload/month-end.ts';
 import { isTimeZone } from '../../../schemas/workload/schedule.ts';
 
-/** Milliseconds, or a text such as `90s` or `1h30m`. */
+/** Milliseconds, or a text such as `90s` or `1h30m`. The largest unit is `h`. */
 type Duration = number | string;
 
 /** A constant, or a function that is called at every commit and returns undefined to turn the timer off. */

@@ -118,6 +118,7 @@ test('a kind without a replica comes first', async () => {
   expect((await run('')).out).toMatch(
     /^\w{8} {2}doors: no replica .*\n {2}Error: +no replica serves the kind Door/,
   );
+  expect((await run('')).out).not.toMatch(/Next: +troupe actor failures/);
 });
 
 test('history names a handler as its author does', async () => {

@@ -5,7 +5,7 @@ import { inNode, SETUP } from './in-node.ts';
 
 const ROOT = join(SETUP, '..');
 
-test('each spec file, also a later one, is in exactly one job of the workflow', () => {
+test('each spec file, also a later one, is in exactly one job of the workflow [long]', () => {
   const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8'));
   const names: string[] = jobs.test.strategy.matrix.include.flatMap(
     ({ command }: { command: string }) => /--part=(?!nats-version)(\S+)/.exec(command)?.[1] ?? [],
