@@ -56,7 +56,6 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   door: hidden,
   nodeEpoch: hidden,
   startingKinds: hidden,
-  mail: hidden,
   observeRequest: hidden,
   omitsWaiting: hidden,
   followedKinds: hidden,

@@ -1,7 +1,6 @@
 // The options of a host.
-
 import type { World } from '../../messaging/ports.ts';
-import type { ReplicaMail, View } from '../runtime/index.ts';
+import type { View } from '../runtime/index.ts';
 import type { ClusterNetworks } from './api/node-request-handler.ts';
 import type { RequestObserver } from './api/request-observer.ts';
 import type { ActorDefinition } from './definition/definition.ts';
@@ -20,8 +19,6 @@ export interface HostOptions {
   readonly name: string;
   readonly definitions: readonly ActorDefinition[];
   readonly limits?: LimitOverrides;
-  /** @internal Shared by the hosts of a replica without a cluster. */
-  readonly mail?: ReplicaMail;
   /** Replicas of each bucket on a NATS cluster. */
   readonly replicas?: number;
   /** The free space on the disk of the store, if this process can see that disk. */

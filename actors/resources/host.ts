@@ -37,7 +37,10 @@ export class Host extends Runtime implements MachineHost {
   private readonly dispatcher: Dispatcher;
 
   /** Resolves when the host holds its shards and serves. Pass `opened` if the caller has already opened the buckets. */
-  static async start(options: HostOptions, opened?: OpenBuckets): Promise<Host> {
+  static async start(
+    options: HostOptions & { readonly mail?: Runtime['mail'] },
+    opened?: OpenBuckets,
+  ): Promise<Host> {
     const { buckets, settings } = opened ?? (await openBuckets(options));
     const limits = { ...resolveLimits(options.limits), shards: settings.shards };
     const host = new Host({ ...options, limits }, buckets);

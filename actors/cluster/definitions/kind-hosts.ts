@@ -42,7 +42,7 @@ export type KindHostOptions = Pick<
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
     /** @internal */
-    readonly mail?: HostOptions['mail'];
+    readonly mail?: Host['mail'];
     /** With `view`: the host in this process. */
     readonly kernel?: Pick<Host, 'peers'>;
     /** With `view`: the built-in kinds that the process knows, with their admission. */
@@ -196,7 +196,7 @@ function publishInEachEpoch(host: Host, definition: ActorDefinition): void {
 /** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */
 async function publish(
   body: KubeObject,
-  { world, cluster, mail }: Pick<HostOptions, 'world' | 'cluster' | 'mail'>,
+  { world, cluster, mail }: Pick<HostOptions, 'world' | 'cluster'> & Pick<KindHostOptions, 'mail'>,
   shards: number,
 ): Promise<void> {
   const limits = { ...KERNEL_LIMITS, shards };

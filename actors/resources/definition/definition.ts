@@ -49,7 +49,7 @@ export interface VerbHost {
   /** @internal */
   readonly startingKinds?: ReadonlySet<string>;
   /** @internal */
-  readonly mail?: Runtime['mail'];
+  readonly mail?: { ownersHeader(group: string, shards: number): string | undefined };
   readonly router: Router;
   readonly registry: {
     readonly all: readonly ActorDefinition[];
