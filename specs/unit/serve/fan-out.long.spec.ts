@@ -104,9 +104,7 @@ test('a send from before the store went back does not make later ones count as a
   let delayed = 0;
   network.faults = {
     onMessage: (_from, _to, subject) =>
-      subject.includes('.parts_') && subject.endsWith('.a') && delayed++ === 0
-        ? { delayMs: 3_000 }
-        : 'deliver',
+      /\.mail\..*\.parts_\w+\.default\.a\b/.test(subject) && delayed++ === 0 ? { delayMs: 3_000 } : 'deliver',
   };
   await clock.until(send(1));
   await clock.advance(50);
