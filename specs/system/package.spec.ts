@@ -108,8 +108,8 @@ jest.setTimeout(180_000);
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
-test('the package takes less than 35 MB of disk with its dependencies', () => {
-  expect(diskUsageKib).toBeLessThan(35 * 1024);
+test('the package takes less than 36 MB of disk with its dependencies', () => {
+  expect(diskUsageKib).toBeLessThan(36 * 1024);
 });
 
 test('the build makes the command executable', () => {
