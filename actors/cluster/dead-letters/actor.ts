@@ -8,7 +8,7 @@ import { expiry } from './expiry.ts';
 import { redeliver } from './redeliver.ts';
 import { retention } from './retention.ts';
 
-/** A redelivery has the caller of its dead letter, so whoever writes such a spec would act as that caller. */
+/** A redelivery has the caller of its dead letter, so the author of such a spec would act as that caller. */
 function withoutCaller(request: AdmissionRequest<Letter>): object | undefined {
   const { user, object, oldObject } = request;
   if (!user || isAdministrator(user) || object.spec?.caller === undefined) return undefined;
