@@ -1,6 +1,7 @@
 // Runs specs in the worker's own global scope. Jest's usual environment creates a V8 context for each spec file, which
 // cannot share modules or optimized code with the next one, and in which every use of a global is slow. This one
 // restores what Jest and specs change in the global scope, so that the next file does not see it.
+const { AsyncLocalStorage } = require('node:async_hooks');
 const { resolve } = require('node:path');
 const { ModuleMocker } = require('jest-mock');
 const { cpuMs } = require('./cpu-time.cjs');
@@ -13,6 +14,17 @@ const HANG_MS = 300_000;
 
 /** Jest keeps the hooks, timeout and retries of a spec file under global symbols with names such as `EVENT_HANDLERS`. */
 const isJestState = (symbol) => /^[A-Z_]+$/.test(symbol.description ?? '');
+
+/**
+ * The storages that the spec file has used. Before Node.js 24, one runs a hook for every promise until it is disabled,
+ * which would slow all later files. Its next `run` enables it again.
+ */
+const storages = new Set();
+const { run } = AsyncLocalStorage.prototype;
+AsyncLocalStorage.prototype.run = function (...args) {
+  storages.add(this);
+  return run.apply(this, args);
+};
 
 function multiplyTimeouts(block, defaultMs, factor) {
   for (const entry of [...block.hooks, ...block.children]) {
@@ -72,6 +84,8 @@ module.exports = class WorkerEnvironment {
 
   async teardown() {
     this.#stopSteadyTime?.();
+    for (const storage of storages) storage.disable();
+    storages.clear();
     const { console, exit, env } = this.#before;
     globalThis.console = console;
     process.exit = exit;

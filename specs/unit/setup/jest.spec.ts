@@ -40,16 +40,23 @@ test("spec files share the product's modules but not their fixtures, and fail on
   const spec = `
     const product = require('../product.cjs');
     const fixture = require('./fixture.cjs');
-    test('starts clean', () => {
+    test('starts clean', async () => {
       expect([productLoads, ++fixture.uses, product.answer(), process.env.LEFT]).toEqual([1, 1, 42, undefined]);
       expect([process.env.NODE_EXTRA_CA_CERTS, process.env.TROUPE_SPEC_CA_CERTS]).toEqual([undefined, '/dev/null']);
+      // Promises have an ID only while an async hook runs for each of them.
+      await undefined;
+      expect(require('node:async_hooks').executionAsyncId()).toBe(0);
+      expect(product.storage.run('set', () => product.storage.getStore())).toBe('set');
       jest.spyOn(product, 'answer').mockReturnValue(0);
       process.env.LEFT = 'behind';
     });`;
   const failing = (cause: string) =>
     `test('fails', async () => { ${cause}; await new Promise((resolve) => setTimeout(resolve, 5)); });`;
   const results = runJest({
-    'product.cjs': 'globalThis.productLoads = (globalThis.productLoads ?? 0) + 1; exports.answer = () => 42;',
+    'product.cjs': `
+      globalThis.productLoads = (globalThis.productLoads ?? 0) + 1;
+      exports.answer = () => 42;
+      exports.storage = new (require('node:async_hooks').AsyncLocalStorage)();`,
     'specs/fixture.cjs': 'exports.uses = 0;',
     'specs/a.spec.ts': spec,
     'specs/b.spec.ts': spec,
