@@ -1,9 +1,30 @@
 // Plants a violation for each check of tidy.spec.ts, next to similar code that is allowed.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseSources } from '../support/tidy/cache.ts';
 import * as checks from '../support/tidy/checks.ts';
 import { parseSource } from '../support/tidy/source.ts';
 
 const tree = (files: Record<string, string>) =>
   Object.entries(files).map(([path, text]) => parseSource(path, text));
+
+test('cached sources equal parsed ones after an edit, a move and a torn write', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-tidy-'));
+  const cache = join(directory, 'cache.json');
+  const expectParsed = (path: string, text: string) =>
+    expect(parseSources([{ path, text }], cache)).toEqual([parseSource(path, text)]);
+  try {
+    expectParsed('app/a.ts', "import './b.ts';");
+    expectParsed('app/a.ts', "import './b.ts';");
+    expectParsed('app/a.ts', "import './c.ts';");
+    expectParsed('cli/a.ts', "import './c.ts';");
+    writeFileSync(cache, '{"');
+    expectParsed('cli/a.ts', "import './c.ts';");
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
 
 describe('layers', () => {
   const LAYERS = ['app/core', 'app', 'cli|bench'];

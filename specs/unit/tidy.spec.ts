@@ -5,8 +5,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { CLUSTER_KIND_NAMES } from '../../schemas/cluster-kind-names.ts';
+import { parseSources } from '../support/tidy/cache.ts';
 import * as checks from '../support/tidy/checks.ts';
-import { parseSource } from '../support/tidy/source.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -296,9 +296,10 @@ function filesBelow(folder: string): string[] {
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
 const files = filesBelow('');
-const sources = files
-  .filter((path) => /(?<!\.d)\.tsx?$/.test(path))
-  .map((path) => parseSource(path, read(path)));
+const sources = parseSources(
+  files.filter((path) => /(?<!\.d)\.tsx?$/.test(path)).map((path) => ({ path, text: read(path) })),
+  join(ROOT, 'node_modules/.cache/tidy.json'),
+);
 const specs = sources.filter(({ path }) => path.startsWith('specs/'));
 const product = sources.filter(({ path }) => !path.startsWith('specs/'));
 const sourcesIn = (folder: string) => product.filter(({ path }) => path.startsWith(`${folder}/`));
