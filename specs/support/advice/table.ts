@@ -176,7 +176,7 @@ export const OPERANDS: Readonly<Record<string, string>> = {
   'actor edit': 'door/a --state closed',
   'actor edit --state': 'closed door/a',
   'actor resume': 'door/a',
-  'credential create': 'web --kind doors.example.dev --nats out',
+  'credential create': 'web --kind doors.example.dev --nats ./out',
   'image import': 'app.tar',
   'image remove': 'app:v1',
   'kubeconfig create': 'alice --clusterrole view',

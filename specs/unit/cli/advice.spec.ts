@@ -53,6 +53,7 @@ function sampleOf({ command }: Site): string[] {
     .replace('lab ‹name›', 'lab up')
     .replace(/‹(\w+)›/g, (_all, name) => SAMPLES[name] ?? 'web')
     .replace('ADDRESS', SAMPLES.host!)
+    .replace('--nats ./', `--nats ${home}/`)
     .replace('FILE', `${home}/file`);
   return wordsOf(line);
 }
