@@ -103,7 +103,7 @@ describe('--tls-san', () => {
     return { until, [Symbol.asyncDispose]: () => gateway.stop() };
   }
 
-  test('the names of one host reach earlier and later hosts, and outlast it until they are replaced or forgotten', async () => {
+  test('the names of one host reach earlier and later hosts, and outlast it until they are replaced or forgotten [long]', async () => {
     await using earlier = await openHost('h2');
     await earlier.until('api.example.com', false);
     await (await openHost('h1', parsed('API.example.com, 192.0.2.9', '2001:db8::9', '*.lb.example')))[

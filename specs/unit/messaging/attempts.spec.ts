@@ -95,7 +95,7 @@ function simulate(seed: number) {
     const awaited = pick(copies.filter(({ result }) => !result));
     if (!awaited || draw < 0.15) {
       const isRetry = attempts.begin();
-      expect({ seed, isRetry }).toEqual({ seed, isRetry: !copies.every(isRefused) });
+      if (isRetry !== !copies.every(isRefused)) throw new Error(`seed ${seed}: isRetry is ${isRetry}`);
       copies.push({ isRetry });
     } else if (arriving && draw < 0.7) actor.receive(arriving, random.next());
     else {

@@ -36,11 +36,8 @@ describe.each([
 ])('%s random', (_name, random) => {
   test('returns values in the ranges and formats that the port specifies', () => {
     const counts = new Array<number>(10).fill(0);
-    for (let index = 0; index < 10_000; index += 1) {
-      const one = random.next();
-      expect(one >= 0 && one < 1).toBe(true);
-      counts[random.below(10)]! += 1;
-    }
+    expect(draws(random, 10_000).filter((one) => !(one >= 0 && one < 1))).toEqual([]);
+    for (let index = 0; index < 10_000; index += 1) counts[random.below(10)]! += 1;
     expect(Math.min(...counts)).toBeGreaterThan(800);
     expect(random.below(1)).toBe(0);
     expect(random.uuid()).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);

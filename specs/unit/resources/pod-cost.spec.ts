@@ -38,7 +38,7 @@ async function start() {
   return { client, names, create, perPod, expectAtMost, phases };
 }
 
-test('starting and deleting a pod stays within its budget of writes and messages', async () => {
+test('starting and deleting a pod stays within its budget of writes and messages [long]', async () => {
   const { client, names, create, expectAtMost, phases } = await start();
   await expectAtMost(
     { writes: 3.1, writtenBytes: 5_700, events: 1, reads: 0.1, messages: 8.3, messageBytes: 3_800 },
