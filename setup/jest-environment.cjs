@@ -5,7 +5,7 @@ const { AsyncLocalStorage } = require('node:async_hooks');
 const { resolve } = require('node:path');
 const { ModuleMocker } = require('jest-mock');
 const { cpuMs } = require('./cpu-time.cjs');
-const { keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
+const { hasLongSpecs, keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
 const { startSteadyTime } = require('./steady-clock.cjs');
 
 /** Specs in these folders wait for the CPU and little else, so they get a steady clock and a long timeout. */
@@ -17,14 +17,16 @@ const isJestState = (symbol) => /^[A-Z_]+$/.test(symbol.description ?? '');
 
 /**
  * The storages that the spec file has used. Before Node.js 24, one runs a hook for every promise until it is disabled,
- * which would slow all later files. Its next `run` enables it again.
+ * which would slow all later files. Its next use enables it again.
  */
 const storages = new Set();
-const { run } = AsyncLocalStorage.prototype;
-AsyncLocalStorage.prototype.run = function (...args) {
-  storages.add(this);
-  return run.apply(this, args);
-};
+for (const name of ['run', 'enterWith']) {
+  const method = AsyncLocalStorage.prototype[name];
+  AsyncLocalStorage.prototype[name] = function (...args) {
+    storages.add(this);
+    return method.apply(this, args);
+  };
+}
 
 function multiplyTimeouts(block, defaultMs, factor) {
   for (const entry of [...block.hooks, ...block.children]) {
@@ -53,7 +55,8 @@ module.exports = class WorkerEnvironment {
       this.specCosts.push({ title: test.name, cpuMs: Math.round(cpuMs() - this.#cpuAtStartMs) });
     const length = this.#before.env.TROUPE_SPEC_LENGTH;
     if (name === 'setup' && CPU_BOUND.test(this.#path)) state.testTimeout = HANG_MS;
-    if (name === 'run_start' && length)
+    // A tag that is not in the file's own text has no effect, or its spec would be in neither suite.
+    if (name === 'run_start' && (length === 'long' || (length && hasLongSpecs(this.#path))))
       keepSpecs(state.rootDescribeBlock, length, this.#path.endsWith(LONG_SUFFIX));
     const factor = Number(this.#before.env.TROUPE_SPEC_TIMEOUT_FACTOR);
     if (name === 'run_start' && factor > 1)

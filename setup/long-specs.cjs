@@ -1,8 +1,15 @@
 // Divides the specs that need only Node between the two suites. A spec is long if its file is named `*.long.spec.ts`,
 // or if its title or that of an enclosing `describe` has the tag. TROUPE_SPEC_LENGTH selects `short` or `long` specs.
 // Without it, both run.
+const { readFileSync } = require('node:fs');
+
 const LONG_TAG = '[long]';
 const LONG_SUFFIX = '.long.spec.ts';
+
+/** The run of long specs loads only the files for which this is true. */
+function hasLongSpecs(path) {
+  return path.endsWith(LONG_SUFFIX) || readFileSync(path, 'utf8').includes(LONG_TAG);
+}
 
 /** Removes the specs of the other length from a tree of `describe` blocks. Skipped specs would count as failed. */
 function keepSpecs(block, length, isInsideLong) {
@@ -14,4 +21,4 @@ function keepSpecs(block, length, isInsideLong) {
   });
 }
 
-module.exports = { LONG_TAG, LONG_SUFFIX, keepSpecs };
+module.exports = { LONG_TAG, LONG_SUFFIX, hasLongSpecs, keepSpecs };

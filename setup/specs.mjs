@@ -5,14 +5,14 @@
 //   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
 //   A whole run ends by repeating some specs on another nats-server.
 // - `npm run test:core`: the part of that which selections.json lists.
-// - `npm run test:lts`: the specs of `npm test`, and those of the package. lts.mjs selects the Node.js.
+// - `npm run test:lts`: the specs of `npm test`, and a few of selections.json. lts.mjs selects the Node.js.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOOLS } from './build.mjs';
 import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
-import { LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
+import { hasLongSpecs, LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
 import { ensureNewerPrograms, ensureStableServer } from './newer-programs.mjs';
 import { filesOfPart, PART_NAMES, VERSIONS_PART } from './parts.mjs';
 import { print, step } from './progress.mjs';
@@ -58,6 +58,8 @@ const TYPE_ENV = { GOGC: '400' };
 const PART_FLAG = '--part=';
 const SELECTIONS = 'setup/selections.json';
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
+
+const folderOf = (path) => path.split('/')[1];
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
@@ -131,15 +133,16 @@ async function runSlowerSpecs(root, args, files, { earlierRuns = [], repeated = 
   // jest refuses --maxWorkers together with the user's --runInBand.
   const isSerial = args.includes('-i') || args.includes('--runInBand');
   const runs = [...earlierRuns];
-  const runFolders = async (folders, workers, { keep = () => true, length } = {}) => {
-    const inFolders = files.filter(
-      (path) => path.endsWith('.spec.ts') && folders.includes(path.split('/')[1]),
+  const runFolders = async (names, workers, { keep = () => true, side, length } = {}) => {
+    const kept = files.filter(
+      (path) => path.endsWith('.spec.ts') && names.includes(folderOf(path)) && keep(path),
     );
-    const options = inFolders.filter(keep).map((path) => `--testMatch=**/${path}`);
-    if (options.length === 0) return;
+    if (kept.length === 0) return;
+    const folders = [...new Set(kept.map(folderOf))];
+    const options = kept.map((path) => `--testMatch=**/${path}`);
     const all = [...(isSerial ? [] : [`--maxWorkers=${workers}`]), ...options];
     const env = { TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
-    runs.push(await jest(root, { folders, options: all, args, env, endsAt, length }));
+    runs.push(await jest(root, { folders, options: all, args, env, endsAt, side, length }));
   };
   const clusters = async () => {
     const why = await ensureNewerPrograms(root);
@@ -150,10 +153,8 @@ async function runSlowerSpecs(root, args, files, { earlierRuns = [], repeated = 
     await runFolders(system, CLUSTERS_AT_A_TIME);
   };
   const long = () => {
-    const folders = node.filter((name) => name !== 'conformance');
-    const keep = (path) =>
-      path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(LONG_TAG);
-    return runFolders(folders, LONG_SPECS_AT_A_TIME, { keep, length: 'long' });
+    const keep = (path) => hasLongSpecs(join(root, path));
+    return runFolders(node, LONG_SPECS_AT_A_TIME, { keep, side: 'memory', length: 'long' });
   };
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
@@ -168,7 +169,7 @@ async function runSlowerSpecs(root, args, files, { earlierRuns = [], repeated = 
 async function onOtherServer(root, args, files, endsAt) {
   const { path, why } = await ensureStableServer(root);
   if (why !== undefined) return { ...part(VERSIONS_PART, false), why };
-  const folders = [...new Set(files.map((file) => file.split('/')[1]))];
+  const folders = [...new Set(files.map(folderOf))];
   const options = ['--runInBand', ...files.map((file) => `--testMatch=**/${file}`)];
   const env = { NATS_SERVER: path, TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
   return { ...(await jest(root, { folders, options, args, env, endsAt })), name: `specs on ${path}` };

@@ -140,7 +140,12 @@ test('long specs run in test:system, and not in test', async () => {
   expect(stdout).toContain(
     'long --testMatch=**/specs/sim/d.long.spec.ts --testMatch=**/specs/unit/e.spec.ts\n',
   );
-  expect(stdout).toContain('real sim,unit ');
+  expect(stdout).toContain('memory sim,unit ');
+});
+
+test('test:system runs both sides of a long conformance spec', async () => {
+  await write({ [JEST]: jestStub(PASSING, 0), 'specs/conformance/d.long.spec.ts': '' });
+  expect(bootstrap('test:system', 'd').stdout).toContain('memory conformance d\nreal conformance d\n');
 });
 
 test('`npm run test:core` runs only the selected files, and fails if one does not exist', async () => {

@@ -81,6 +81,10 @@ test.each([
     test('a', () => {});
     describe('mixed', () => { test('b ${LONG_TAG}', () => {}); test('c', () => {}); });
     describe('all ${LONG_TAG}', () => { test('d', () => {}); });`;
-  const { assertionResults } = runJest({ 'specs/a.spec.ts': spec }, length)['specs/a.spec.ts'];
+  // The run of long specs does not load this file, so its spec must count as short.
+  const computed = `test(decodeURI('${encodeURI(LONG_TAG)}'), () => {});`;
+  const results = runJest({ 'specs/a.spec.ts': spec, 'specs/computed.spec.ts': computed }, length);
+  expect(results['specs/computed.spec.ts'].assertionResults).toMatchObject([{ status: 'passed' }]);
+  const { assertionResults } = results['specs/a.spec.ts'];
   expect(assertionResults).toMatchObject(titles.map((title) => ({ title, status: 'passed' })));
 });
