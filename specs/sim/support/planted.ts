@@ -152,16 +152,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         (write) =>
           function assumingStored(
             this: unknown,
-            record: unknown,
             value: Uint8Array,
-            send: (expected: number, terms?: string) => Promise<number>,
+            send: (expected: number) => Promise<number>,
           ) {
-            const assumed = (expected: number, terms?: string) =>
-              send(expected, terms).catch((error) => {
+            const assumed = (expected: number) =>
+              send(expected).catch((error) => {
                 if (!hasCode(error, 'UNSURE')) throw error;
                 return Math.max(expected, 0) + 1;
               });
-            return write.call(this, record, value, assumed);
+            return write.call(this, value, assumed);
           },
       ),
   },
