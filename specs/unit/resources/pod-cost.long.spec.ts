@@ -38,7 +38,7 @@ async function start() {
   return { client, names, create, perPod, expectAtMost, phases };
 }
 
-test('starting and deleting a pod stays within its budget of writes and messages [long]', async () => {
+test('starting and deleting a pod stays within its budget of writes and messages', async () => {
   const { client, names, create, expectAtMost, phases } = await start();
   await expectAtMost(
     { writes: 3.1, writtenBytes: 5_700, events: 1, reads: 0.1, messages: 8.3, messageBytes: 3_800 },
@@ -52,7 +52,7 @@ test('starting and deleting a pod stays within its budget of writes and messages
   expect(await phases()).toHaveLength(PODS);
 });
 
-test('scaling and rolling out a Deployment stays within its budget of writes and messages [long]', async () => {
+test('scaling and rolling out a Deployment stays within its budget of writes and messages', async () => {
   const { client, expectAtMost, phases } = await start();
   const apply = (version: string) => () =>
     client.apply(deployment(PODS, { template: template(IMAGE, { app: 'web', version }) }));
@@ -68,7 +68,7 @@ test('scaling and rolling out a Deployment stays within its budget of writes and
   expect(await phases('version=b')).toEqual(Array(PODS).fill('Running'));
 });
 
-test('a pod that waits for a node is not written again [long]', async () => {
+test('a pod that waits for a node is not written again', async () => {
   const { create, perPod, expectAtMost, phases } = await start();
   await perPod(() => create('p', { nodeSelector: { disk: 'none' } }));
   await expectAtMost({ writes: 0.1 }, async () => {}, 600_000);
