@@ -1,8 +1,8 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
-export const VERSION = '0.6.0-dev';
+export const VERSION = '0.7.0-dev';
 
-/** The number of this release, by which processes compare each other: 6 for 0.6.x. */
-export const RELEASE = 6;
+/** The number of this release, by which processes compare each other: 7 for 0.7.x. */
+export const RELEASE = 7;
 
 /** A release runs beside the one before it, and refuses older processes. */
 export const OLDEST_PEER = RELEASE - 1;

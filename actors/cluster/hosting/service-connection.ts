@@ -68,8 +68,9 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   const link = new ClusterLink(world, cluster, credential);
   const needs = needsOf(definitions);
   const first = (await link.read('open', needs))[0]!.head as Opened;
-  if (first.troupe === undefined && releaseOf(first) < OLDEST_PEER)
-    throw new TroupeError('SETUP', olderProcessText(await olderHost(link)));
+  // A host answers 0 until it has heard the other hosts.
+  if (first.troupe !== 0 && releaseOf(first) < OLDEST_PEER)
+    throw new TroupeError('SETUP', olderProcessText(first.process ?? (await olderHost(link))));
   const { settings, grant } = first;
   const relayed = (name: RelayedBucket['name']) =>
     new RelayedBucket(link, name, name === 'objects' ? (): number => view.epoch : undefined);

@@ -8,6 +8,7 @@ import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { isAddress } from '../../../messaging/replica-address.ts';
 import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import { OLDEST_PEER, RELEASE } from '../../../schemas/version.ts';
 import type { HostMembership } from './host-membership.ts';
 import type { ShardDirectory } from './shard-directory.ts';
 
@@ -52,7 +53,7 @@ export class Leases {
   since: number | undefined;
   /** The number of lease writes that the watch has shown. It changes whenever a shard moves. */
   changes = 0;
-  /** The holders, in any shard group that the first load has shown, whose lease lacks `seen`, as before 0.5.0. */
+  /** The holders, in any shard group that the first load has shown, whose lease does not show a recent release. */
   readonly undatedHolders: { readonly host: string; readonly shardGroup: string | undefined }[] = [];
   private readonly options: LeasesOptions;
   private readonly stopping = new AbortController();
@@ -114,7 +115,7 @@ export class Leases {
     try {
       const revision = await this.options.bucket.update(
         `${this.keyPrefix}.${shard}`,
-        encode(value),
+        encode({ ...value, troupe: RELEASE }),
         expected,
       );
       this.cacheLease(shard, { ...value, revision });
@@ -189,7 +190,7 @@ export class Leases {
     if (prefix !== this.keyPrefix && this.since !== undefined && !directory) return;
     // A deleted key is a lease without a holder.
     const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as
-      | Partial<ShardLease>
+      | Partial<ShardLease & { troupe: number }>
       | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
     const lease = {
@@ -203,7 +204,9 @@ export class Leases {
     const id = { group: prefix === HOSTS_PREFIX ? undefined : prefix, shard: Number(token) };
     directory?.set(id, lease.host === '' ? undefined : lease);
     if (prefix === this.keyPrefix) this.cacheLease(Number(token), lease);
-    if (this.since === undefined && lease.seen === undefined) this.addUndated(lease.host, prefix);
+    // COMPAT(0.6.0): its leases do not name their release, but no earlier release writes an address.
+    const release = value?.troupe ?? (lease.address ? 6 : 0);
+    if (this.since === undefined && release < OLDEST_PEER) this.addUndated(lease.host, prefix);
   }
 
   private addUndated(host: string, prefix: string): void {

@@ -7,6 +7,7 @@ import { OLDEST_PEER, RELEASE, VERSION } from '../../../schemas/version.ts';
 import { RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
 const FIELDS = { 2: {}, 4: { sessions: true }, 5: { sessions: true, receipts: true, format: 5 } };
+const FORMER = releaseFields('heartbeat', OLDEST_PEER);
 
 /** Sends heartbeats as a process of that release does, and stops as it does when a newer one has its name. */
 function peer(world: RuntimeWorld, host: string, fields: object, shardGroup?: string) {
@@ -47,7 +48,7 @@ function peer(world: RuntimeWorld, host: string, fields: object, shardGroup?: st
 test('the number is the minor version, and a heartbeat has it beside the flags that 0.5.0 reads', () => {
   expect(VERSION.startsWith(`0.${RELEASE}.`)).toBe(true);
   expect(releaseFields('heartbeat')).toEqual({ troupe: RELEASE, ...FIELDS[5] });
-  expect([releaseFields('heartbeat'), FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([6, 5, 4, 4]);
+  expect([releaseFields('heartbeat'), FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([7, 5, 4, 4]);
   const replies: object[] = [releaseFields('opened', 5), { readsFormat: null }, { readsFormat: false }, {}];
   expect(replies.map(releaseOf)).toEqual([5, 5, 4, 4]);
 });
@@ -56,12 +57,12 @@ test('the oldest release is that of a running peer, and rises when the peer has 
   const world = new RuntimeWorld();
   const { peers } = await world.host('h1');
   expect(peers.oldest()).toMatchObject({ release: RELEASE });
-  const former = peer(world, 'former', FIELDS[5]);
+  const former = peer(world, 'former', FORMER);
   await world.clock.advance(3_000);
   expect(former.isRunning).toBe(true);
   expect([peers.allRun(OLDEST_PEER), peers.allRun(RELEASE)]).toEqual([true, false]);
   expect(() => peers.require(RELEASE, 'erase')).toThrow(
-    'erase needs Troupe 0.6 in every process, and host or replica "former" runs 0.5',
+    'erase needs Troupe 0.7 in every process, and host or replica "former" runs 0.6',
   );
   former.stop('gone');
   await world.clock.advance(10);
@@ -70,21 +71,21 @@ test('the oldest release is that of a running peer, and rises when the peer has 
 
 test('the oldest release is unknown until the holders of leases have been heard', async () => {
   const world = new RuntimeWorld();
-  await peer(world, 'former', FIELDS[5]).lease({ seen: 1 });
+  await peer(world, 'former', FORMER).lease({ seen: 1, troupe: OLDEST_PEER });
   const { peers } = await world.host('h1');
   expect(peers.allRun(RELEASE)).toBe(false);
   expect(() => peers.require(RELEASE, 'erase')).toThrow('waits for the heartbeats');
   await world.clock.advance(1_000);
-  expect(peers.oldest()).toMatchObject({ release: 5 });
+  expect(peers.oldest()).toMatchObject({ release: OLDEST_PEER });
 });
 
 test("a cluster's host knows the oldest replica of each kind, until its heartbeats end", async () => {
   const world = new RuntimeWorld();
   const { peers, stopped } = await world.host('h1');
   peers.followReplicas(stopped);
-  const former = peer(world, 's1', FIELDS[5], 'carts_spec_dev');
+  const former = peer(world, 's1', FORMER, 'carts_spec_dev');
   await world.clock.advance(1_000);
-  expect(peers.oldest()).toEqual({ release: 5, process: 'replica "s1" of carts.spec.dev' });
+  expect(peers.oldest()).toEqual({ release: OLDEST_PEER, process: 'replica "s1" of carts.spec.dev' });
   expect(['carts_spec_dev', 'tills_spec_dev'].map((one) => peers.allRun(RELEASE, one))).toEqual([
     false,
     true,
@@ -95,16 +96,17 @@ test("a cluster's host knows the oldest replica of each kind, until its heartbea
 });
 
 describe.each([
+  [5, undefined, 'host or replica "old"'],
   [4, undefined, 'host or replica "old"'],
   [2, undefined, 'host or replica "old"'],
-  [4, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
+  [5, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
 ] as const)('a process of 0.%i.0 in the shard group %s', (release, group, name) => {
-  const text = `${name} runs Troupe 0.4.0 or older, and 0.6 runs only beside 0.5 or newer. Stop the older`;
+  const text = `${name} runs Troupe 0.5.0 or older, and 0.7 runs only beside 0.6 or newer. Stop the older`;
 
   test('that holds a shard keeps running, and the host does not start until it has crashed', async () => {
     const world = new RuntimeWorld();
     const old = peer(world, 'old', FIELDS[release], group);
-    await old.lease();
+    await old.lease(release === 5 ? { seen: 1 } : {});
     await expect(world.host('h1')).rejects.toMatchObject({
       code: 'SETUP',
       message: expect.stringContaining(text),
@@ -128,6 +130,12 @@ describe.each([
     expect(hosts.map(({ shardCount }) => shardCount)).toEqual(shares);
     expect(JSON.stringify(world.lines)).toContain(JSON.stringify(`refused: ${text}`).slice(1, -1));
   });
+});
+
+test('a host starts beside 0.6.0, whose lease is like that of 0.5.0', async () => {
+  const world = new RuntimeWorld();
+  await peer(world, 'former', FORMER).lease({ seen: 1 });
+  expect((await world.host('h1')).peers.oldest()).toMatchObject({ release: 6 });
 });
 
 test('a lease of 0.4.0 does not count against the newer process that has taken its name', async () => {

@@ -17,14 +17,18 @@ function beat(world: KernelWorld, host: string, number: number, fields = {}) {
   world.network.bus(host).publish(subjects.hostBeat(host), encode(heartbeat));
 }
 
-test('a service does not start beside a host of 0.4.0, and names it', async () => {
+test.each([
+  ['0.4.0', {}],
+  ['0.5.0', { readsFormat: true }],
+  ['0.5.0 that one of 0.6.0 reports', { troupe: 5, process: 'host "old"' }],
+])('a service does not start beside a host of %s, and names it', async (_, fields) => {
   const world = new KernelWorld();
-  const opened = encodeParts([{ head: { settings: { shards: 64 } } }]);
+  const opened = encodeParts([{ head: { settings: { shards: 64 }, ...fields } }]);
   world.network.bus('old').subscribe(subjects.hostings, (message) => message.respond(opened));
   world.clock.after(900, () => beat(world, 'old', 1));
   await expect(serve(world)).rejects.toMatchObject({
     code: 'SETUP',
-    message: expect.stringContaining('host "old" runs Troupe 0.4.0 or older'),
+    message: expect.stringContaining('host "old" runs Troupe 0.5.0 or older'),
   });
 });
 
@@ -40,9 +44,9 @@ test("a service's oldest release covers the cluster's hosts", async () => {
     }
     return peers.oldest();
   };
-  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { format: 5 }))).toEqual({
-    release: 5,
+  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { troupe: 6 }))).toEqual({
+    release: 6,
     process: 'host or replica "former"',
   });
-  expect(await oldestAfter(8)).toMatchObject({ release: 6 });
+  expect(await oldestAfter(8)).toMatchObject({ release: 7 });
 });
