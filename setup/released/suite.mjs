@@ -6,7 +6,7 @@ import { costTable } from '../decide.mjs';
 import { print, step } from '../progress.mjs';
 import { run } from '../run.mjs';
 import { filesUnder } from '../tree.mjs';
-import { compareTypes, EXPORTS_FILE, exportsProgram } from './compile.mjs';
+import { compareTypes, EXPORTS_FILE, exportsProgram, typeUses } from './compile.mjs';
 import { Declarations } from './declarations.mjs';
 import { compareProbes } from './observations.mjs';
 import { compareCommands, comparePrograms, documentedPrograms } from './programs.mjs';
@@ -38,7 +38,7 @@ export async function compareWithReleases({ root, releases, work, natsServer, fi
       return !seen.has(text);
     };
     const documented = documentedPrograms(release);
-    const { files, roots } = sourcesOf(release, documented, natsServer, isNew);
+    const { files, roots } = sourcesOf(release, [...documented, ...typeUses(version)], natsServer, isNew);
     const projects = Object.entries({ former: release, current: root }).map(([name, build]) =>
       createProject(join(work, version, name), { root, release, build, files }),
     );
@@ -74,7 +74,7 @@ async function timed(text, work) {
 const isPublic = (name) => !NOT_PUBLIC.some((one) => one.test(name));
 
 /** The files of a project, and the paths of those programs and specs that a newer release does not have too. */
-function sourcesOf(release, documented, natsServer, isNew) {
+function sourcesOf(release, added, natsServer, isNew) {
   const declarations = new Declarations(release);
   const tools = new Map([['findServer', 'find-server']]);
   const rewriter = new PublicSpecs(release, declarations.entries, tools, isNew);
@@ -85,14 +85,14 @@ function sourcesOf(release, documented, natsServer, isNew) {
   const examples = sources('examples').map((path) => [path, rewriter.rewrite(path).text]);
   const files = [
     ...[...rewriter.files].map(([path, { text }]) => [path, text]),
-    ...documented,
+    ...added,
     [EXPORTS_FILE, exportsProgram(release, declarations)],
     [
       'node_modules/find-server.js',
       `exports.findServer = (env) => env.NATS_SERVER || ${JSON.stringify(natsServer)};`,
     ],
   ];
-  const programs = [...documented, ...examples].filter(([, text]) => isNew(text)).map(([path]) => path);
+  const programs = [...added, ...examples].filter(([, text]) => isNew(text)).map(([path]) => path);
   return { files, roots: [EXPORTS_FILE, ...programs, ...specs] };
 }
 

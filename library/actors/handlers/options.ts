@@ -26,14 +26,13 @@ import {
 } from '../../../schemas/options.ts';
 import { NO_PROMISE } from './mutations.ts';
 import type {
-  HandlerFunction,
   HandlerScope,
   MutationScope,
   MutationsOf,
   None,
+  OptionFunction,
   OwnCalls,
   QueryContext,
-  QueryFunction,
   QueryScope,
   Refusing,
   Synchronous,
@@ -115,7 +114,16 @@ export interface CommonOptions<
     NoInfer<Synchronous<Mutations>>;
   /** Synchronous functions that read the committed state. They do not wait for a running handler. */
   readonly queries?: Queries &
-    Readonly<Record<string, QueryFunction<NoInfer<State>>>> &
+    Readonly<
+      Record<
+        string,
+        OptionFunction<
+          NoInfer<Names | MutationNames>,
+          QueryScope<NoInfer<State>>,
+          QueryContext<NoInfer<State>>
+        >
+      >
+    > &
     Validated<QueryScope<NoInfer<State>>, NoInfer<Inputs>>;
   /** A Standard Schema for the input of the function with that name. Default: inputs are not checked. */
   readonly inputs?: Inputs;
@@ -176,7 +184,13 @@ export interface HandlersOptions<
     Readonly<
       Record<
         string,
-        HandlerFunction<NoInfer<State>, NoInfer<Entry>, NoInfer<OwnCalls<Names | MutationNames, Inputs>>>
+        OptionFunction<
+          NoInfer<Names | MutationNames>,
+          HandlerScope<NoInfer<State>, NoInfer<Entry>> &
+            Refusing &
+            Timing<NoInfer<OwnCalls<Names | MutationNames, Inputs>>>,
+          HandlerScope<NoInfer<State>, NoInfer<Entry>>
+        >
       >
     > &
     Validated<
