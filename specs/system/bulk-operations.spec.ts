@@ -54,14 +54,11 @@ test('each actor gets the event once, through kills and a rollback', async () =>
   await kill(first);
 
   const former = await startReplica(lastRelease, nats.url);
-  expect(await counts()).toContain(0);
-  const refusal = { status: 1, stderr: expect.stringContaining('needs Troupe 0.6') };
-  expect(troupe('pause tickets --all')).toMatchObject(refusal);
+  const closed = async () => (await counts()).filter(Boolean).length;
+  const before = await closed();
+  expect(before).toBeLessThan(TICKETS);
+  await until('the last release has closed more', async () => (await closed()) > before || undefined);
   await startReplica('.', nats.url);
-  // Either replica can receive the request, and either can own the operation.
-  const tickets = client.actors({ kind: await client.kinds.named('tickets') }, { all: true });
-  for (let attempt = 0; attempt < 16; attempt += 1)
-    await expect(tickets.pause()).rejects.toThrow('needs Troupe 0.6');
   await kill(former);
 
   const followed = troupe(`bulk ${name} --request-timeout 60s`);

@@ -2,12 +2,13 @@
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { npmEnvironment } from '../support/installed-package.ts';
-import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
-const LAST = String(
-  execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
-).trim();
+const built = (...version: string[]) =>
+  String(
+    execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
+  ).trim();
+const LAST = built();
 const KINDS = ['Plain', 'Retried'];
 const REFUSED = { code: 'STEP_FAILED', message: 'refused', name: 'RangeError' };
 
@@ -28,6 +29,7 @@ async function replica(checkout: string, url: string, options = {}) {
 
 test.each([
   ['an update', LAST, '.'],
+  ['an update from 0.5.0', built('0.5.0'), '.'],
   ['a rollback', '.', LAST],
 ])(
   '[long] %s continues running and queued calls, and keeps results',
@@ -63,20 +65,14 @@ test.each([
   240_000,
 );
 
-test('[long] shortKeys has no effect while a replica of the last release is known to run', async () => {
+test('[long] a kind that 0.5.0 has run keeps its long keys until it has shortKeys', async () => {
   await using nats = await userNats(JETSTREAM);
-  await using former = await replica(LAST, nats.url);
-  await using current = await replica('.', nats.url, { shortKeys: true });
-  let count = 0;
-  const next = () => current.call('add', 'Plain', `a${count++}`, {});
-  // A lease does not name its release, so a new replica knows of the other only from its next heartbeat.
-  await until('the current replica gives a long key', async () => {
-    const { checkout, key } = await next();
-    return (checkout === '.' && key.length > 40) || undefined;
-  });
-  for (let call = 0; call < 20; call++) expect((await next()).key.length).toBeGreaterThan(40);
-  await former.close();
-  await until('a key is short', async () => (await next()).key?.length <= 40 || undefined, 60_000);
+  await (await replica(built('0.5.0'), nats.url)).close();
+  await using kept = await replica('.', nats.url);
+  expect((await kept.call('add', 'Plain', 'a', {})).key.length).toBeGreaterThan(40);
+  await kept.close();
+  await using shortened = await replica('.', nats.url, { shortKeys: true });
+  expect((await shortened.call('add', 'Plain', 'b', {})).key.length).toBeLessThanOrEqual(40);
 }, 240_000);
 
 test('[long] the client of each release calls the replica of each', async () => {

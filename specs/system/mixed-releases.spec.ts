@@ -1,4 +1,4 @@
-// Real processes of this release beside those of the last one, and the refusal of 0.4.0.
+// Real processes of this release beside those of the last one, and the refusal of older ones.
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { jetstreamManager } from '@nats-io/jetstream';
@@ -19,7 +19,7 @@ const LAST = built();
 const TOO_OLD = built('0.4.0');
 // A replica sends heartbeats as a host and for each of its kinds, and the first that arrives is named.
 const REFUSAL =
-  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.4\.0 or older, and 0\.6 runs only beside 0\.5 or newer\. Stop the older/;
+  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.5\.0 or older, and 0\.7 runs only beside 0\.6 or newer\. Stop the older/;
 const [Page, Tally] = ['Page', 'Tally'].map((kind) =>
   defineKind({ kind, machine: createMachine({}) }),
 ) as any[];
@@ -106,9 +106,9 @@ test('[long] a rolling update from the last release and back, under traffic, los
   expect(await total()).toBe(length);
 });
 
-test('[long] a client names the release that its verb needs, if only the last release runs', async () => {
+test('[long] a client names the release that its verb needs, if only 0.5.0 runs', async () => {
   await using nats = await userNats(JETSTREAM);
-  await using _old = await replica(LAST, nats.url, 'old');
+  await using _old = await replica(built('0.5.0'), nats.url, 'old');
   await using client = await connect({ servers: nats.url });
   const page = client.actor(Page, 'a');
   for (const call of [() => page.erase(), () => page.retry(), () => page.cancel(), () => client.failures()])
@@ -143,14 +143,23 @@ test('[long] a replica is refused beside 0.4.0, and opens the store once 0.4.0 h
   expect(await storedPage(nats.url, 'a')).toEqual(before);
 });
 
+test('[long] a replica is refused beside 0.5.0, which keeps running', async () => {
+  await using nats = await userNats(JETSTREAM);
+  await using _old = await replica(built('0.5.0'), nats.url, 'old');
+  await using early = await replica('.', nats.url, 'early');
+  expect(early.error).toMatch(REFUSAL);
+  await using client = await connect({ servers: nats.url });
+  expect(await client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any)).toEqual([9_000, 1]);
+});
+
 // The store has no record in format 5, which would make 0.4.0 stop by itself before a heartbeat can tell it to.
-test('[long] a replica of 0.4.0 that starts later is told to stop', async () => {
+test.each(['0.4.0', '0.5.0'])('[long] a replica of %s that starts later is told to stop', async (version) => {
   await using nats = await userNats(JETSTREAM);
   await using current = await replica('.', nats.url, 'current');
   expect(current.error).toBeUndefined();
-  await using late = await replica(TOO_OLD, nats.url, 'old');
+  await using late = await replica(built(version), nats.url, 'old');
   await until('the refusal', async () => current.logged.find((line) => REFUSAL.test(line)));
-  await until('0.4.0 has stopped', async () =>
+  await until('it has stopped', async () =>
     [late.error, ...late.logged].find((line) => line?.includes('is already running')),
   );
   await using client = await connect({ servers: nats.url });

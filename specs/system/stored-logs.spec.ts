@@ -1,4 +1,4 @@
-// Reads and exports of logs that take several ranges, also when the last release serves or has trimmed them.
+// Reads and exports of logs that take several ranges, also when 0.5.0 serves or has trimmed them.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
@@ -11,8 +11,8 @@ import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
 jest.setTimeout(60_000);
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
-const lastRelease = String(
-  execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+const formerRelease = String(
+  execFileSync(process.execPath, ['setup/last-release.mjs', '0.5.0'], { env: npmEnvironment() }),
 ).trim();
 const Journal = defineHandlers({
   kind: 'Journal',
@@ -22,8 +22,8 @@ const Journal = defineHandlers({
   handlers: { edit: editLog },
 });
 
-async function startLastRelease(url: string) {
-  const args = ['specs/support/log-replica.mjs', resolve(lastRelease, 'dist/lib/actors.js'), url];
+async function startFormerRelease(url: string) {
+  const args = ['specs/support/log-replica.mjs', resolve(formerRelease, 'dist/lib/actors.js'), url];
   const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
   await once(child.stdout, 'data');
   return {
@@ -58,9 +58,9 @@ test('an export takes back the entries that the log drops meanwhile', async () =
   expect(lines).toEqual(['1', '2', { droppedAfter: 1 }, 'again']);
 });
 
-test('exports, reads and pages get all ranges from the last release', async () => {
+test('exports, reads and pages get all ranges from 0.5.0', async () => {
   await using nats = await userNats(JETSTREAM);
-  await using _former = await startLastRelease(nats.url);
+  await using _former = await startFormerRelease(nats.url);
   await using web = await connectApp({ nats: nats.url, kinds: [Journal], logger });
   for (const line of linesOf(5, 100_000)) await Journal.of(web, 'j').edit([line]);
   expect(await exportLog(nats.url)).toEqual(linesOf(5, 0));
@@ -71,7 +71,7 @@ test('exports, reads and pages get all ranges from the last release', async () =
   expect(await response.json()).toMatchObject(rest);
 });
 
-test('a log with drops is readable after the last release has trimmed it', async () => {
+test('a log with drops is readable after 0.5.0 has trimmed it', async () => {
   await using nats = await userNats(JETSTREAM);
   const options = { nats: nats.url, kinds: [Journal], logger };
   {
@@ -79,7 +79,7 @@ test('a log with drops is readable after the last release has trimmed it', async
     await Journal.of(app, 'j').edit(linesOf(20).flatMap((line) => [line, 'draft', { newest: 1 }]));
   }
   {
-    await using _former = await startLastRelease(nats.url);
+    await using _former = await startFormerRelease(nats.url);
     await using web = await connectApp(options);
     // It counts the drafts and one slot of runs too.
     await Journal.of(web, 'j').edit([{ through: 21 }, '21']);

@@ -97,16 +97,17 @@ test('a start with too few subscriptions names the number that it needs', async 
   );
 });
 
-test('the last release reaches the actors in order, as a client and as a replica with fewer kinds', async () => {
-  const last = String(
-    execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
-  ).trim();
+test('a client of 0.5.0, and a replica of the last release with fewer kinds, reach the actors in order', async () => {
+  const built = (...version: string[]) =>
+    String(
+      execFileSync(process.execPath, ['setup/last-release.mjs', ...version], { env: npmEnvironment() }),
+    ).trim();
   await using nats = await account(1_000);
   await using plain = await connect({ servers: nats.url });
   const [current, , client] = await Promise.all([
     start(nats.url, 2),
     start(nats.url, 1),
-    start(nats.url, 0, last),
+    start(nats.url, 0, built('0.5.0')),
   ]);
   let total = 0;
   const addFrom = async (...senders: (typeof client)[]) => {
@@ -142,9 +143,8 @@ test('the last release reaches the actors in order, as a client and as a replica
   };
   await addFrom(client, client, current);
   await expectOneReplyEach();
-  const old = await start(nats.url, 1, last);
+  const old = await start(nats.url, 1, built());
   await addFrom(client, old, current);
-  expect(await nats.count('.mail.*.')).toBe(0);
   await expectOneReplyEach();
   await old.stop('SIGTERM');
   await addFrom(client, current);

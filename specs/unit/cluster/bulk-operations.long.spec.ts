@@ -6,8 +6,6 @@ import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.t
 import { encodeRecord } from '../../../actors/runtime/index.ts';
 import { clientOf } from '../../../client/index.ts';
 import { defineKind } from '../../../index.ts';
-import { encode } from '../../../messaging/envelope.ts';
-import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -225,19 +223,4 @@ describe('permissions', () => {
     expect(await status()).toMatchObject({ phase: 'Failed', succeeded: 3, message });
     expect((await counts()).filter(Boolean)).toHaveLength(3);
   });
-});
-
-test('while 0.5.0 runs, a new operation is refused, and a running one waits', async () => {
-  const { world, clock, run, api, create, status, counts } = await start(6);
-  await create({ all: true, rate: 1 });
-  const beat = { host: 'old', incarnation: 'a', state: 'leaving', reads: {}, format: 5 };
-  for (let number = 1; number <= 15; number += 1) {
-    world.network.bus('old').publish(subjectsOf('spec').hostBeat('old'), encode({ ...beat, number }));
-    await clock.advance(1_000);
-  }
-  const reason = 'a bulk operation needs Troupe 0.6 in every process';
-  await expect(run(api.actors(Ticket, { all: true }).pause())).rejects.toThrow(reason);
-  expect(await status()).toMatchObject({ failed: 0, message: expect.stringContaining(reason) });
-  await clock.advance(60_000);
-  expect(await counts()).toEqual(Array(6).fill(1));
 });
