@@ -150,7 +150,7 @@ async function sendRequest(
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
-  const attempts = new WriteAttempts(session, session.begin(name, uniqueId), requestId !== undefined, turn);
+  const attempts = new WriteAttempts(requester, session.begin(name, uniqueId), requestId !== undefined, turn);
   let next = (turn && requester.routes?.busFor(request)) || bus;
   const send: Send = (timeoutMs, waitMs) => {
     const via = next;

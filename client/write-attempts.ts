@@ -7,18 +7,23 @@ import {
   isFinal,
   isNotApplied,
   isRefusal,
+  predatesRequest,
   staleStampRevision,
   unknownOutcome,
   withoutFinal,
 } from '../messaging/outcome.ts';
-import type { Bus, Message } from '../messaging/ports.ts';
+import type { Bus, Clock, Message } from '../messaging/ports.ts';
 import { type NumberedRequest, type Session, stampHeader } from '../messaging/session.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Turn } from './send-order.ts';
 
 export class WriteAttempts {
-  /** Set when more attempts cannot lead to a definite outcome. */
-  isUnresolvable = false;
+  /** An attempt whose outcome had to be stored was rejected without that. */
+  private hasUnstoredRejection = false;
+  private readonly clock: Clock;
+  /** The wall-clock and the monotonic time before the first attempt. */
+  private readonly sentAt: number;
+  private readonly startedAt: number;
   private readonly session: Session;
   private readonly numbered: NumberedRequest;
   /** The caller gave the write its ID, so even a first attempt has its outcome stored. */
@@ -27,13 +32,26 @@ export class WriteAttempts {
   private sinceRevision: number;
   private readonly attempts = new Attempts();
 
-  constructor(session: Session, numbered: NumberedRequest, hasKey: boolean, turn?: Turn) {
+  constructor(
+    { session, clock }: { readonly session: Session; readonly clock: Clock },
+    numbered: NumberedRequest,
+    hasKey: boolean,
+    turn?: Turn,
+  ) {
     this.turn = turn;
     if (turn) turn.sequence = numbered.sequence;
     this.session = session;
     this.numbered = numbered;
     this.hasKey = hasKey;
     this.sinceRevision = session.revision;
+    this.clock = clock;
+    this.sentAt = clock.now();
+    this.startedAt = clock.monotonic();
+  }
+
+  /** True if more attempts cannot lead to a definite outcome. */
+  get isUnresolvable(): boolean {
+    return this.hasUnstoredRejection && this.attempts.mayBeApplied;
   }
 
   get mayBeApplied(): boolean {
@@ -93,10 +111,17 @@ export class WriteAttempts {
     if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
     if (!this.attempts.mayBeApplied) {
       this.sinceRevision = this.session.revision;
+      this.hasUnstoredRejection = false;
+      return reply;
+    }
+    const elapsedMs = this.clock.monotonic() - this.startedAt;
+    if (revision !== undefined && predatesRequest(error, this.sentAt, elapsedMs)) {
+      this.sinceRevision = Math.max(this.sinceRevision, revision);
+      this.hasUnstoredRejection = false;
       return reply;
     }
     const isRejection = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
-    if (isRejection && (isRetry || this.hasKey)) this.isUnresolvable = true;
+    if (isRejection && (isRetry || this.hasKey)) this.hasUnstoredRejection = true;
     throw isRejection ? unknownOutcome(error) : error;
   }
 }

@@ -58,7 +58,7 @@ export function wasApplied(error: unknown): boolean {
 
 /**
  * The actor may no longer have the outcome of this request. A sender with no other copy in flight retries it, stamped
- * with `revision`.
+ * with `revision`. Any other sender needs {@link predatesRequest}.
  */
 export function staleStamp(key: string, revision: number): TroupeError {
   const text = `"${key}" no longer remembers requests from before revision ${revision}`;
@@ -68,6 +68,28 @@ export function staleStamp(key: string, revision: number): TroupeError {
 export function staleStampRevision(error: unknown): number | undefined {
   const revision = hasCode(error, 'GONE') ? error.details.stampRevision : undefined;
   return typeof revision === 'number' ? revision : undefined;
+}
+
+/** Adds to a {@link staleStamp} for how long the host has known its revision, and the host's wall-clock time. */
+export function withStampAge(stale: TroupeError, ageMs: number, nowMs: number): TroupeError {
+  return withDetails(stale, { ...stale.details, stampAgeMs: ageMs, refusedAt: nowMs });
+}
+
+/** Allows for clocks that run at different rates, as while NTP slews one. */
+const CLOCK_RATE_MARGIN = 1.1;
+/** Half of the time for which an actor keeps an idle session. */
+const MAX_RENEWAL_MS = 60_000;
+
+/**
+ * True if the store had reached the revision of a {@link staleStamp} before a request's first attempt. Any outcome of
+ * the request then has a later revision, so the actor has not forgotten it. The proof compares two monotonic durations.
+ * The wall clocks detect a sender whose monotonic clock has stood still, as in a suspended computer.
+ */
+export function predatesRequest({ details }: TroupeError, sentAt: number, elapsedMs: number): boolean {
+  return (
+    Number(details.stampAgeMs) > elapsedMs * CLOCK_RATE_MARGIN &&
+    Number(details.refusedAt) - sentAt < MAX_RENEWAL_MS
+  );
 }
 
 function withDetails({ code, message, cause }: TroupeError, details: ErrorDetails): TroupeError {

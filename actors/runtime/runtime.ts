@@ -37,6 +37,7 @@ import { ObjectBucket } from './store/object-bucket.ts';
 import type { ActorRecord } from './store/record.ts';
 import type { ManagedBucket } from './store/reserve.ts';
 import { clusterId } from './store/retention.ts';
+import { RevisionAges } from './store/revision-ages.ts';
 import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
 import { type ReadableVersions, StoredVersions } from './store/versions.ts';
 import type { View } from './store/view.ts';
@@ -97,6 +98,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly storedListeners = new Set<ActivationHost['observeStored']>();
   /** @internal A record version that all hosts of the shard group read, also those that this one has not heard yet. */
   agreedVersion = 1;
+  /** @internal */
+  readonly revisionAges: RevisionAges;
   messageLog: MessageLog | undefined;
   protected readonly hosts: HostMembership;
   /** Without it, messages from nodes are not served. */
@@ -144,6 +147,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.facts = new FactPublisher(world, subjects, `troupe/${cluster}/${name}`);
     const onChange = () => this.onMembersOrLeases();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
+    this.revisionAges = new RevisionAges(clock);
     const hosts = new HostMembership({
       ...shared,
       bus,
@@ -160,7 +164,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       release: () => this.releases.announcement,
       since: () => this.leases.since,
       onLeasesLapsed: () => this.shards?.pause(),
-      onBeat: () => this.deadlines.clockSteps.check(),
+      onBeat: () => this.onBeat(),
       onPeerLate: () => this.catalog.doubtRecords(),
       onReplaced: () => this.stopAsReplaced(),
     });
@@ -516,6 +520,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const { shardGroup } = this;
     if (record && shardGroup && this.versions.observe(shardGroup, record)) this.shards.scheduleBalance();
     for (const listener of this.storedListeners) listener(key, record, revision);
+  }
+
+  private onBeat(): void {
+    this.deadlines.clockSteps.check();
+    this.revisionAges.observe(this.view.revision);
   }
 
   /** @internal For a change that the view does not show. */

@@ -7,6 +7,7 @@ import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
 import type { IndexReader } from '../store/index-reader.ts';
 import type { ActorRecord } from '../store/record.ts';
+import type { RevisionAges } from '../store/revision-ages.ts';
 import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
@@ -26,6 +27,8 @@ export interface ActivationHost {
   readonly bucket: Bucket;
   /** @internal */
   readonly index: IndexReader;
+  /** @internal */
+  readonly revisionAges: RevisionAges;
   readonly deadlines: Pick<Deadlines, 'backlog' | 'set' | 'revisionOf'>;
   readonly facts: FactPublisher;
   /** Undefined while the host does not record messages. */

@@ -1,7 +1,7 @@
 // Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 
 import { HEADER, isReply, statusOf } from '../../../messaging/envelope.ts';
-import { asFinal, staleStamp } from '../../../messaging/outcome.ts';
+import { asFinal, staleStamp, staleStampRevision, withStampAge } from '../../../messaging/outcome.ts';
 import { type Identity, mayHaveDuplicates } from '../../../messaging/session.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';
@@ -189,8 +189,14 @@ export class RequestDeduplicator {
     if (origin.type === 'stream' && origin.identity.since < host.view.epoch)
       throw staleStamp(key, host.view.epoch);
     if (origin.type === 'outbox') acksIn(message, host.view.epoch);
-    const duplicate = ledgerOf(origin).find(outcomes, origin.identity, lookup);
-    if (duplicate) return duplicate;
+    try {
+      const duplicate = ledgerOf(origin).find(outcomes, origin.identity, lookup);
+      if (duplicate) return duplicate;
+    } catch (error) {
+      const forgotten = origin.type === 'request' ? staleStampRevision(error) : undefined;
+      if (forgotten === undefined) throw error;
+      throw withStampAge(error as TroupeError, host.revisionAges.ageMs(forgotten), lookup.nowMs);
+    }
     // Later events may have followed a skipped number, so it cannot be applied after its key has expired.
     const wasSkipped = typeof origin.identity === 'object' && this.parked?.isSkipped(origin.identity);
     if (wasSkipped || (isFirstAttempt(origin.identity) && unstoredByHost.get(host)?.has(id)))

@@ -5,7 +5,7 @@
 // next object with the same name.
 //
 // A session keeps only the numbers that its sender still waits for. Dropping a whole session raises `forgotten`, and a
-// request that was first sent before that revision is rejected. So sessions do not depend on clocks. Keys have no such
+// request that was first sent before that revision is rejected. So an early drop repeats no request. Keys have no such
 // stamp: they are kept for a fixed time, and a full table rejects new ones. Callers' keys are in receipts.ts.
 // `keys` has those of effects and of operations, which is where released hosts look for them.
 

@@ -18,6 +18,7 @@ export interface ScriptedRequest {
   readonly verb: string;
   readonly subject: string;
   readonly id: string | undefined;
+  readonly stamp: string | undefined;
   readonly body: any;
   readonly options: any;
   readonly atMs: number;
@@ -68,6 +69,7 @@ export class ScriptedApi {
       verb,
       subject,
       id: headers[HEADER.id],
+      stamp: headers[HEADER.session],
       body: decode(message.data),
       options: JSON.parse(headers[HEADER.options] ?? '{}'),
       atMs: this.clock.monotonic(),
