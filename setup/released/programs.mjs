@@ -1,10 +1,10 @@
 // Finds the documented programs of a release, and compares what they and its examples print with two builds.
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { buildSync } from 'esbuild';
 import { run } from '../run.mjs';
 import { filesUnder } from '../tree.mjs';
-import { COMMANDS, FRAGMENTS, PROGRAMS } from './selection.mjs';
+import { COMMANDS, ONLY_COMPILED, PROGRAMS } from './selection.mjs';
 
 const HANG_MS = 180_000;
 const BLOCK = /(?:as `(\S+)`:\n\n)?^```(tsx?|js)\n(.*?)^```/gms;
@@ -16,23 +16,35 @@ const LOG_ENTRY = /^\{"time":"[^"]*",("level":"\w+","message":"[^"]*").*/gm;
 /** The code blocks that import Troupe, as `[path, text]`. Each page is a folder, and a block with a test is a spec. */
 export function documentedPrograms(release) {
   const pages = ['README.md', ...filesUnder(release, 'docs')].filter((path) => path.endsWith('.md'));
-  return pages.flatMap((page) =>
+  const blocks = pages.flatMap((page) =>
     [...readFileSync(join(release, page), 'utf8').matchAll(BLOCK)].flatMap(
       ([, name, language, text], index) => {
         if (!text.includes("from 'troupe")) return [];
         const folder = page.replace(/\.md$/, '');
         const path = /^test\(/m.test(text)
           ? `specs/${folder}/${index + 1}.spec.ts`
-          : `${folder}/${name ?? `${index + 1}.${language}`}`;
+          : `${folder}/${name?.replace(/\.mts$/, '.ts') ?? `${index + 1}.${language}`}`;
         return [[path, text]];
       },
     ),
   );
+  const paths = blocks.map(([path]) => path);
+  return blocks.map(([path, text]) => [path, withLinkedImports(path, text, paths)]);
+}
+
+/** The guides share one project, so a block imports the compiled module of its own page, or else of another. */
+function withLinkedImports(path, text, paths) {
+  const page = dirname(path).replace(/^specs\/|\/src$/g, '');
+  return text.replace(/from '\.\/(?:dist\/)?([\w-]+)\.mjs'/g, (original, name) => {
+    const modules = paths.filter((one) => one.endsWith(`/src/${name}.ts`));
+    const found = modules.find((one) => one.startsWith(`${page}/`)) ?? modules[0];
+    return found ? `from './${relative(dirname(path), found)}'` : original;
+  });
 }
 
 /** A block that prints nothing is a fragment or a server. Those, and what needs root or a server, are only compiled. */
 function isRunnable([path, text]) {
-  if (FRAGMENTS.includes(path)) return false;
+  if (ONLY_COMPILED.includes(path)) return false;
   return /console\.log|stdout\.write/.test(text) && !/'containerd'|nats:\/\/\w|process\.argv/.test(text);
 }
 
@@ -41,7 +53,10 @@ function isRunnable([path, text]) {
  * are the release's and today's.
  */
 export async function comparePrograms(projects, documented, isChosen, isNew) {
-  const programs = [...documented.filter(isRunnable).map(([path]) => path), ...PROGRAMS];
+  const listed = PROGRAMS.map((names) => [names].flat()).map(
+    (names) => names.find((name) => existsSync(join(projects[0], name.split(' ')[0]))) ?? names[0],
+  );
+  const programs = [...documented.filter(isRunnable).map(([path]) => path), ...listed];
   const results = [];
   for (const name of programs.filter(isChosen)) {
     const [path, ...args] = name.split(' ');

@@ -67,12 +67,24 @@ export const NOT_PUBLIC = [
   /: the documented example of startAgent /,
 ];
 
-/** Code blocks that print, but use names from elsewhere on their page. They are only compiled. */
-export const FRAGMENTS = ['docs/guides/history/2.ts'];
+/** Code blocks that print, but cannot run alone. */
+export const ONLY_COMPILED = [
+  // It uses names from elsewhere on its page.
+  'docs/guides/history/2.ts',
+  // It needs a running service.
+  'docs/guides/history/1.ts',
+  // They serve until they are stopped.
+  'docs/guides/failures/src/orders.ts',
+  'docs/guides/http/src/web.ts',
+  'docs/guides/production/1.ts',
+];
 
-/** Besides the documented programs without arguments. Each must print what it prints with the release. */
+/**
+ * Besides the documented programs without arguments. Each must print what it prints with the release. A list has the
+ * names of one program in different releases.
+ */
 export const PROGRAMS = [
-  'docs/guides/first-actor/main.ts add 500',
+  ['docs/guides/first-actor/src/main.ts add 500', 'docs/guides/first-actor/main.ts add 500'],
   'examples/kinds/device-demo.ts',
   'examples/kinds/sandbox-demo.ts',
 ];

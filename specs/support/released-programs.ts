@@ -18,7 +18,7 @@ export function unpackReleases(): string {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-released-'));
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(ROOT, join(folder, 'node_modules/troupe'));
-  for (const name of ['xstate', 'io-ts', 'fp-ts', '@kubernetes', '@types'])
+  for (const name of ['xstate', 'io-ts', 'fp-ts', 'zod', '@kubernetes', '@types'])
     symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   // The first two releases' examples import the package by its path.

@@ -32,6 +32,12 @@ const OUTPUT: Readonly<Record<string, RegExp>> = {
   '0.4.0/embedding-5': /^gpu-1,gpu-2,n1,n2\n$/,
   '0.4.0/handlers-1': /^1200\nreceipt for 1200 cents\n$/,
   '0.4.0/kinds-1': /^\{ phase: 'ordered', context: \{ cents: 1200 \} \}\n$/,
+  '0.5.0/actor-logs-1': /^1 Ada Hello\n$/,
+  '0.5.0/concepts-1': /^true true false\ntrue\n$/,
+  '0.5.0/handlers-1': /^4200\nover the daily limit\n800\n3400\n$/,
+  '0.5.0/handlers-4': /^shipped 1200\n$/,
+  '0.5.0/device-demo':
+    /^pump is \w+ at 41 °C after 2 readings\noven is \w+ at 95 °C after 2 readings\npump is offline/,
 };
 
 /** Uses the example kinds that have no program of their own. */
