@@ -217,15 +217,13 @@ export const DATA: Record<string, Data> = {
   },
 
   'logs and large states': {
-    async write({ service, cluster, model: { records }, number, isIndexed }) {
+    async write({ service, cluster, model: { records }, number }) {
       records.lines = Array.from({ length: 45 }, (_, at) => `${number}-${at}`.padEnd(200));
       if (!(await service.call('Diary', 'main', 'write', records.lines))) return;
       records.logged.push(...records.lines);
-      if (isIndexed) {
-        const corrected = records.logged.splice(-20).map((line) => `corrected ${line}`);
-        await service.call('Diary', 'main', 'correct', corrected);
-        records.logged.push(...corrected);
-      }
+      const corrected = records.logged.splice(-20).map((line) => `corrected ${line}`);
+      await service.call('Diary', 'main', 'correct', corrected);
+      records.logged.push(...corrected);
       await service.call('Diary', 'deleted', 'write', records.lines);
       await service.call('Diary', 'deleted', 'delete');
       await eventually(async () => expect(await storedLogs(cluster)).toBe(1));
@@ -274,9 +272,7 @@ export const DATA: Record<string, Data> = {
 
   'bulk operations': {
     // At one actor a second, it is still running when the next operation begins.
-    async write({ service, troupe, model, number, isIndexed }) {
-      // The last release does not have the kind.
-      if (!isIndexed) return;
+    async write({ service, troupe, model, number }) {
       const name = `bulk-${number}`;
       for (const id of ['a', 'b', 'c']) {
         await service.call('Payer', `${name}-${id}`, 'pay');
@@ -292,8 +288,7 @@ export const DATA: Record<string, Data> = {
       await eventually(() => troupe.apply({ ...type, metadata: { name }, spec }));
       model.records.bulkOperations.push(name);
     },
-    async compare({ troupe, model, isIndexed }) {
-      if (!isIndexed) return;
+    async compare({ troupe, model }) {
       const status = { phase: 'Succeeded', actors: 3, succeeded: 3 };
       for (const name of model.records.bulkOperations)
         await eventually(async () =>
@@ -303,9 +298,7 @@ export const DATA: Record<string, Data> = {
   },
 
   'erased actors': {
-    async write({ service, model, number, isIndexed }) {
-      // The last release cannot erase.
-      if (!isIndexed) return;
+    async write({ service, model, number }) {
       const name = `erased-${number}`;
       await service.call('Diary', name, 'write', Array(40).fill(name));
       await eventually(() => service.call('Diary', name, 'erase'));
@@ -324,8 +317,7 @@ export const DATA: Record<string, Data> = {
     write(round) {
       return this.compare(round);
     },
-    async compare({ service, number, isIndexed }) {
-      if (!isIndexed) return;
+    async compare({ service, number }) {
       await eventually(async () => {
         await service.call('Lounge', 'main', 'follow', `user-${number}`);
         const { status }: any = await service.call('Lounge', 'main', 'get');
@@ -440,8 +432,7 @@ export const DATA: Record<string, Data> = {
   // The distant timer cannot be awaited, so the index must be able to find it.
   'the index': {
     async write() {},
-    async compare({ cluster, isIndexed }) {
-      if (!isIndexed) return;
+    async compare({ cluster }) {
       const read = async (key: string) =>
         (await cluster.streams.getMessage(STORE, { last_by_subj: `$KV.troupe_dev.${key}` }))!.json<any>();
       await eventually(async () => {

@@ -37,8 +37,7 @@ export const FAILED_WORK: Record<string, Data> = {
 
   'dead letters in parts': {
     async write(round) {
-      const { service, model, number, isIndexed } = round;
-      if (!isIndexed) return;
+      const { service, model, number } = round;
       const { loaded } = model.records;
       if (loaded) {
         await service.call('Courier', loaded, 'fix');
@@ -67,10 +66,10 @@ export const FAILED_WORK: Record<string, Data> = {
 
   'failed work': {
     async write(round) {
-      const { service, troupe, model, number, isIndexed } = round;
+      const { service, troupe, model, number } = round;
       const { failed } = model.records;
       const name = Object.keys(failed).find((one) => failed[one]);
-      if (name && isIndexed) {
+      if (name) {
         const parcel = async () => ((await troupe.get('parcels.actors.troupe.dev', name)) as any).status;
         const { items } = await troupe.list('deadletters', { fieldSelector: `spec.receiver.name=${name}` });
         const keys = [(await parcel()).error, (items[0] as any).spec.message];
@@ -83,15 +82,15 @@ export const FAILED_WORK: Record<string, Data> = {
       }
       await service.call('Parcel', `failed-${number}`, 'send', { type: 'ship' });
       await service.call('Courier', `failed-${number}`, 'send', { type: 'ship' });
-      failed[`failed-${number}`] = isIndexed;
+      failed[`failed-${number}`] = true;
       await eventually(() => this.compare(round));
     },
-    async compare({ troupe, model, isIndexed }) {
+    async compare({ troupe, model }) {
       const names = Object.keys(model.records.failed).sort();
       await eventually(async () => {
         const letters = await troupe.list('deadletters', { fieldSelector: 'spec.type=ship' });
         expect(letters.items.map(({ spec }: any) => spec.receiver.name).sort()).toEqual(names);
-        const options = { fieldSelector: isIndexed ? 'stuck=true' : undefined };
+        const options = { fieldSelector: 'stuck=true' };
         const { items } = await troupe.list('parcels.actors.troupe.dev', options);
         const stopped = items.filter(({ status }: any) => status.error);
         expect(stopped.map(({ metadata }) => metadata.name).sort()).toEqual(names);

@@ -27,7 +27,7 @@ export function keptImages(site: Site): Data {
   return {
     needsCluster: true,
     async write(round) {
-      if (digests || !round.isIndexed) return;
+      if (digests) return;
       const layer = randomBytes(600_000);
       const config = JSON.stringify({ architecture: 'amd64', rootfs: { diff_ids: [digestOf(layer)] } });
       const file = join(site.root, 'app.tar');

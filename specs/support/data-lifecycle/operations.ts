@@ -173,9 +173,6 @@ export const OPERATIONS: Record<string, Operation> = {
     changes: ({ hasOwnServer }) => !hasOwnServer && {},
     async apply(run) {
       const { site } = run;
-      // The last release does not revoke at a removal.
-      for (const { name } of site.checkout === TODAY ? [] : site.formerMembers)
-        await site.troupe('credential', 'revoke', `host/${name}-host`);
       await site.troupe('keys', 'rotate', 'all');
       await site.endService();
       await site.troupe('keys', 'retire', 'all', '--force');

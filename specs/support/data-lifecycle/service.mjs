@@ -14,7 +14,6 @@ const {
   deleteSelf,
   invocationOf,
   serve,
-  stepCaller,
 } = require('troupe/actors');
 const { assign, createMachine, fromCallback, fromPromise, sendTo } = require('xstate');
 
@@ -76,7 +75,7 @@ const Till = defineHandlers({
   },
 });
 
-// The last release has no log. Its state is large enough to be stored once.
+// Its state is large enough to be stored once.
 const Diary = defineHandlers({
   kind: 'Diary',
   state: { lines: [] },
@@ -99,15 +98,14 @@ const Diary = defineHandlers({
   },
 });
 
-// The last release has neither mutations nor named timers, so the upgrade turns its handlers into mutations.
 const Reminder = defineHandlers({
   kind: 'Reminder',
   state: { set: 0, rung: [] },
   requestIds: { retention: '24h' },
-  [require('./package.json').version.startsWith('0.5.') ? 'handlers' : 'mutations']: {
-    set({ state, id, timers, send }, delay) {
+  mutations: {
+    set({ state, timers }, delay) {
       state.set += 1;
-      (timers?.set(`${state.set}`, delay) ?? send(Reminder, id, { delay })).ring(state.set);
+      timers.set(`${state.set}`, delay).ring(state.set);
       return state.set;
     },
     ring: ({ state }, number) => void state.rung.push(number),
@@ -188,10 +186,9 @@ const Survey = defineHandlers({
   queries: { read: ({ state }) => state },
 });
 
-// The last release has no presence.
 const Lounge = defineKind({
   kind: 'Lounge',
-  ...(stepCaller && { presence: { joined: 'joined', left: 'left' } }),
+  presence: { joined: 'joined', left: 'left' },
   machine: createMachine({
     context: { online: [] },
     on: {
@@ -226,9 +223,8 @@ const app = await serve({
   streams: { USAGE: ['usage.>'] },
 });
 
-/** Continues a projection into this table until it has caught up. The last release has no projections. */
+/** Continues a projection into this table until it has caught up. */
 async function project(table) {
-  if (!app.project) return undefined;
   const prune = (below) => {
     for (const [id, { sequence }] of Object.entries(table)) if (sequence < below) delete table[id];
   };
