@@ -1,15 +1,14 @@
-// The entry point of the demo, test and bench scripts. It installs what the command needs, compiles, and runs the
+// The entry point of the demo, check, test and bench scripts. It installs what the command needs, compiles, and runs the
 // command. It is plain JavaScript without dependencies, because a fresh clone has none yet.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ensureBuilt } from './build.mjs';
 import { ensurePackages } from './debian.mjs';
 import { commandProblem, exitCodeOf, nodeProblem } from './decide.mjs';
-import { isLts, runOnLts } from './lts.mjs';
 import { ensureModules } from './npm.mjs';
 import { print } from './progress.mjs';
 import { passSignals, runLast, SetupProblem, Stopped } from './run.mjs';
-import { BUILT_SUITES, runNodeSuite } from './specs.mjs';
+import { BUILT_SUITES, runChecks, runNodeSuite } from './specs.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..');
@@ -20,7 +19,7 @@ async function main(command, args) {
   passSignals();
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
-  if (command === 'test:lts' && !isLts) return runOnLts(root);
+  if (command === 'check') return runChecks(root, args);
   // Installing mostly waits for the network and the disk, so compiling runs beside it.
   const [, isBuilt] = await Promise.all([installPackages(command), ensureBuilt(root)]);
   if (!isBuilt) throw new SetupProblem('the sources do not compile, see above');
@@ -51,7 +50,8 @@ main(command, args)
   .catch((error) => {
     print(error instanceof SetupProblem || error instanceof Stopped ? error.message : error.stack);
     if (error instanceof Stopped) return exitCodeOf({ signal: error.signal });
-    if (command === 'test' || command in BUILT_SUITES) process.stdout.write('0 passed, 1 failed\n');
+    if (['check', 'test'].includes(command) || command in BUILT_SUITES)
+      process.stdout.write('0 passed, 1 failed\n');
     return 1;
   })
   .then((code) => {

@@ -1,5 +1,6 @@
 // Compiles the sources into dist if they have changed since the last build. A stamp file in dist hashes the path, size
 // and modification time of every source, so an added or removed file also counts as a change.
+// It does not check types, which `npm run check` does.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,10 +28,14 @@ export async function ensureBuilt(root) {
   // The compiler's incremental state would stop it from rewriting files that were deleted by hand.
   if (!complete) rmSync(join(root, 'dist/.tsbuildinfo'), { force: true });
   const done = step('compiling');
-  const { code, output } = await run(process.execPath, [TOOLS.tsc, '-p', 'tsconfig.build.json'], {
-    cwd: root,
-    quiet: true,
-  });
+  const { code, output } = await run(
+    process.execPath,
+    [TOOLS.tsc, '-p', 'tsconfig.build.json', '--noCheck'],
+    {
+      cwd: root,
+      quiet: true,
+    },
+  );
   if (code !== 0) {
     done('failed');
     print(output.trim());

@@ -12,6 +12,7 @@ const PACKAGES = {
   // Debian's build has no Kubernetes service discovery.
   prometheus: 'prometheus=2',
   etcd: 'etcd=3',
+  'node-20': 'nodejs=20',
   'node-22': 'nodejs=22',
   'node-26': 'nodejs=26',
   'kube-apiserver': KUBERNETES,

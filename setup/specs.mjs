@@ -1,11 +1,11 @@
 // Runs the test suites. Each ends with the line `N passed, N failed`.
-// - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
+// - `npm run check`: types and lint.
+// - `npm test`: the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
 // - `npm run test:system`: the long specs, the real side of specs/conformance, specs/exclusive one file at a time, and
 //   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
 //   A whole run ends by repeating some specs on another nats-server.
-// - `npm run test:core`: the part of that which selections.json lists.
-// - `npm run test:lts`: the specs of `npm test`, and a few of selections.json. lts.mjs selects the Node.js.
+// - `npm run test:core` and `npm run test:package`: the parts of that which selections.json lists.
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -61,19 +61,20 @@ const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 const folderOf = (path) => path.split('/')[1];
 
+/** Runs `npm run check` and returns the exit code. */
+export async function runChecks(root, args) {
+  if (args.length > 0) throw new SetupProblem('"npm run check" takes no arguments');
+  const parts = await Promise.all([
+    check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false', ...TYPE_FLAGS], TYPE_ENV),
+    check(root, 'lint', [TOOLS.biome, 'check', '.']),
+  ]);
+  return report([], parts, args);
+}
+
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
-  const checks = async () => [
-    await check(
-      root,
-      'types',
-      [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false', ...TYPE_FLAGS],
-      TYPE_ENV,
-    ),
-    await check(root, 'lint', [TOOLS.biome, 'check', '.']),
-  ];
-  // The checks use the CPU while specs wait.
-  const [parts, specs] = await Promise.all([checks(), quickSpecs(root, args)]);
+  const specs = await quickSpecs(root, args);
+  const parts = [];
   // In a filtered run, a few specs would pay for warming up the whole product.
   const { lines, failed } = slowSpecs(args.length === 0 ? (specs.files ?? []) : []);
   for (const line of lines) print(line);
@@ -86,8 +87,7 @@ export async function runNodeSuite(root, args) {
 export const BUILT_SUITES = {
   'test:system': runSystemSuite,
   'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core')),
-  'test:lts': async (root, args) =>
-    runSlowerSpecs(root, args, selection(root, 'lts'), { earlierRuns: [await quickSpecs(root, args)] }),
+  'test:package': (root, args) => runSlowerSpecs(root, args, selection(root, 'package')),
 };
 
 function runSystemSuite(root, args) {
@@ -121,18 +121,15 @@ function selection(root, name) {
   return files;
 }
 
-/**
- * Runs those specs of `files` that `npm test` leaves out, then `repeated` on another nats-server, and reports them
- * together with `earlierRuns`.
- */
-async function runSlowerSpecs(root, args, files, { earlierRuns = [], repeated = [] } = {}) {
+/** Runs those specs of `files` that `npm test` leaves out, and then `repeated` on another nats-server. */
+async function runSlowerSpecs(root, args, files, { repeated = [] } = {}) {
   const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
   const checks = [];
   const { node, conformance, system, exclusive, emulated } = specFolders(files);
   // jest refuses --maxWorkers together with the user's --runInBand.
   const isSerial = args.includes('-i') || args.includes('--runInBand');
-  const runs = [...earlierRuns];
+  const runs = [];
   const runFolders = async (names, workers, { keep = () => true, side, length } = {}) => {
     const kept = files.filter(
       (path) => path.endsWith('.spec.ts') && names.includes(folderOf(path)) && keep(path),

@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { command: bash .ci/run, minutes: 45 }
+          - { command: bash .ci/run, minutes: 40 }
           # The parts of setup/parts.mjs. Each has 25 minutes, and 10 to install and build.
           - { command: "npm run test:system -- --part=simulation", minutes: 35 }
           - { command: "npm run test:system -- --part=unit", minutes: 35 }
@@ -57,7 +57,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # The specs install Helm, Prometheus, Traefik and the current LTS of Node.js with micromamba.
+      # With micromamba, the specs install Helm, Prometheus and Traefik, and .ci/run the current LTS of Node.js.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

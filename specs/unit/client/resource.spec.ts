@@ -1,4 +1,4 @@
-// Typed handles, through the public exports. The type check of `npm test` verifies the lines with @ts-expect-error.
+// Typed handles, through the public exports. `npm run check` verifies the lines with @ts-expect-error.
 import type { V1Deployment } from '@kubernetes/client-node';
 import type {
   MutatingWebhookConfiguration,

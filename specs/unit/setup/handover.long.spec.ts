@@ -117,7 +117,7 @@ const PASSING = { passed: 20, failed: 0, skipped: 0, brokenFiles: 0 };
 test('`npm test` runs the specs on in-memory adapters and installs no Debian package', async () => {
   await write({ [JEST]: jestStub(PASSING, 0), 'setup/debian.json': 'not read' });
   const { status, stdout } = bootstrap('test', 'a.spec');
-  expect([status, stdout]).toEqual([0, 'memory conformance,unit a.spec\n22 passed, 0 failed\n']);
+  expect([status, stdout]).toEqual([0, 'memory conformance,unit a.spec\n20 passed, 0 failed\n']);
 });
 
 test('`npm run test:system` runs the conformance specs on real adapters, and the system specs', async () => {
@@ -203,7 +203,7 @@ test('a filter that matches no spec fails', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
 
-test('`npm test` runs every part despite failures, and reports the counts per part', async () => {
+test('`npm test` reports only the specs, and `npm run check` only types and lint', async () => {
   await write({
     [BIOME]: 'console.log("cli/main.ts lint/style"); process.exit(1);',
     [JEST]: jestStub({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),
@@ -211,10 +211,18 @@ test('`npm test` runs every part despite failures, and reports the counts per pa
   const { status, stdout, stderr } = bootstrap('test');
   expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({
     status: 1,
-    last: '4 passed, 4 failed',
+    last: '3 passed, 3 failed',
   });
-  expect(stderr).toContain('cli/main.ts lint/style\n');
-  expect(stderr).toMatch(/failed in lint: 1\nfailed in specs\/conformance specs\/unit: 3\n$/);
+  expect(stderr).toMatch(/failed in specs\/conformance specs\/unit: 3\n$/);
+  expect(bootstrap('check')).toEqual({
+    status: 1,
+    stdout: '1 passed, 1 failed\n',
+    stderr: expect.stringMatching(/cli\/main.ts lint\/style\n.*failed in lint: 1\n$/s),
+  });
+  await write({ [BIOME]: '', [TSC]: 'process.exit(2);' });
+  expect(bootstrap('check')).toMatchObject({ status: 1, stderr: expect.stringContaining('failed in types') });
+  await write({ [TSC]: '' });
+  expect(bootstrap('check')).toMatchObject({ status: 0, stdout: '2 passed, 0 failed\n' });
 });
 
 test('an unavailable newer nats-server counts as a failure, and the specs still run', async () => {
