@@ -153,8 +153,10 @@ export type QueryFunction<State> = (context: QueryScope<State>, input: never) =>
  * the constraint of `Side`, and a call gets its default, which selects both scopes.
  */
 export type OptionFunction<Names, Scope, Former> = [Names] extends [never]
-  ? // biome-ignore lint/suspicious/noExplicitAny: only `any` selects both branches
-    <Side extends 'body' = any>(context: Side extends 'body' ? Scope : Former, input: never) => unknown
+  ? <Side extends string = 'call'>(
+      context: Side extends unknown ? Scope | (string extends Side ? never : Former) : never,
+      input: never,
+    ) => unknown
   : (context: Scope, input: never) => unknown;
 
 /** No function has the type that this gives to one with a promise as its result. */
