@@ -8,6 +8,7 @@ import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../mess
 import { HOLD_MS, PENDING, type WaitRequest, type WaitTicket } from '../messaging/state-wait.ts';
 import { taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { confirmedError } from './confirm-error.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import {
   type ApiRequest,
@@ -32,6 +33,7 @@ export async function askUntil(
   event: WaitRequest['event'],
   { withinMs = CLIENT_LIMITS.untilMs, signal, ...options }: AskOptions,
   isCall = false,
+  isAwaited = () => true,
 ): Promise<Answer> {
   if (typeof withinMs !== 'number' || !(withinMs > 0))
     throw new TroupeError('BAD_REQUEST', 'withinMs: must be a positive number of milliseconds');
@@ -46,10 +48,12 @@ export async function askUntil(
     return await waitFor(
       requester,
       id,
-      { ticket, event: copy },
+      { ticket: isCall ? { ...ticket, confirms: true } : ticket, event: copy },
       { withinMs, caller: options.caller },
       ending.signal,
     );
+  } catch (error) {
+    throw await confirmedError(requester, id, error, isAwaited());
   } finally {
     ending.release();
   }

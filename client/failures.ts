@@ -250,7 +250,7 @@ function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group
       'actor',
       'redeliver',
       '--field-selector',
-      `spec.code=${reason}`,
+      `spec.code=${reason === 'Refused' ? 'CONFLICT' : reason}`,
       ...scope(deadLetter!.namespace),
     );
   if (sort === 'overdue') return command('why', `${kind}/${sample!.name}`, ...scope(sample!.namespace));

@@ -23,6 +23,7 @@ import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { refuse } from '../schemas/options.ts';
 import { askUntil } from './ask-until.ts';
+import { confirmedError } from './confirm-error.ts';
 import { type ActorDiagnosis, diagnoseActor } from './diagnosis.ts';
 import { withClientOptions } from './event-options.ts';
 import { type FollowLogOptions, followLog } from './follow-log.ts';
@@ -132,7 +133,8 @@ export class ActorRef<
         throw appliedWithoutResult('its first attempt had until; repeat it with that');
       return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
     } catch (error) {
-      throw withClientOptions(error, options?.until !== undefined);
+      const confirmed = isCall ? await confirmedError(this.#rawClient.requester, this.id, error) : error;
+      throw withClientOptions(confirmed, options?.until !== undefined);
     }
   }
 

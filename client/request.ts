@@ -4,7 +4,7 @@
 
 import { ACCESS_VERB } from '../messaging/access.ts';
 import { callerHeader } from '../messaging/caller.ts';
-import { decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
+import { CONFIRMS_ERROR, decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
 import { checkPoint } from '../messaging/history.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { staleStampRevision, wasApplied } from '../messaging/outcome.ts';
@@ -57,7 +57,7 @@ export interface ApiRequest {
   readonly isMinimal?: boolean;
   /** @internal For an event that only reads: it does not wait for earlier ones, and no request ID is stored for it. */
   readonly isQuery?: boolean;
-  /** @internal For the call of a handler: later events do not wait for its reply, which can take long. */
+  /** @internal For a handler's call: later events do not wait for its reply. Pass its error to `confirmedError`. */
   readonly isCall?: boolean;
 }
 
@@ -134,6 +134,7 @@ async function sendRequest(
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
   if (caller !== undefined) headers[HEADER.caller] = callerHeader(caller);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
+  else if (request.isCall) headers[HEADER.prefer] = CONFIRMS_ERROR;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
   const isNewer = NEWER_VERBS.has(verb);
   if (!isMutation(verb, body, options)) {

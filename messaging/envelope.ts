@@ -180,6 +180,8 @@ export interface Reply {
 
 /** The value of the header `Prefer` for an event whose sender needs no body, as in RFC 7240. */
 export const MINIMAL_REPLY = 'return=minimal';
+/** The value of the header `Prefer` for a call whose sender confirms its error (client/confirm-error.ts). */
+export const CONFIRMS_ERROR = 'confirm=error';
 
 export function isReply(body: unknown): body is Reply {
   return (body as Reply | undefined)?.kind === 'Reply' && !('metadata' in (body as object));

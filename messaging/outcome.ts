@@ -56,6 +56,23 @@ export function wasApplied(error: unknown): boolean {
   return hasCode(error, 'TIMEOUT') && error.details.applied === true;
 }
 
+/** Set in the error of a failed call that becomes a dead letter unless its caller confirms the error. */
+export function letterOf(error: unknown): string | undefined {
+  const letter = error instanceof TroupeError ? error.details.letter : undefined;
+  return typeof letter === 'string' ? letter : undefined;
+}
+
+export function withoutLetter(error: TroupeError): TroupeError {
+  const { letter: _letter, ...details } = error.details;
+  const shown = withDetails(error, details);
+  if (wasFinal(error)) formerlyFinal.add(shown);
+  return shown;
+}
+
+export function redeliveredError(): TroupeError {
+  return appliedWithoutResult('it failed while no caller waited, and an operator has retried it');
+}
+
 /**
  * The actor may no longer have the outcome of this request. A sender with no other copy in flight retries it, stamped
  * with `revision`. Any other sender needs {@link predatesRequest}.

@@ -11,6 +11,10 @@ export interface WaitTicket {
   readonly result?: unknown;
   /** The request ID of the `send` that the ask has repeated. The end of that call ends the wait, not a visit. */
   readonly sendId?: string;
+  /** Added by a caller that confirms the error of a failed call. */
+  readonly confirms?: true;
+  /** The wait is such a confirmation, and this is the error's `details.letter`. */
+  readonly letter?: string;
   /** How long the handler had run when the ticket was issued. */
   readonly heldMs?: number;
   /** Only if the ask has a request ID: the digest of the event that was applied. A repeat can have another. */

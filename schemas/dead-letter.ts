@@ -30,6 +30,15 @@ const streamMessage = struct(
   },
 );
 
+const onRefused = struct(
+  'DeadLetterOnRefused',
+  {
+    sender: meta(text, 'The key of the actor that sent the message.'),
+    method: meta(text, 'The name of its mutation or handler.'),
+  },
+  {},
+);
+
 const deadLetterSpec = struct(
   'DeadLetterSpec',
   {
@@ -53,6 +62,18 @@ const deadLetterSpec = struct(
     ),
     partOf: meta(text, 'It only holds a piece of the `packedEvent` of the dead letter with this name.'),
     run: meta(text, "For a handler's call: its idempotency key and the calls that it has made, as JSON."),
+    dueAt: meta(
+      int64,
+      'For the call of a timer or a schedule: when it was due, in milliseconds since the epoch.',
+    ),
+    onRefused: meta(
+      onRefused,
+      'The method that is called if a mutation or a handler refuses its redelivery.',
+    ),
+    handled: meta(
+      flag,
+      'Its sender has handled the refusal in `outbox.failed`, so it is not listed as a failure.',
+    ),
     publication: meta(text, 'The options of `publish`, as JSON.'),
     streamMessage: meta(streamMessage, 'The message that the event came from.'),
     truncated: meta(flag, 'The event, the publication or the data was too large to keep.'),
@@ -60,7 +81,7 @@ const deadLetterSpec = struct(
     order: meta(int64, 'The revision that it had before the first of those.'),
     final: meta(
       choice('Answered', 'Reported', 'Refused'),
-      'Why `retry` skips it: a caller got the error, its sender handled `outbox.failed`, or its receiver refused it.',
+      'Why `retry` skips it: a caller got the error, its sender was told of the failure, or its receiver refused it.',
     ),
   },
 );

@@ -45,6 +45,7 @@ import { callErrorHook, reportError } from './effects/user-code.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import {
   CALL_FAILED,
+  errorOfFailure,
   type FailedCall,
   MUTATION_THREW,
   reportFailedCall,
@@ -378,6 +379,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   observe(record: ActorRecord | undefined, revision: number): void {
     this.mustResume ||= this.hasEffects && this.isNewlyResumed(record);
     this.observed = [record, revision];
+    this.callers?.confirmations?.observe(record);
     if (this.logWriter || record?.actor.outgoing?.log) this.logWriter = LogWriter.after(this, record);
     if (this.outbox) this.outbox.observe(record, revision);
     else if (outboxOf(record)) this.openOutbox();
@@ -388,6 +390,16 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
       holdsPermit: () => this.invocations?.holdsPermit === true,
+      isConfirmed: async (id) => (await this.callers?.openConfirmations().isConfirmed(id)) === true,
+      onUnconfirmed: ({ event, failure }) => {
+        const call = {
+          id: failure!.id,
+          from: failure!.from,
+          event: event.call,
+          error: errorOfFailure(failure!),
+        };
+        if (this.actor.current) reportFailedCall(this, call, this.actor.current);
+      },
       handlesFailure: (message, refusal) =>
         orElse(false, () => {
           const { stepper, layout } = this.definition;
@@ -475,7 +487,9 @@ class HandlersActor extends DurableActor {
   override perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type === MUTATION_THREW) return void reportMutationError(this, effect, stored);
     if (effect.type !== CALL_FAILED) return super.perform(effect, stored);
-    return void reportFailedCall(this, effect.params as FailedCall, stored);
+    const call = effect.params as FailedCall;
+    if (call.isAwaited) return void this.callers.openConfirmations().committed(call.id);
+    return void reportFailedCall(this, call, stored);
   }
 
   override loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean {
@@ -496,6 +510,7 @@ class HandlersActor extends DurableActor {
 
   override close(): void {
     this.callers.suspend();
+    this.callers.confirmations?.observe(undefined);
     super.close();
   }
 }

@@ -51,8 +51,11 @@ export async function addSharedFailures(
     countsByHost.set(host, letters);
     await succeedsWithin(host.world.clock, WAIT_MS, letters.update());
     if (!letters.counts) return;
-    for (const plural of new Set([...hosted, ...letters.counts.keys()]))
-      failures.add([plural, 'deadLetter'], letters.counts.get(plural) ?? 0);
+    for (const plural of new Set([...hosted, ...letters.counts.keys()])) {
+      const { deadLetter = 0, refused = 0 } = letters.counts.get(plural) ?? {};
+      failures.add([plural, 'deadLetter'], deadLetter);
+      if (refused > 0) failures.add([plural, 'refused'], refused);
+    }
   };
   const unserved = Promise.all(hosted.map(addUnserved));
   await Promise.all([succeedsWithin(host.world.clock, WAIT_MS, unserved), addLetters()]);
@@ -69,10 +72,12 @@ async function isUnservedWithActors(host: Host, plural: string): Promise<boolean
   });
 }
 
+type LetterCounts = Record<'deadLetter' | 'refused', number>;
+
 /** The view omits most of many dead letters, so they are read again after a change, and not kept. */
 class DeadLetterCounts {
   /** By plural. Undefined until they have been read once. */
-  counts: ReadonlyMap<string, number> | undefined;
+  counts: ReadonlyMap<string, LetterCounts> | undefined;
   private readonly host: Host;
   private hasChanged = true;
   private nextAtMs = 0;
@@ -100,13 +105,17 @@ class DeadLetterCounts {
     const { view, world } = this.host;
     const startMs = world.clock.monotonic();
     const isInMemory = view.idle.isWhole(COUNTER.plural);
-    const counts = new Map<string, number>();
+    const counts = new Map<string, LetterCounts>();
     this.hasChanged = false;
     try {
       for await (const entry of view.idle.records(COUNTER.plural)) {
         const letter = entry.record.object as DeadLetter;
         const plural = storagePlural(String(kindOfDeadLetter(letter)));
-        if (isFailedWork(letter)) counts.set(plural, (counts.get(plural) ?? 0) + 1);
+        if (isFailedWork(letter)) {
+          const count = counts.get(plural) ?? { deadLetter: 0, refused: 0 };
+          count[letter.spec?.final === 'Refused' ? 'refused' : 'deadLetter'] += 1;
+          counts.set(plural, count);
+        }
         entry.compact();
       }
     } catch (error) {

@@ -25,7 +25,7 @@ groups:
           summary: '{{ $value }} actors of {{ $labels.resource }} cannot get past a step.'
           description: *repair
       - alert: TroupeDeadLetters
-        expr: sum by (resource) (troupe_failures{sort="deadLetter"}) > 0
+        expr: sum by (resource) (troupe_failures{sort="deadLetter"} or troupe_failures{sort="refused"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

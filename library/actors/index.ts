@@ -61,6 +61,7 @@ export type {
   HandlerScope,
   MutationScope,
   QueryContext,
+  RefusedSend,
   Refusing,
   Timing,
 } from './handlers/types.ts';

@@ -1,5 +1,7 @@
 // Sends an authorized event to its actor, and turns the outcome into a response before a proxy would give up on it.
+
 import { askUntil } from '../../client/ask-until.ts';
+import { confirmedError } from '../../client/confirm-error.ts';
 import { combineSignals } from '../../client/signals.ts';
 import { HEADER, isReply } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
@@ -29,16 +31,19 @@ export interface Call {
   readonly isAsync: boolean;
 }
 
-/** It never rejects. */
+/** It never rejects. `isAwaited` returns false once the request has got another response. */
 export async function outcomeOf(
   services: Services,
   target: Target,
   call: Call,
   signal: AbortSignal,
+  isAwaited = () => true,
 ): Promise<JsonResponse> {
   try {
     const named = { ...call, options: { ...call.options, caller: call.caller } };
-    return await services.counted(() => (call.verb === 'ask' ? ask : send)(services, target, named, signal));
+    return await services.counted(() =>
+      (call.verb === 'ask' ? ask : send)(services, target, named, signal, isAwaited),
+    );
   } catch (error) {
     services.logFailure(error);
     return errorResponse(error, {}, wasFinal(error) && call.options.requestId !== undefined);
@@ -47,10 +52,10 @@ export async function outcomeOf(
 
 /** The outcome, or a `TIMEOUT` if there is none in time. */
 export async function answerCaller(...args: Parameters<typeof outcomeOf>): Promise<JsonResponse> {
-  const [services, , { options }] = args;
+  const [, , { options }] = args;
   if (options.until && options.withinMs === undefined) return withDefaultWait(...args);
   const limitMs = Math.max((options.withinMs ?? 0) + GRACE_MS, DEFAULT_WAIT_MS);
-  const outcome = await within(services, limitMs, outcomeOf(...args));
+  const outcome = await outcomeWithin(limitMs, ...args);
   return outcome ?? errorResponse(new TroupeError('TIMEOUT', ''));
 }
 
@@ -72,18 +77,26 @@ async function withDefaultWait(
 
 /** The outcome, or `pending` if the page should repeat the call in its stream. `queries` need no turn. */
 export async function answerPage(...args: Parameters<typeof outcomeOf>): Promise<JsonResponse> {
-  const [services, { definition }, { event }] = args;
+  const [, { definition }, { event }] = args;
   const { functions } = definition.kind;
   const holdMs = PAGE_HOLD_MS[functions?.get(event.type) === 'handler' ? 'handler' : 'other'];
-  const outcome = await within(services, holdMs, outcomeOf(...args));
+  const outcome = await outcomeWithin(holdMs, ...args);
   if (outcome && (outcome.status > 202 || (outcome.status === 200 && !functions))) return outcome;
   const queries = [...(functions ?? [])].filter(([, sort]) => sort === 'query').map(([name]) => name);
   return new JsonResponse({ ...(outcome?.body ?? { pending: true }), queries }, outcome?.status ?? 202);
 }
 
-function within<T>({ clock }: Services, ms: number, work: Promise<T>): Promise<T | undefined> {
+function outcomeWithin(
+  ms: number,
+  ...[services, target, call, signal]: Parameters<typeof outcomeOf>
+): Promise<JsonResponse | undefined> {
+  let isAwaited = true;
+  const work = outcomeOf(services, target, call, signal, () => isAwaited);
   return new Promise((resolve, reject) => {
-    const timer = clock.after(ms, () => resolve(undefined));
+    const timer = services.clock.after(ms, () => {
+      isAwaited = false;
+      resolve(undefined);
+    });
     void work.then(resolve, reject).then(() => timer.cancel());
   });
 }
@@ -98,6 +111,7 @@ async function ask(
   target: Target,
   { event: body, options, isAsync }: Call,
   signal: AbortSignal,
+  isAwaited: () => boolean,
 ): Promise<JsonResponse> {
   const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal };
   const sort = target.definition.kind.functions?.get(body.type);
@@ -105,9 +119,15 @@ async function ask(
   let answer: Awaited<ReturnType<typeof askUntil>>;
   try {
     answer = options.until
-      ? await askUntil(client.raw.requester, target.id, body, wait, isCall)
+      ? await askUntil(client.raw.requester, target.id, body, wait, isCall, isAwaited)
       : await client.raw.ask('ask', target.id, { body, options, isQuery, isCall });
-  } catch (error) {
+  } catch (thrown) {
+    const error = await confirmedError(
+      client.raw.requester,
+      target.id,
+      thrown,
+      isAwaited() && !signal.aborted,
+    );
     // The caller can continue the wait at another replica, as it can after a 503.
     if (closed.aborted && hasCode(error, 'TIMEOUT')) throw new TroupeError('TIMEOUT', 'the app is closed');
     if (isAsync && wasApplied(error)) return new JsonResponse({ applied: true }, 202);

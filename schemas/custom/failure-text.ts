@@ -13,6 +13,8 @@ export function failureHeading({ sort, reason, name: given, needsReview }: Failu
     case 'stuck':
       return `stuck${name ? ` at "${name}"` : ''}, ${reason}`;
     case 'deadLetter':
+      if (reason === 'Refused')
+        return `refusals${name ? ` of ${name}` : ''} that no sender got, which retry skips`;
       return `dead letters${name ? ` of ${name}` : ''}, ${reason}${needsReview ? ', which retry skips' : ''}`;
     case 'overdue':
       return `overdue timers${name ? `, such as ${name}` : ''}`;

@@ -20,7 +20,7 @@ export interface FailureCause {
   /** Eight hexadecimal digits. */
   readonly cause: string;
   readonly sort: FailureSort;
-  /** The reason of the `Stuck` condition, the error code of a dead letter, `Overdue` or `NoHost`. */
+  /** The reason of the `Stuck` condition, the error code of a dead letter, `Refused`, `Overdue` or `NoHost`. */
   readonly reason: string;
   /** Your name of the work: an invocation, a handler, an effect, a timer or an event. */
   readonly name?: string;
@@ -28,7 +28,7 @@ export interface FailureCause {
   readonly stack?: string;
   /** The ID of the release in which it failed. */
   readonly release?: string;
-  /** `retry` skips these dead letters: their senders have handled `outbox.failed`, or lacked the permission. */
+  /** `retry` skips these dead letters: they were refused, or their senders were told, or lacked the permission. */
   readonly needsReview?: true;
 }
 
@@ -74,14 +74,15 @@ export function sortOfReason(reason: string): FailureSort {
   return reason === 'Failed' ? 'failed' : ['KeepsFailing', 'NoResult'].includes(reason) ? 'failing' : 'stuck';
 }
 
-/** False for a refusal, which is a decision, for an error that a caller has got, and for a part of another. */
+/** False for an error that a caller has got, for a refusal that its sender has handled, and for a part of another. */
 export function isFailedWork({ spec }: DeadLetter): boolean {
-  return spec?.final !== 'Answered' && spec?.final !== 'Refused' && !spec?.partOf;
+  return spec?.final !== 'Answered' && !spec?.handled && !spec?.partOf;
 }
 
 export function failureOfDeadLetter(letter: DeadLetter): FailureDetails {
   const { metadata, spec } = letter;
-  const { code: reason = '', type: name, message = '', stack, release, receiver, event } = spec ?? {};
+  const { code = '', final, type: name, message = '', stack, release, receiver, event } = spec ?? {};
+  const reason = final === 'Refused' ? final : code;
   const values = [...(receiver ? [idOf({ metadata: receiver })] : []), ...valuesOf(event)];
   const since = metadata.creationTimestamp ?? '';
   const needsReview = (isFailedWork(letter) && !isRetried(letter)) || undefined;

@@ -5,7 +5,7 @@
 // in the dead letter, which gives the next redelivery a new ID.
 
 import { asTroupeError, decodeReply, encode } from '../../../messaging/envelope.ts';
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
@@ -27,7 +27,7 @@ import {
   unknownKind,
   type VerbHost,
 } from '../../resources/index.ts';
-import { DELETE, recordIn } from '../../runtime/index.ts';
+import { type CallNotes, DELETE, recordIn } from '../../runtime/index.ts';
 import { FROM_POD, republishInPod } from '../hosting/pod-streams.ts';
 
 const MAX_MESSAGE_LENGTH = 512;
@@ -162,13 +162,14 @@ async function sendEvent(
   if (!to) throw cannotRedeliver(id, `its receiver is not a valid name of a ${kind.kind}`);
   if (user)
     for (const wanted of permissionsFor(kind, { ...to, verb: 'send' })) await authorize(host, user, wanted);
+  const notes = await notesIn(host, spec, user);
   try {
     await host.router.ask(to, event, {
       from: keyOf(id),
       id: messageId,
       identity: 'key',
       user,
-      options: { mustHandle: true, wants: 'nothing', run, caller, storedAt },
+      options: { mustHandle: true, wants: 'nothing', run, caller, notes, storedAt },
       hasShardGroup: true,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     });
@@ -178,6 +179,27 @@ async function sendEvent(
     if (!wasApplied(error)) throw error;
   }
   return undefined;
+}
+
+/** A refusal goes to the sender only if the user could send it there. Otherwise it becomes a dead letter. */
+async function notesIn(
+  host: VerbHost,
+  { dueAt, onRefused }: DeadLetterSpec,
+  user: UserInfo | undefined,
+): Promise<CallNotes | undefined> {
+  const others = dueAt === undefined ? undefined : { dueAt };
+  const sender = onRefused && orElse(undefined, () => idOfKey(onRefused.sender));
+  const { kind, isHosted } = (sender && host.registry.get(sender.plural)) ?? {};
+  const to = kind && isHosted && receiverId(kind, { ...sender!, kind: kind.plural });
+  if (!to || RESERVED_EVENT.test(onRefused!.method)) return others;
+  try {
+    if (user)
+      for (const wanted of permissionsFor(kind, { ...to, verb: 'send' })) await authorize(host, user, wanted);
+  } catch (error) {
+    if (hasCode(error, 'FORBIDDEN')) return others;
+    throw error;
+  }
+  return { dueAt, onRefused: { sender: keyOf(to), method: onRefused!.method } };
 }
 
 /** Anyone who may create a dead letter chooses its receiver, so that is checked like the subject of a request. */

@@ -36,7 +36,7 @@ import {
 import { CREATE, FORGET, parseOptionsHeader } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { Part, RelayedMessage } from './protocol.ts';
-import { ownDeadLetter } from './relayed-dead-letters.ts';
+import { ownDeadLetter, ownWithdrawal } from './relayed-dead-letters.ts';
 
 type Outgoing = Pick<Message, 'subject' | 'data' | 'headers'>;
 
@@ -143,8 +143,9 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   }
   // A service that owns dead letters writes them like any other child, except those with a caller.
   const hasCaller = type === CREATE && (event.body as DeadLetter | undefined)?.spec?.caller !== undefined;
-  if (plural === deadLetterKind.plural && (hasCaller || !allowsKind(grant, 'owns', plural))) {
-    const own = ownDeadLetter(grant, id, event);
+  const isWithdrawal = 'isWithdrawal' in Object(event);
+  if (plural === deadLetterKind.plural && (hasCaller || isWithdrawal || !allowsKind(grant, 'owns', plural))) {
+    const own = isWithdrawal ? await ownWithdrawal(grant, host.bucket, id) : ownDeadLetter(grant, id, event);
     checkKindSize(deadLetterKind, id, given.data.length);
     const subject = host.subjects.mail(shardOf(own.id, host.limits.shards), own.id);
     return { subject, data: encode(own.event), headers: headersOf(caller, given, 'host') };
@@ -159,12 +160,13 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   const isHosted = await authorizeForeign(host, caller, { id, type, verb }, given);
   const from = given.headers[HEADER.from] ?? '';
   checkKind(grant, 'kinds', idOfKey(from).plural);
-  const { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, ...others } =
+  const { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, confirms, onRefused, ...others } =
     parseOptionsHeader(given.headers) ?? {};
+  if (onRefused) checkNamespace(grant, idOfKey(from).plural, idOfKey(from).namespace);
   const headers = {
     ...headersOf(caller, given, from),
     [HEADER.options]: JSON.stringify(
-      verb ? others : { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks },
+      verb ? others : { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, confirms, onRefused },
     ),
     [HEADER.user]: userHeader(caller.user),
   };

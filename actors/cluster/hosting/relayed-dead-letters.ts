@@ -1,10 +1,12 @@
-// The dead letters that a limited service may store and read: those of its own kinds, in its own namespace.
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+// The dead letters that a limited service may store, withdraw and read: those of its own kinds, in its own namespace.
+
+import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { labelErrors } from '../../../schemas/names.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import {
   allowsKind,
   allowsNamespace,
@@ -13,7 +15,7 @@ import {
   checkPublish,
   type ServiceGrant,
 } from '../../access/service-grant.ts';
-import { CREATE, recordIn } from '../../runtime/index.ts';
+import { CREATE, DELETE, recordIn } from '../../runtime/index.ts';
 import { FROM_POD } from './pod-streams.ts';
 
 /** The address and the event to relay. Errors: `FORBIDDEN`. */
@@ -37,9 +39,27 @@ export function ownDeadLetter(
     apiVersion,
     kind,
     metadata,
-    spec: maySend(grant, spec) ? spec : { ...spec, code: 'FORBIDDEN' },
+    spec: {
+      ...spec,
+      ...(!maySend(grant, spec) && { code: 'FORBIDDEN' }),
+      ...(!mayReport(grant, spec) && { onRefused: undefined }),
+    },
   };
   return { id, event: { type: CREATE, body } };
+}
+
+/** Deletes the dead letter of a call whose caller has got the error. Errors: `NOT_FOUND`, also for another kind's. */
+export async function ownWithdrawal(
+  grant: ServiceGrant,
+  bucket: Bucket,
+  given: ActorId,
+): Promise<{ id: ActorId; event: object }> {
+  const id = { ...given, namespace: grant.namespace ?? given.namespace };
+  const entry = await bucket.get(keyOf(id), { confirmed: true });
+  const { spec } = ((entry && recordIn(entry)?.object) ?? {}) as Partial<DeadLetter>;
+  if (!spec || spec.receiver?.kind !== spec.kind || !allowsKind(grant, 'kinds', storagePlural(spec.kind)))
+    throw notFound(id);
+  return { id, event: { type: DELETE, body: {} } };
 }
 
 /** A reader of a stream asks whether a message is a dead letter already. Any other dead letter counts as absent. */
@@ -53,6 +73,12 @@ export async function ownStreamLetter(
   const { spec } = ((entry && recordIn(entry)?.object) ?? {}) as Partial<DeadLetter>;
   const isOwn = spec?.streamMessage && grant.streams.includes(spec.streamMessage.stream);
   return isOwn && allowsKind(grant, 'kinds', storagePlural(spec.kind)) ? entry : undefined;
+}
+
+function mayReport(grant: ServiceGrant, { onRefused }: DeadLetterSpec): boolean {
+  if (!onRefused) return true;
+  const { plural, namespace } = idOfKey(String(onRefused.sender));
+  return allowsKind(grant, 'sends', plural) && allowsNamespace(grant, namespace);
 }
 
 function maySend(

@@ -14,9 +14,12 @@ import {
   formerResultsAfter,
   resultOf,
 } from '../handlers/call-outcomes.ts';
+import { failureIdOf, redeliveryMark } from '../handlers/confirmations.ts';
 import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
 import { withoutCallsOf } from '../handlers/timed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
+import { recordLimitsOn } from '../outbox/progress.ts';
+import { refusalMessage } from '../outbox/refusals.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import {
   type CallEnd,
@@ -32,9 +35,10 @@ import {
 } from '../record/stored-call.ts';
 import { withoutFailedCalls } from '../record/stored-calls.ts';
 import { hasFailed, outboxOf, withFields } from '../record/stored-machine.ts';
+import { bytesOf } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
 import { ticketOf } from '../visits/visits.ts';
-import { causeOf, failedRunIn } from '../xstate/causes.ts';
+import { causeOf, digestOfCause, failedRunIn, isRedelivery, notesOf } from '../xstate/causes.ts';
 import { describes } from '../xstate/charts.ts';
 import { readStored, textIfJson } from '../xstate/json.ts';
 import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
@@ -44,6 +48,9 @@ import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
 import { withHeldCalls } from './decide-outbox.ts';
 import type { Commit, DurableTurn } from './turn.ts';
+
+/** A second copy of a larger input could keep a call from fitting in the record. */
+const MAX_SENT_BYTES = 64 * 1024;
 
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (!turn.definition.handlers) return given;
@@ -56,6 +63,11 @@ export function withCalls(given: Commit, turn: DurableTurn): Commit {
   const text = `"${running.type}" was started, but its actor was deleted before it returned`;
   const error = new TroupeError('UNREACHABLE', text, { details: { applied: true } });
   return { ...decision, completes: [{ request: running.request, result: { error } }] };
+}
+
+export function withRedeliveryMark(decision: Commit, { definition, message }: DurableTurn): Commit {
+  if (!definition.handlers || !isRedelivery(message)) return decision;
+  return { ...decision, completes: [...(decision.completes ?? []), redeliveryMark(message.from!)] };
 }
 
 function withContext(decision: Commit, context: HandlersContext): Commit {
@@ -84,14 +96,22 @@ function withoutClearedFields(context: HandlersContext, { object }: ActorRecord)
   return { ...context, fields: context.fields?.filter((field) => !Object.hasOwn(shown, field)) };
 }
 
-/** The call that the step to `record` has started, if nobody waits for it. */
-function sentCall({ message, before }: DurableTurn, record: ActorRecord) {
+/** The call that the step to `record` has started. */
+function startedCall({ message, before }: DurableTurn, record: ActorRecord) {
   const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
   const { id, from = 'api', event } = recalled ?? message;
   const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
   const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
   const caller = recalled ? recalled.caller : callerOf(message);
-  return { from, caller, event, sendId, run: recalled ? recalled.run : causeOf(message).run };
+  const notes = recalled ? recalled.notes : notesOf(message);
+  return { from, caller, event, sendId, notes, run: recalled ? recalled.run : causeOf(message).run };
+}
+
+/** Names the dead letter of a call that fails in this turn, and whose caller can get the error. */
+function newLetter({ host, actor, message, before }: DurableTurn): string | undefined {
+  // COMPAT(0.6.0): it would pass the error on, and also keep the dead letter.
+  if (host.peers.oldest(actor.id.plural)?.release === 6) return undefined;
+  return digestOfCause(before?.object.metadata.uid, message.id, outboxOf(before)?.sequence);
 }
 
 /** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
@@ -99,9 +119,14 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   const { message, definition } = turn;
   const [first, ...effects]: readonly Effect[] = given.effects;
   const result = first!.params as MutationEnd;
-  const end: CallEnd = { output: result.returned?.output, error: result.error };
-  const sent = awaitsHandler(definition, message) ? undefined : sentCall(turn, given.record);
-  const { type, call, input } = (sent ?? message).event as CallEvent;
+  const isAwaited = awaitsHandler(definition, message) || undefined;
+  const { sendId, ...sent } = startedCall(turn, given.record);
+  // A waiting caller must get the exception, also if the record has no room for its event.
+  const fits = () => bytesOf([given.record, sent.event]) <= recordLimitsOn(turn.host).maxRecordBytes;
+  const letter =
+    result.error && (isAwaited ? !result.error.isRefusal && fits() : sendId) ? newLetter(turn) : undefined;
+  const end: CallEnd = { output: result.returned?.output, error: result.error, letter };
+  const { type, call, input } = sent.event as CallEvent;
   const code = definition.handlers!.mutations.get(type)!;
   turn.host.world.onMutation?.({
     object: given.record.object,
@@ -118,42 +143,47 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
     });
     effects.push({ type: MUTATION_THREW, params: type, thrown: result.thrown });
   }
-  if (!sent) {
-    if (end.error?.isRefusal) throw failureOf(end.error);
-    const outcome = resultOf({ type, call }, end, message.origin.type === 'outbox');
-    return { ...given, record, effects, object: undefined, outcome };
-  }
-  const { from, caller, event, sendId, run } = sent;
-  const decision = { ...given, record, effects, completes: completionsOfSend({ type, call, sendId }, end) };
-  if (!result.error) return decision;
+  if (isAwaited && end.error?.isRefusal) throw failureOf(end.error);
+  const answer = isAwaited
+    ? { object: undefined, outcome: resultOf({ type, call }, end, message.origin.type === 'outbox') }
+    : { completes: completionsOfSend({ type, call, sendId }, end) };
+  const decision = { ...given, record, effects, ...answer };
+  if (!result.error || (isAwaited && !letter)) return decision;
   const error = failureOf({ ...result.error, fields: undefined });
   const stack = result.error.isRefusal ? undefined : framesOf(result.thrown);
   // A sender can use its request ID again later, and each failure needs its own dead letter.
-  const id = `${message.id} ${outboxOf(turn.before)?.sequence ?? 0}`;
-  return withFailure(decision, turn, { id, from, caller, event, error, stack, run });
+  const id = letter ? failureIdOf(letter) : `${message.id} ${outboxOf(turn.before)?.sequence ?? 0}`;
+  return withFailure(decision, turn, { id, ...sent, error, stack, isAwaited });
 }
 
 function started(decision: Commit, turn: DurableTurn): Commit {
   const { message, definition, actor } = turn;
   const { record } = decision;
   const context = handlersContextOf(record);
-  const withCaller = (caller: string | undefined, fields: Partial<RunningCall>) =>
+  const { from, caller, event, sendId, run, notes } = startedCall(turn, record);
+  const text = definition.eventCodec ? textIfJson(event) : undefined;
+  const sent = text && text !== textIfJson(runningEvent(record)) ? text : undefined;
+  const withRunning = (fields: Partial<RunningCall>) =>
     withContext(decision, {
       ...context,
-      running: { ...context.running!, ...fields, ...(caller && { caller }) },
+      running: {
+        ...context.running!,
+        ...fields,
+        ...(caller && { caller }),
+      },
     });
   if (!awaitsHandler(definition, message)) {
-    const { from, caller, event, sendId, run } = sentCall(turn, record);
-    const sent = definition.eventCodec ? textIfJson(event) : undefined;
-    const unawaited = withCaller(caller, {
+    const unawaited = withRunning({
       from,
       ...(sendId && { sendId }),
-      ...(sent && sent !== textIfJson(runningEvent(record)) && { sent }),
+      ...(sent && { sent }),
+      ...(notes && { notes }),
     });
     return run === undefined ? unawaited : withEarlierCalls(unawaited, failedRunIn(run));
   }
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
-  const pending = withCaller(callerOf(message), { request: actor.pendingRequest(message), ticket });
+  const input = sent && (bytesOf(sent) <= MAX_SENT_BYTES ? { sent } : { isDecoded: true as const });
+  const pending = withRunning({ request: actor.pendingRequest(message), ticket, ...input });
   return { ...pending, object: undefined, isPending: true };
 }
 
@@ -168,8 +198,9 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const { before, message, memory } = turn;
   const whole = handlersContextOf(given.record);
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
-  const end: CallEnd = readStored(stored!);
-  const decision = {
+  const letter = stored!.error && (running.request || running.sendId) ? newLetter(turn) : undefined;
+  const end: CallEnd = { ...readStored(stored!), letter };
+  let decision = {
     ...given,
     record: withFields(withoutCallsOf(given.record, end.timers), {
       context: { ...context, ...formerResultsAfter(whole, running) },
@@ -182,7 +213,8 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   if (request || isFormer) {
     const ticket = isFormer ? ticketOf(given.record, { until: RETURNED }) : running.ticket;
     const issued = memory.callers?.mayHaveTicket(running) === false ? undefined : ticket;
-    return { ...decision, object: undefined, completes: completionsOf(running, end, issued) };
+    decision = { ...decision, object: undefined, completes: completionsOf(running, end, issued) };
+    if (!letter) return decision;
   }
   if (!end.error) return { ...decision, object: undefined };
   const error = failureOf({ ...end.error, fields: undefined });
@@ -190,8 +222,11 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const report = (message.event as ReportEvent)[REPORT];
   const stack = report?.type === 'error' && !error.details.refused ? framesOf(report.value) : undefined;
   return withFailure(decision, turn, {
-    id: message.id,
-    from,
+    id: letter ? failureIdOf(letter) : message.id,
+    from: request?.isFromOutbox ? 'actor' : from,
+    isAwaited: request && true,
+    isReported: running.isDecoded,
+    notes: running.notes,
     caller: running.caller,
     event,
     error,
@@ -217,7 +252,8 @@ function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
 
 /**
  * Keeps an event that a bug has left unhandled: it has no handler, or its machine has failed. Any other sender of
- * it is refused, but a client's `send` only learns that nothing has changed.
+ * it is refused, but a client's `send` only learns that nothing has changed. It may send the event again, so `retry`
+ * skips this dead letter.
  */
 export function withUnhandledSend(decision: Decision, turn: DurableTurn): Decision {
   const { message, before, definition, nowMs } = turn;
@@ -229,7 +265,10 @@ export function withUnhandledSend(decision: Decision, turn: DurableTurn): Decisi
     return decision;
   const text = handlers ? `${kind.kind} has no handler with this name` : 'an error has stopped the machine';
   const failed = { id, from, caller: callerOf(message), event, error: new TroupeError('CONFLICT', text) };
-  return withFailure({ ...decision, record: recommitted(before, nowMs) }, turn, failed);
+  return withFailure({ ...decision, record: recommitted(before, nowMs) }, turn, {
+    ...failed,
+    isReported: message.origin.type === 'request' || undefined,
+  });
 }
 
 function withFailure<D extends Decision>(
@@ -237,10 +276,16 @@ function withFailure<D extends Decision>(
   { actor, definition }: DurableTurn,
   given: Omit<FailedCall, 'release'>,
 ): D {
+  const built = refusalMessage(actor.key, given, true);
+  if (built) return { ...decision, effects: [...decision.effects, { type: SEND, params: { built } }] };
   const failed = { ...given, release: definition.announced().id };
   const report = definition.handlers ? [{ type: CALL_FAILED, params: failed }] : [];
   return {
     ...decision,
-    effects: [...decision.effects, { type: SEND, params: failureMessage(actor, failed) }, ...report],
+    effects: [
+      ...decision.effects,
+      { type: SEND, params: { built: failureMessage(actor, failed) } },
+      ...report,
+    ],
   };
 }

@@ -8,11 +8,13 @@ import { HEADER } from '../../../messaging/envelope.ts';
 import { busyError, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.ts';
 import { unknownMethodAdvice } from '../handlers/unknown-method.ts';
+import { refusalMessage } from '../outbox/refusals.ts';
 import { isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { messageOf, withFields } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
-import { causeOf } from '../xstate/causes.ts';
+import { causeOf, notesOf } from '../xstate/causes.ts';
 import { nodesOf } from '../xstate/charts.ts';
+import { SEND } from '../xstate/protocol.ts';
 import type { Step } from '../xstate/step.ts';
 import { callerOf } from '../xstate/step-caller.ts';
 import {
@@ -44,7 +46,16 @@ export function decideDeferral(turn: DurableTurn, before: ActorRecord, deferral:
   const { type: cause, run } = causeOf(message);
   const deferred = [
     ...(before.actor.deferred ?? []),
-    { id, from, caller: callerOf(message), cause, run, event, traceparent: traceOfStep(turn) },
+    {
+      id,
+      from,
+      caller: callerOf(message),
+      cause,
+      run,
+      notes: notesOf(message),
+      event,
+      traceparent: traceOfStep(turn),
+    },
   ];
   const { events, bytes } = DEFERRAL_LIMITS;
   if (
@@ -66,7 +77,13 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const cause = { id: entry.id, type: entry.cause, run: entry.run, caller: entry.caller };
+      const cause = {
+        id: entry.id,
+        type: entry.cause,
+        run: entry.run,
+        caller: entry.caller,
+        notes: entry.notes,
+      };
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
@@ -87,14 +104,16 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
   return undefined;
 }
 
-/** An event that the machine does not take is removed only if the message's `dropped` names it as a dead letter. */
+/** An event that the machine does not take is removed only if its sender is told, or `dropped` names it. */
 export function decideRecall(turn: Turn, record: ActorRecord): Decision {
   const next = nextRecalled(turn, record);
-  const isKept = !next || (next.error && turn.message.event.dropped !== next.entry.id);
+  const built = next?.error && refusalMessage(turn.actor.key, { ...next.entry, error: next.error }, false);
+  const isKept = !next || (next.error && !built && turn.message.event.dropped !== next.entry.id);
   if (isKept && (next || !(RECALL in record.actor.deadlines))) return noChange({ accepted: false });
   const rest = record.actor.deferred?.filter((one) => one !== next?.entry) ?? [];
   const fired = withFields(withoutDeadline(record, RECALL), { deferred: rest.length > 0 ? rest : undefined });
-  if (!next || next.error) return accepted(storing(recommitted(fired, turn.nowMs)));
+  const effects = built ? [{ type: SEND, params: { built } }] : [];
+  if (!next || next.error) return accepted({ ...storing(recommitted(fired, turn.nowMs)), effects });
   return accepted(decisionFromStep(turn, next.step, fired));
 }
 

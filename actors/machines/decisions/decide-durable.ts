@@ -107,8 +107,13 @@ export function decideTimer(turn: DurableTurn, before: ActorRecord, id: string):
     return accepted(decideWrite(deletion, { object, event: 'object.deleted', headers: {} }));
   }
   const event = scheduledEvent(id, definition);
-  const step = event && stepOn(turn, fired, event);
+  const step = event && stepOn(turn, fired, withDueAt(event, before.actor.deadlines[id]!));
   return accepted(step?.changed ? decisionFromStep(turn, step, fired) : storing(fired));
+}
+
+/** The field is not enumerable, so a machine that stores or forwards the event passes on only what it has declared. */
+function withDueAt(event: AnyEventObject, value: number): AnyEventObject {
+  return 'dueAt' in event ? event : Object.defineProperty({ ...event }, 'dueAt', { value });
 }
 
 /** As in xstate, timers with the same time fire in the order in which they were set. */

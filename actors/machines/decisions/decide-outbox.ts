@@ -2,8 +2,7 @@
 // records the progress of their delivery, and keeps the record of a deleted object until they are delivered. Pure.
 
 import type { AnyEventObject } from 'xstate';
-import { type ActorId, fromToken, idOfKey } from '../../../messaging/identity.ts';
-import { idOf } from '../../../schemas/custom/actor-name.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
 import { busyError, fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -20,9 +19,9 @@ import {
   type StoredOutbox,
   UPGRADE,
 } from '../../runtime/index.ts';
-import type { OutboxFailed } from '../definition/outbox-protocol.ts';
 import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
 import { applyProgress, type Progress, recordLimitsOn } from '../outbox/progress.ts';
+import { ownRefusalMessage, receiverOf } from '../outbox/refusals.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
 import { withCallsOf } from '../record/stored-calls.ts';
@@ -242,6 +241,8 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
       // The invocation reports its result after this commit, and the error then recurs.
     }
   }
+  const built = failed && ownRefusalMessage(turn.actor.key, failed.message, fromStatus(failed.refusal));
+  if (built) return withProgress({ ...storing(before), effects: [{ type: SEND, params: { built } }] });
   if (failed && !callOf(failed.message) && mayStep) {
     try {
       const decision = stepWith(failureEvent(turn, failed.message, failed.refusal), { type: 'result', uid });
@@ -255,11 +256,6 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
     }
   }
   return withProgress(storing(before));
-}
-
-function receiverOf(key: string): OutboxFailed['to'] {
-  const { plural, namespace, name } = idOfKey(key);
-  return { kind: fromToken(plural), namespace, id: idOf({ metadata: { name } }) };
 }
 
 export function failureEvent(

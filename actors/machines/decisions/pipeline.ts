@@ -52,7 +52,7 @@ import {
   storing,
 } from './decide.ts';
 import { withAsks } from './decide-asks.ts';
-import { withCalls, withUnhandledSend } from './decide-calls.ts';
+import { withCalls, withRedeliveryMark, withUnhandledSend } from './decide-calls.ts';
 import { decideDeferral, withRecall } from './decide-deferred.ts';
 import {
   decideEvent,
@@ -72,6 +72,7 @@ import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts'
 
 export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
   withCalls,
+  withRedeliveryMark,
   withTimers,
   withRecall,
   withFailure,
@@ -94,6 +95,7 @@ export function decideStep(turn: DurableTurn): Decision {
   const { message, before, memory } = turn;
   try {
     memory.deferrals?.checkTurn(message);
+    memory.callers?.confirmations?.checkTurn(message);
     return (turn.write ? undefined : decideInKernel(turn)) ?? stepMachine(turn);
   } catch (error) {
     if (isDeferral(error) && message.options?.refuseIfBusy)
@@ -115,6 +117,7 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
   if (event.type === FORGET || isMark(message) || hasOption(message, CREATE_ONLY)) return noChange();
   if (event.type === PROGRESS) return decideProgress(turn, stepMachine);
   if (event.type === READ) {
+    if (event.isTurn) return noChange();
     if (!before) throw notFound(turn.actor.id);
     if (event.probe) return { ...noChange(), effects: [{ type: PROBE, params: event.probe }] };
     return { ...noChange(), object: before.object };

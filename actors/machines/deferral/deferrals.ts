@@ -12,6 +12,7 @@ import {
   storeDeadLetter,
   storeUntilStopped,
 } from '../failures/dead-letters.ts';
+import { refusalMessage } from '../outbox/refusals.ts';
 import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
@@ -56,6 +57,7 @@ export class Deferrals {
     const { message, before } = turn;
     const next = before && nextRecalled(turn, before);
     if (!next?.error) return undefined;
+    if (refusalMessage(turn.actor.key, { ...next.entry, error: next.error }, false)) return undefined;
     checkStoredEvent(this.owner, next.entry.event.type);
     const event = { ...message.event, dropped: next.entry.id };
     return storeDeadLetter(this.owner.host, this.dropped(next.entry, next.error)).then(() => ({
@@ -71,7 +73,7 @@ export class Deferrals {
   }
 
   /** Publishes the event, and returns its dead letter. */
-  private dropped({ id, from, caller, event, run }: DeferredEvent, error: TroupeError): FailedMessage {
+  private dropped({ id, from, caller, event, run, notes }: DeferredEvent, error: TroupeError): FailedMessage {
     const { actor, definition } = this.owner;
     actor.deadLetter(actor.id, { event, id, from }, error);
     const to = actor.id;
@@ -84,6 +86,7 @@ export class Deferrals {
       event,
       error,
       run,
+      notes,
       caller,
       release,
     };

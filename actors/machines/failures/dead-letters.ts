@@ -11,7 +11,13 @@ import { sha256 } from '../../../messaging/system/digest.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { type DeadLetterSpec, deadLetterKind, partNames } from '../../../schemas/dead-letter.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import { type ActorMessage, CREATE, type Publication, type Runtime } from '../../runtime/index.ts';
+import {
+  type ActorMessage,
+  type CallNotes,
+  CREATE,
+  type Publication,
+  type Runtime,
+} from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
@@ -40,13 +46,14 @@ export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 export interface FailedMessage
   extends Pick<
     DeadLetterSpec,
-    'origin' | 'sender' | 'caller' | 'streamMessage' | 'final' | 'run' | 'stack' | 'release'
+    'origin' | 'sender' | 'caller' | 'streamMessage' | 'final' | 'handled' | 'run' | 'stack' | 'release'
   > {
   readonly id: string;
   /** The actor that gives up on the message. The dead letter is in its namespace, and counts for its kind. */
   readonly owner: ActorId;
   readonly to?: ActorId;
   readonly event?: AnyEventObject;
+  readonly notes?: CallNotes;
   readonly publication?: Publication;
   /** Its `details` can have the `stack` and the `release` of the receiver. */
   readonly error: TroupeError;
@@ -229,6 +236,8 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
     receiver: to && { kind: fromToken(to.plural), namespace: to.namespace || undefined, name: to.name },
     type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
     run,
+    ...failed.notes,
+    handled: failed.handled,
     final: final ?? (error.details.refused ? 'Refused' : undefined),
   };
 }

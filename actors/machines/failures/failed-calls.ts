@@ -7,7 +7,7 @@ import type { AnyEventObject } from 'xstate';
 import { failureTitle } from '../../../messaging/history.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, EventMessage, LoadedRecord } from '../../runtime/index.ts';
+import type { ActorHandle, EventMessage, LoadedRecord, StoredFailure } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { reportError, shortMessageOf } from '../effects/user-code.ts';
 import { Refusal } from '../record/stored-call.ts';
@@ -20,7 +20,7 @@ export const CALL_FAILED = 'troupe.callFailed';
 /** The effect whose parameter is the name of a mutation, and whose `thrown` is its exception. */
 export const MUTATION_THREW = 'troupe.mutationThrew';
 
-export interface FailedCall {
+export interface FailedCall extends Pick<StoredFailure, 'isAwaited' | 'isReported' | 'notes'> {
   readonly id: string;
   readonly from: string | undefined;
   readonly caller: string | undefined;
@@ -34,7 +34,7 @@ export interface FailedCall {
 
 export function reportFailedCall(
   { actor, host }: DurableOwner,
-  call: FailedCall,
+  call: Pick<FailedCall, 'id' | 'from' | 'event' | 'error'>,
   { record }: LoadedRecord,
 ): void {
   const { id, from, event, error } = call;
@@ -74,8 +74,23 @@ export function storeFailedCall(
   { id: to, key }: ActorHandle,
   { event, failure }: EventMessage,
 ): Promise<void> {
-  const { id, from, caller, code = 'STEP_FAILED', message, isRefusal, stack, release, run } = failure!;
-  const error = isRefusal ? new Refusal(message) : new TroupeError(code, message);
-  const content = { origin: originOfSender(from), caller, event: event.call, error, stack, release, run };
+  const { id, from, caller, stack, release, run, notes, isReported } = failure!;
+  const error = errorOfFailure(failure!);
+  const final = isReported && ('Reported' as const);
+  const content = {
+    origin: originOfSender(from),
+    caller,
+    event: event.call,
+    error,
+    stack,
+    release,
+    run,
+    notes,
+    final,
+  };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });
+}
+
+export function errorOfFailure({ code = 'STEP_FAILED', message, isRefusal }: StoredFailure): TroupeError {
+  return isRefusal ? new Refusal(message) : new TroupeError(code, message);
 }

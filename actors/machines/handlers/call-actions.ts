@@ -44,7 +44,10 @@ const applyResult = enqueueActions(({ event: cause, enqueue }) => {
     enqueue.sendTo(() => to as AnyActorRef, event, { delay: delayMs });
   for (const { id, event, delayMs, atMs } of result.timers ?? []) {
     enqueue.cancel(id);
-    if (event) enqueue.raise(event, { id, delay: delayMs ?? Math.max(0, atMs! - stepTime()) });
+    if (!event) continue;
+    const delay = delayMs ?? atMs! - stepTime();
+    // A deadline in the past would count as overdue, so the event keeps that date for timed-calls.ts.
+    enqueue.raise(delay < 0 ? { ...event, dueAt: atMs } : event, { id, delay: Math.max(0, delay) });
   }
 });
 

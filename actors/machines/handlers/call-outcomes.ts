@@ -101,10 +101,13 @@ export function nameOfSend(sendId: string): string {
 
 export function resultOf(
   { type, call, request }: RunningCall,
-  { output, error }: CallEnd,
+  { output, error, letter }: CallEnd,
   isForActor: boolean | undefined = request?.isFromOutbox,
 ): Completion['result'] {
-  if (error) return { error: failureOf(error) };
+  if (error) {
+    const { code, message, details } = failureOf(error);
+    return { error: new TroupeError(code, message, { details: { ...details, ...(letter && { letter }) } }) };
+  }
   const value = { call, output };
   if (!isForActor || bytesOf(value) <= MAX_REPLY_BYTES) return { value: { kind: 'Reply', value } };
   const text = `"${type}" was applied, but its result exceeds the ${MAX_REPLY_BYTES} bytes that an actor can get`;
@@ -134,7 +137,7 @@ export async function replyToCallWait(
   rebuild: () => Promise<ActorReply>,
 ): Promise<ActorReply> {
   const outcome = await outcomeOfTicket(actor, wait);
-  if (outcome) return withErrorAsResult(outcome, wait.event);
+  if (outcome) return outcome;
   const rebuilt = await rebuild();
   return !rebuilt.ok || 'call' in wait.event ? rebuilt : lostResult();
 }

@@ -2,12 +2,13 @@
 // This translates that outcome, and gives a caller with `until` its ticket early if the handler takes long.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
-import { appliedWithoutResult, asFinal, wasApplied } from '../../../messaging/outcome.ts';
+import { appliedWithoutResult, asFinal, letterOf, wasApplied } from '../../../messaging/outcome.ts';
 import type { Timer } from '../../../messaging/ports.ts';
-import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import { WAIT, type WaitRequest, type WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, type ActorReply, hasKey } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { READ } from '../outbox/transport.ts';
 import { RETURNED, type RunningCall, runningCallOf } from '../record/stored-call.ts';
 import { hasOption } from '../record/stored-deferred.ts';
 import {
@@ -19,6 +20,7 @@ import {
   ticketReply,
   withErrorAsResult,
 } from './call-outcomes.ts';
+import { Confirmations, confirmedBy } from './confirmations.ts';
 
 /** A call that ends within this time needs no second request and no receipt. */
 const TICKET_DELAY_MS = 100;
@@ -35,6 +37,8 @@ export class Callers {
   private withoutTicket: string | undefined;
   /** True while a commit that may end the call is under way. */
   private isEnding = false;
+  /** Created when a call fails. */
+  confirmations: Confirmations | undefined;
 
   constructor(owner: DurableOwner) {
     this.owner = owner;
@@ -42,6 +46,11 @@ export class Callers {
 
   get running(): RunningCall | undefined {
     return runningCallOf(this.owner.actor.current?.record);
+  }
+
+  openConfirmations(): Confirmations {
+    this.confirmations ??= new Confirmations(this.owner);
+    return this.confirmations;
   }
 
   /** Returns the message to queue. */
@@ -54,6 +63,13 @@ export class Callers {
       };
       return { ...message, answer };
     }
+    const letter = confirmedBy(message);
+    if (letter !== undefined) {
+      const answer = () => void this.openConfirmations().confirm(letter).then(message.answer);
+      return { ...message, event: { type: READ, isTurn: true }, answer };
+    }
+    if (message.event.type === WAIT)
+      return { ...message, answer: (reply) => this.answerWait(message, reply) };
     if (!awaitsHandler(this.owner.definition, message) || hasOption(message, IS_RECEIVED)) return message;
     const options = { ...message.options, [IS_RECEIVED]: true };
     if (!message.options!.until)
@@ -114,9 +130,33 @@ export class Callers {
     }
   }
 
+  /** Passes the reply on. If the caller will not confirm its error, that is done for it first. */
+  private whenConfirmed(
+    message: ActorMessage,
+    confirms: unknown,
+    reply: ActorReply,
+    answer: (reply: ActorReply) => void,
+  ): void {
+    if (reply.ok || confirms || !letterOf(reply.error)) answer(reply);
+    else void this.openConfirmations().confirmFor(message, reply.error).then(answer);
+  }
+
+  private answerWait(message: ActorMessage, given: ActorReply): void {
+    const { ticket, event = {} } = (message.event.wait ?? {}) as Partial<WaitRequest>;
+    const confirms = ticket?.confirms && !withErrorAsResult(given, event).ok;
+    this.whenConfirmed(message, confirms, given, (reply) => message.answer(withErrorAsResult(reply, event)));
+  }
+
   private answerUntil(message: ActorMessage, given: ActorReply): void {
     if (!this.unanswered.delete(message)) return;
-    const reply = withErrorAsResult(given, message.event);
+    const { event, options } = message;
+    const confirms = options!.confirms && !withErrorAsResult(given, event).ok;
+    this.whenConfirmed(message, confirms, given, (reply) =>
+      this.answerWithTicket(message, withErrorAsResult(reply, event)),
+    );
+  }
+
+  private answerWithTicket(message: ActorMessage, reply: ActorReply): void {
     const result = reply.ok && (reply.value as Reply).value;
     if (!result) return void message.answer(reply);
     const { object, actor } = this.owner.actor.current?.record ?? {};
@@ -129,10 +169,13 @@ export class Callers {
   /** The stored reply is a ticket if the first request with this ID had `until`. */
   private answerAsk(message: ActorMessage, reply: ActorReply): void {
     const ticket = ticketIn(reply);
-    if (!ticket)
-      return void message.answer(message.origin.type === 'outbox' ? withLossAsError(reply) : reply);
+    const answer = (outcome: ActorReply) =>
+      this.whenConfirmed(message, message.options!.confirms, outcome, (confirmed) =>
+        message.answer(message.origin.type === 'outbox' ? withLossAsError(confirmed) : confirmed),
+      );
+    if (!ticket) return void answer(reply);
     outcomeOfTicket(this.owner.actor, { ticket, event: message.event }).then(
-      (outcome) => message.answer(outcome ?? lostResult()),
+      (outcome) => answer(outcome ?? lostResult()),
       (error) => message.answer({ ok: false, error: appliedWithoutResult(asTroupeError(error).message) }),
     );
   }

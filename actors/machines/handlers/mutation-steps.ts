@@ -3,7 +3,7 @@
 
 import { type HandlersDefinition, IDLE, type MutationEnd } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
-import { causeOf } from '../xstate/causes.ts';
+import { causeOf, notesOf } from '../xstate/causes.ts';
 import { LOG } from '../xstate/protocol.ts';
 import type { Effect, Step, Steps } from '../xstate/step.ts';
 import { MUTATED } from './call-actions.ts';
@@ -34,6 +34,7 @@ export function withMutations(
         context,
         record: origin.before,
         failedRun: (origin.cause ?? causeOf(origin.message)).run,
+        dueAt: (origin.cause?.notes ?? notesOf(origin.message))?.dueAt,
       });
       const effects: Effect[] = [{ type: MUTATION_ENDED, params: end satisfies MutationEnd }];
       if (end.error) return stepTo(state, context, effects);

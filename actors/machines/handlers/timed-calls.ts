@@ -28,12 +28,14 @@ export function withDueCall(
     : scheduledEvent(deadline, definition);
   if (!event) return undefined;
   const timer = stored?.id ?? deadline;
+  const { dueAt: pastDate, ...called } = event;
   const call: DeferredEvent = {
     id: `${timer} ${dueAt}`,
     from: actor.key,
     cause: 'reusable',
     timer,
-    event: taggedJson(event),
+    notes: { dueAt: Math.round(Number(pastDate ?? dueAt)) },
+    event: taggedJson(called),
   };
   return withFields(record, {
     deadlines,

@@ -5,9 +5,9 @@
 // Each commit writes the whole outbox, so a long lane of events commits several deliveries at once. It sends ahead only
 // of events that were applied. So if an event is still in the outbox, and its receiver has a later one, it was applied.
 
-import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
+import { asTroupeError, isReply, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
-import { staleStamp, staleStampRevision } from '../../../messaging/outcome.ts';
+import { redeliveredError, staleStamp, staleStampRevision } from '../../../messaging/outcome.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus, type Status, type TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -16,6 +16,7 @@ import {
   type ActorRecord,
   actorMovedError,
   decodeRecord,
+  type EventMessage,
   isPending,
   type OutboxMessage,
   type Publication,
@@ -32,8 +33,9 @@ import { callId, callOf, isPlainEvent, laneOf } from '../record/stored-outbox.ts
 import { STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
+import { ownRefusalMessage } from './refusals.ts';
 import { isOverload, RetryLine } from './retry-line.ts';
-import { isRunActive } from './runs.ts';
+import { invocationOfRun, isRunActive } from './runs.ts';
 import { SendWindow } from './send-window.ts';
 import { isThrownByHandler, type Receipt, Transport } from './transport.ts';
 
@@ -50,6 +52,10 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 export interface OutboxHooks {
   onBlocked(sequence: number, text: string): void;
   holdsPermit(): boolean;
+  /** Resolves to true if the caller of a failed call has got its error. */
+  isConfirmed(failureId: string): Promise<boolean>;
+  /** Such a call has become a dead letter instead. */
+  onUnconfirmed(message: EventMessage): void;
   /** True if the machine would take a transition on `outbox.failed`, and so may compensate for the message. */
   handlesFailure(message: OutboxMessage, refusal: Status): boolean;
 }
@@ -259,7 +265,13 @@ export class Outbox {
       return last;
     };
     const send = following.length > 0 ? attemptAll : attempt;
-    const receipt = await (this.windowOf(message)?.run(send) ?? send());
+    let receipt = await (this.windowOf(message)?.run(send) ?? send());
+    if (
+      receipt.letter &&
+      this.isAwaited(message) &&
+      !(await this.transport.confirm(lane.name, receipt.letter))
+    )
+      receipt = { ...receipt, refusal: statusOf(redeliveredError()) };
     if (applied.length > 0) this.host.checkEpoch(epoch);
     for (const delivered of applied) void this.writer.update(uid, { delivered, isHeld: false });
     const { refusal, response } = receipt;
@@ -272,6 +284,17 @@ export class Outbox {
     // The update also ends if the activation closes, so only a later record without the message proves its commit.
     if (mayLoseAck && this.revision > queuedAt && (this.head(lane)?.sequence ?? Infinity) > sequence)
       acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
+  }
+
+  /** True for a call, unless its handler or invocation has ended. An effect can outlive its state. */
+  private isAwaited(message: OutboxMessage): boolean {
+    const run = callOf(message)?.run;
+    if (run === undefined) return false;
+    const { record } = this;
+    return (
+      invocationOfRun(run) === undefined ||
+      (!!record && !outboxOf(record)?.isDeleted && isRunActive(record, run))
+    );
   }
 
   /** The events of its lane whose delivery may share the commit of this message. */
@@ -292,7 +315,7 @@ export class Outbox {
 
   /** Calls have their own (call-window.ts), since a receiver can hold one for long. */
   private windowOf(message: OutboxMessage): SendWindow | undefined {
-    if (!('to' in message) || message.call) return undefined;
+    if (!('to' in message) || message.call || message.failure?.isAwaited) return undefined;
     const { plural } = idOfKey(message.to);
     this.windows ??= new Map();
     if (!this.windows.has(plural)) this.windows.set(plural, new SendWindow(this.host.world.clock));
@@ -322,7 +345,15 @@ export class Outbox {
     refuseIfBusy?: string,
   ): Promise<Receipt> {
     if ('to' in message && message.failure) {
+      const { id, isAwaited } = message.failure;
+      // The caller may have confirmed the error to a later owner.
+      if (
+        isAwaited &&
+        ((await this.hooks.isConfirmed(id)) || this.actor.closed || !(await this.isStillQueued(message, uid)))
+      )
+        return { isHeld: false };
       await storeFailedCall(this.host, this.actor, message);
+      if (isAwaited) this.hooks.onUnconfirmed(message);
       return { isHeld: false };
     }
     const send = (since: number) =>
@@ -393,6 +424,7 @@ export class Outbox {
     if (callOf(message) && (error.code === 'CONFLICT' || isThrownByHandler(error))) return;
     // A replay of its dead letter would apply it again.
     if (error.details.applied) return;
+    if (ownRefusalMessage(this.actor.key, message, error)) return;
     const { actor } = this;
     const { sequence, ...publication } = message;
     const [to, event] =
@@ -401,10 +433,11 @@ export class Outbox {
         : [actor.id, { type: 'publish', ...publication }];
     const failed = { event, id: `${uid}-${sequence}`, from: actor.key };
     const content = 'to' in message ? { to, event } : { publication: publication as Publication };
-    const isReported =
-      !callOf(message) && !error.details.refused && this.hooks.handlesFailure(message, refusal!);
+    const isReported = !callOf(message) && this.hooks.handlesFailure(message, refusal!);
+    const isRefused = error.details.refused === true;
     await storeDeadLetter(this.host, {
-      final: callOf(message) ? 'Answered' : isReported ? 'Reported' : undefined,
+      final: this.isAwaited(message) ? 'Answered' : isReported && !isRefused ? 'Reported' : undefined,
+      handled: (isReported && isRefused) || undefined,
       ...content,
       id: failed.id,
       owner: actor.id,

@@ -51,12 +51,13 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
   const id = resolveActor(to.kind, to.address, sender.namespace);
   if (labelErrors(id.namespace || 'default').length > 0) throw badTarget('the namespace is not valid');
   checkKey(keyOf(id));
-  return { to: keyOf(id), event: taggedJson(event) };
+  return { to: keyOf(id), event: taggedJson(event), ...(to.onRefused && { onRefused: to.onRefused }) };
 }
 
-/** The message that the parameters of a `sendTo` or of a failed call describe. Throws if they are invalid. */
+/** The message that the parameters of a `sendTo`, a failed call or a refusal describe. Throws if they are invalid. */
 export function outboxMessageOf(params: unknown, sender: ActorId): NewMessage {
-  if ((params as EventMessage).failure) return params as EventMessage;
+  const { built } = params as { built?: EventMessage };
+  if (built) return built;
   const { to, event, cause } = params as { to: Target; event: AnyEventObject; cause?: string };
   return event?.type === PUBLISH
     ? publication(event.publication)

@@ -1,8 +1,8 @@
 // Sends one copy of an outbox message to its actor or subject, and classifies the response.
 import { Attempts } from '../../../messaging/attempts.ts';
-import { asTroupeError, HEADER, statusOf } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
-import { withoutFinal } from '../../../messaging/outcome.ts';
+import { letterOf, withoutFinal, withoutLetter } from '../../../messaging/outcome.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
@@ -36,6 +36,8 @@ export interface Receipt {
   /** The receiver has stored the sender's key, so it can recover a lost ack. */
   readonly isNamed?: boolean;
   readonly refusal?: Status;
+  /** The receiver keeps the failed call as a dead letter, unless the sender confirms the refusal with this. */
+  readonly letter?: string;
   /** The response of an actor; undefined if it applied the event and no longer has the response. */
   readonly response?: unknown;
 }
@@ -72,10 +74,17 @@ export class Transport {
     try {
       if (!('to' in message)) return { isHeld: false, refusal: await publishOnce(this.host, message, id) };
       const acks = this.host.acks.carry(message.to);
+      const { onRefused, call } = message;
       const how = {
         ...this.numbered(uid, message.sequence, since),
         id: eventId(message, uid),
-        options: { ...deliveryOptions(message, isDeleted), refuseIfBusy, acks },
+        options: {
+          ...deliveryOptions(message, isDeleted),
+          refuseIfBusy,
+          acks,
+          onRefused,
+          confirms: call && true,
+        },
       };
       const { to, event, traceparent } = message;
       const response = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
@@ -94,11 +103,15 @@ export class Transport {
       const outcome = Attempts.resumed().outcomeOf(error);
       if (outcome === 'applied') return { isHeld: true };
       if (outcome === 'rejected') {
-        const { [UNSTORED]: isUnstored, ...details } = withoutFinal(error).details;
+        const { [UNSTORED]: isUnstored, ...details } = withoutLetter(withoutFinal(error)).details;
         const refusal = new TroupeError(error.code, error.message, { details });
         const status = statusOf(refusal);
         const isKeptWhole = isThrownByHandler(error) && bytesOf(status) <= MAX_REPLY_BYTES;
-        return { isHeld: !isUnstored, refusal: isKeptWhole ? status : storedRefusal(refusal) };
+        return {
+          isHeld: !isUnstored,
+          refusal: isKeptWhole ? status : storedRefusal(refusal),
+          letter: letterOf(error),
+        };
       }
       // The host that relays for a limited service does not know the kind.
       if (error.code === 'UNSUPPORTED')
@@ -120,6 +133,13 @@ export class Transport {
   async read(to: string): Promise<unknown> {
     const how = { from: this.sender.key, hasShardGroup: true, options: deliveryOptions({ wants: 'object' }) };
     return (await this.host.router.ask(idOfKey(to), { type: READ }, how)).value;
+  }
+
+  /** Resolves to false if an operator has retried the call. */
+  async confirm(to: string, letter: string): Promise<boolean> {
+    const how = { from: this.sender.key, hasShardGroup: true, options: deliveryOptions({}) };
+    const { value } = await this.host.router.ask(idOfKey(to), { type: READ, letter }, how);
+    return (value as Reply).value !== false;
   }
 
   /** Sends a probe of call-cycles.ts once. A lost one is followed by the next. */

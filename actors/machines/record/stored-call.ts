@@ -4,7 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorRecord, PendingRequest } from '../../runtime/index.ts';
+import type { ActorRecord, CallNotes, PendingRequest } from '../../runtime/index.ts';
 import type { LogChange } from './stored-log.ts';
 import { outboxOf } from './stored-machine.ts';
 import type { Target } from './stored-outbox.ts';
@@ -83,6 +83,7 @@ export interface MutationRun {
   readonly record: ActorRecord | undefined;
   /** Set for a dead letter that is redelivered: the run in which it has failed as a handler. */
   readonly failedRun?: string;
+  readonly dueAt?: number;
 }
 
 export type MutationEnd =
@@ -97,6 +98,8 @@ export interface CallEnd {
   /** The IDs of the timers that the call has set or cancelled. */
   readonly timers?: readonly string[];
   readonly output?: unknown;
+  /** Names the dead letter of a failure whose caller can get the error (handlers/confirmations.ts). */
+  readonly letter?: string;
   readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object; readonly isRefusal?: true };
 }
 
@@ -109,10 +112,13 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
   readonly caller?: string;
   /** The sender of a call that nobody waits for. */
   readonly from?: string;
-  /** The event of such a call as JSON, if a schema has changed it. A dead letter needs it as it was sent. */
+  /** The event as JSON, if a schema has changed it. A dead letter needs it as it was sent. */
   readonly sent?: string;
-  /** The request ID of such a call, if its event has `call`. An ask with this ID gets the outcome. */
+  /** In place of a large `sent`, if a caller waits. Its dead letter has the schema's output, so `retry` skips it. */
+  readonly isDecoded?: true;
+  /** The request ID of a `send`, if its event has `call`. An ask with this ID gets the outcome. */
   readonly sendId?: string;
+  readonly notes?: CallNotes;
 }
 
 export type HandlersContext = {

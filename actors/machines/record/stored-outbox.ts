@@ -12,6 +12,8 @@ export const MAX_REPLY_BYTES = 16 * 1024;
 export interface Target {
   readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
   readonly address: ActorAddress;
+  /** The sender's method that gets a refusal. It is here so that the timer of a delayed send stores it. */
+  readonly onRefused?: string;
 }
 
 /** The size of an outbox at which events from clients and timers are refused. */
@@ -27,6 +29,8 @@ const CAUSE_BYTES = ',"cause":""'.length + CAUSE_LENGTH;
 
 /** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
 export function laneOf(message: NewMessage): string {
+  // A dead letter that waits for its caller holds up nothing.
+  if ('to' in message && message.failure?.isAwaited) return message.failure.id;
   return 'to' in message ? message.to : `>${message.stream ?? ''}`;
 }
 

@@ -4,10 +4,13 @@
 
 import type { AnyActorLogic } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type {
   ActorMessage,
   ActorRecord,
+  CallNotes,
   Cause,
   FailedRun,
   Ref,
@@ -36,6 +39,19 @@ export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRec
   const hasKey = identity === 'key' || (typeof identity === 'object' && identity.hasKey);
   if (hasKey && typeof options?.run === 'string') return { type: 'reusable', id, run: options.run };
   return hasKey ? { type: 'reusable', id } : { id };
+}
+
+export function isRedelivery({ from }: ActorMessage): boolean {
+  return from?.startsWith(`${deadLetterKind.plural}.`) === true;
+}
+
+export function notesOf(message: ActorMessage): CallNotes | undefined {
+  const { origin, from: sender, options } = message;
+  if (isRedelivery(message)) return options?.notes as CallNotes | undefined;
+  const method = origin.type === 'outbox' && options?.onRefused;
+  return sender && typeof method === 'string' && !RESERVED_EVENT.test(method)
+    ? { onRefused: { sender, method } }
+    : undefined;
 }
 
 /** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */

@@ -216,7 +216,9 @@ export class System {
   private stamped(event: AnyEventObject): AnyEventObject {
     if (this.nowMs === undefined || event.at !== undefined) return event;
     const at = { value: this.nowMs, enumerable: this.options.hasObject, writable: true };
-    return Object.defineProperty({ ...event }, 'at', at);
+    // A copy would lose the `dueAt` of a schedule, which is not enumerable.
+    const dueAt = Object.getOwnPropertyDescriptor(event, 'dueAt');
+    return Object.defineProperties({ ...event }, dueAt?.enumerable === false ? { at, dueAt } : { at });
   }
 
   private rootContext(context: Readonly<Record<string, unknown>>): unknown {

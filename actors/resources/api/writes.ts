@@ -2,7 +2,14 @@
 
 import type { AnyEventObject } from 'xstate';
 import { callerIn } from '../../../messaging/caller.ts';
-import { asTroupeError, decode, HEADER, isReply, MINIMAL_REPLY } from '../../../messaging/envelope.ts';
+import {
+  asTroupeError,
+  CONFIRMS_ERROR,
+  decode,
+  HEADER,
+  isReply,
+  MINIMAL_REPLY,
+} from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { RESERVED_EVENT, routeHeader } from '../../../messaging/user-event.ts';
@@ -55,6 +62,7 @@ export async function handleWrite(
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   const isEvent = EVENT_VERBS.includes(verb);
   const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
+  const confirming = isEvent && message.headers[HEADER.prefer] === CONFIRMS_ERROR && { confirms: true };
   const named = isEvent && HEADER.caller in message.headers && { caller: callerIn(message.headers) };
   const target = { plural, namespace, name };
   const payload = options.patchType ? { patch: body } : { body };
@@ -69,7 +77,14 @@ export async function handleWrite(
     identity: isMutation(verb, given, options) ? requestIdentityOf(message.headers) : undefined,
     user,
     traceparent,
-    options: { ...options, ...deletion, ...custom, ...named, ...(isMinimal && { wants: 'nothing' }) },
+    options: {
+      ...options,
+      ...deletion,
+      ...custom,
+      ...named,
+      ...confirming,
+      ...(isMinimal && { wants: 'nothing' }),
+    },
     withinMs: actorTimeoutMs(host, message),
     onNoResponders: isEvent ? checkHasHost : undefined,
   };

@@ -30,7 +30,12 @@ interface Version {
 export function storedRefusal(refusal: TroupeError): Status {
   const status = statusOf(refusal);
   if (JSON.stringify(status).length <= MAX_REFUSAL_LENGTH) return status;
-  const details = { troupeCode: refusal.code, ...(refusal.details.causes && { causes: [] }) };
+  const { causes, refused } = refusal.details;
+  const details = {
+    troupeCode: refusal.code,
+    ...(causes && { causes: [] }),
+    ...(refused === true && { refused }),
+  };
   return { ...status, message: status.message!.slice(0, MAX_REFUSAL_LENGTH), details };
 }
 

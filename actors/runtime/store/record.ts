@@ -186,6 +186,15 @@ export interface Cause {
   readonly run?: string;
   /** For a deferred event: its caller. */
   readonly caller?: string;
+  readonly notes?: CallNotes;
+}
+
+/** What stays with a call that nobody waits for, until it ends. Its dead letter has these fields too. */
+export interface CallNotes {
+  /** When its timer or schedule was due, in epoch milliseconds. */
+  readonly dueAt?: number;
+  /** The key of the actor, and its method, that get a refusal. */
+  readonly onRefused?: { readonly sender: string; readonly method: string };
 }
 
 /** Tells apart the uses of a `reusable` cause (machines/xstate/causes.ts). */
@@ -282,6 +291,8 @@ export interface EventMessage {
   readonly traceparent?: string;
   /** What the caller waits for. */
   readonly wants?: 'object' | 'reply';
+  /** The sender's method that gets a refusal. */
+  readonly onRefused?: string;
   /** The message is not sent: it becomes the dead letter of the failed call in `event.call`. */
   readonly failure?: StoredFailure;
 }
@@ -293,6 +304,11 @@ export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'r
   /** Default: `STEP_FAILED`. */
   readonly code?: ErrorCode;
   readonly isRefusal?: true;
+  /** A caller may be waiting, so the outbox first waits for it to confirm the error. */
+  readonly isAwaited?: true;
+  /** `retry` skips it, normally because its sender was told that it was not applied. */
+  readonly isReported?: true;
+  readonly notes?: CallNotes;
   readonly run?: Cause['run'];
 }
 
@@ -359,6 +375,7 @@ export interface DeferredEvent {
   readonly traceparent?: string;
   /** The ID of the timer or the schedule that has made this call of a handler. */
   readonly timer?: string;
+  readonly notes?: CallNotes;
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
 }

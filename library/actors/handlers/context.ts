@@ -3,6 +3,7 @@ import type { AnyEventObject } from 'xstate';
 import {
   type HandlerMessages,
   type HandlerSend,
+  isPresenceEvent,
   type TimerChange,
   targetOf,
 } from '../../../actors/machines/index.ts';
@@ -34,6 +35,7 @@ export const SEND_OPTIONS = fields<ScopeSendOptions>({
       findings.invalid(path, delay, `must be ${DELAY}${daysAdvice(delay)}`);
     return delay;
   }),
+  onRefused: text,
 });
 
 /** Counts the results of `call` and `send` on which no method was called. */
@@ -51,7 +53,10 @@ export class OtherActors {
   private hasEnded = false;
   private refused: Promise<never> | undefined;
 
-  constructor(open: () => HandlerMessages) {
+  readonly send: HandlerScope<unknown>['send'];
+
+  constructor(sender: ActorDefinition, open: () => HandlerMessages) {
+    this.send = sendWith(sender, () => this.use('send'), this.unused);
     this.open = open;
   }
 
@@ -78,8 +83,6 @@ export class OtherActors {
       return result;
     }, this.unused);
   };
-
-  readonly send = sendWith(() => this.use('send'), this.unused);
 
   /** Errors: `TOO_LARGE`. */
   checkTimers(changes: readonly TimerChange[]): void {
@@ -112,12 +115,15 @@ export class OtherActors {
 
 /** The `send` of a handler or a mutation. `open` returns what collects the messages. */
 export function sendWith(
+  sender: ActorDefinition,
   open: () => Pick<HandlerMessages, 'send' | 'sendLimit'>,
   unused: Unused,
 ): HandlerScope<unknown>['send'] {
   return (kind, id, options = {}) => {
     checkArgument(SEND_OPTIONS, options, 'send');
-    const to = targetFor(kind, id);
+    const { onRefused } = options;
+    if (onRefused !== undefined) checkOwnMethod(sender, onRefused);
+    const to = { ...targetFor(kind, id), ...(onRefused && { onRefused }) };
     return methods((type, args) => {
       const messages = open();
       if (messages.sendLimit) throw messages.sendLimit;
@@ -129,6 +135,15 @@ export function sendWith(
       messages.send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
     }, unused);
   };
+}
+
+/** Throws unless an actor can have this method of its own called later. Errors: `BAD_REQUEST`. */
+export function checkOwnMethod(definition: ActorDefinition, name: string): void {
+  const { kind, functions } = definition.kind;
+  if (isPresenceEvent(definition, name))
+    throw new TroupeError('BAD_REQUEST', `"${name}" reports presence, so only Troupe may call it`);
+  if (functions?.get(name) !== 'handler')
+    throw new TroupeError('BAD_REQUEST', `"${name}" is neither a mutation nor a handler of ${kind}`);
 }
 
 /** It is no error, since a function can keep the methods and use them only in some cases. */

@@ -59,7 +59,7 @@ function handlerLogic(code: KindCode) {
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const stored = contextOf(actor, self);
     const state = copyOfState(stored, initial);
-    const others = new OtherActors(() => messagesOfInvocation(self, args.signal));
+    const others = new OtherActors(code.kind(), () => messagesOfInvocation(self, args.signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
     const progress = (name: string) => progressOf(self, name);
@@ -79,6 +79,7 @@ function handlerLogic(code: KindCode) {
       progress,
       refuse,
       now,
+      dueAt: stored.running?.notes?.dueAt,
       timers: timed.timers,
       ...invocationOf(self),
     });

@@ -1,18 +1,12 @@
 // `timers` in the scope of a handler or a mutation. Its changes are committed with the result of that run.
 
 import { isDate } from 'node:util/types';
-import {
-  fromJson,
-  isPresenceEvent,
-  NAMED_TIMER,
-  type TimerChange,
-  toJson,
-} from '../../../actors/machines/index.ts';
+import { fromJson, NAMED_TIMER, type TimerChange, toJson } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { daysAdvice } from '../../../schemas/time.ts';
-import { MAX_DELAY_MS, methods, msOf } from './context.ts';
+import { checkOwnMethod, MAX_DELAY_MS, methods, msOf } from './context.ts';
 import type { Timers } from './types.ts';
 
 const MAX_NAME_LENGTH = 200;
@@ -61,15 +55,8 @@ export function namedTimers(
 
 /** Throws unless a timer or a schedule can make this call. Errors: `BAD_REQUEST`. */
 export function checkOwnCall(definition: ActorDefinition, event: { readonly type: string }): void {
-  const { kind, decodeEvent } = definition;
-  if (isPresenceEvent(definition, event.type))
-    throw new TroupeError('BAD_REQUEST', `"${event.type}" reports presence, so only Troupe may call it`);
-  if (kind.functions?.get(event.type) !== 'handler')
-    throw new TroupeError(
-      'BAD_REQUEST',
-      `"${event.type}" is neither a mutation nor a handler of ${kind.kind}`,
-    );
-  decodeEvent(taggedJson(event));
+  checkOwnMethod(definition, event.type);
+  definition.decodeEvent(taggedJson(event));
 }
 
 function timeOf(when: unknown, nowMs: number): Pick<TimerChange, 'delayMs' | 'atMs'> {

@@ -64,6 +64,22 @@ export interface ScopeCallOptions {
 export interface ScopeSendOptions {
   /** The time from the handler's commit until the message is sent. Default: none. */
   readonly delay?: number | string;
+  /**
+   * The sender's mutation or handler that gets a `RefusedSend` if the receiver refuses the message. By default, the
+   * refusal is listed in `failures`.
+   */
+  readonly onRefused?: string;
+}
+
+/** The input of the method that `onRefused` names. */
+export interface RefusedSend<Input = unknown> {
+  /** The receiver. Its `kind` is a name such as `wallets.actors.troupe.dev`. */
+  readonly to: { readonly kind: string; readonly namespace: string; readonly id: string };
+  readonly method: string;
+  /** As it was sent. For a machine, it has the fields of the event. */
+  readonly input: Input;
+  /** What the receiver has passed to `refuse`. */
+  readonly reason: string;
 }
 
 /** What a query gets before its input. */
@@ -87,6 +103,8 @@ export interface Refusing {
 export interface Timing<Own = None> {
   /** The time at which this run has started, in epoch milliseconds. It follows virtual time. */
   readonly now: number;
+  /** When the timer or schedule that has made this call was due, in epoch milliseconds. A retry keeps it. */
+  readonly dueAt?: number | undefined;
   readonly timers: Timers<Own>;
 }
 

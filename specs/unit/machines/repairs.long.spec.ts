@@ -72,14 +72,16 @@ test('a failed machine names its cause, keeps events and timers, and continues o
   ]);
   expect(await host.run(order.send({ type: 'note', text: new Date(0) }))).toBe(false);
   await pass(5);
-  expect(await host.run(order.retry({ dryRun: true }))).toMatchObject({ work: 1, messages: 1 });
+  expect(await host.run(order.retry({ dryRun: true }))).toMatchObject({ work: 1, skipped: 1 });
   expect(world.keys).toHaveLength(1);
   world.ship = never;
   expect(await host.run(order.retry({ requestId: 'one' }))).toMatchObject({
     work: 1,
-    messages: 1,
-    skipped: 0,
+    messages: 0,
+    skipped: 1,
   });
+  const [letter] = (await host.run<any>(host.api.list('deadletters'))).items;
+  await host.run(host.api.redeliver(letter.metadata.name));
   expect(await status()).toEqual({ phase: 'shipping', context: { notes: [new Date(0).toISOString()] } });
   expect(world.keys).toEqual([world.keys[0], world.keys[0]]);
   const { changes } = await host.run<any>(host.api.history('orders', 'a'));

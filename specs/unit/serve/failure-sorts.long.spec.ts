@@ -91,18 +91,26 @@ test.each([
   await send(['charge'], { type: 'charge' });
   for (const to of [...ids('fine', 30), 'fine0'])
     await send(['teller'], { type: 'tell', to, event: { type: 'crash', why: 'no address' } });
-  // A refusal is a decision, and a caller has seen its error.
+  // A refusal is counted apart from bugs, and a caller has seen its error.
   await send(['teller'], { type: 'tell', to: 'fine1', event: { type: 'decline' } });
   await send(['fine2'], { type: 'crash', why: 'seen' });
   await clock.advance(700_000);
   expect((await app.listed()).sort()).toEqual([
+    '1 deadLetter',
     '1 failing',
     '2 overdue',
     '3 stuck',
     '30 deadLetter',
     '4 failed',
   ]);
-  expect(await app.counted()).toEqual({ overdue: 2, stuck: 3, deadLetter: 31, failed: 4, failing: 1 });
+  expect(await app.counted()).toEqual({
+    overdue: 2,
+    stuck: 3,
+    deadLetter: 31,
+    refused: 1,
+    failed: 4,
+    failing: 1,
+  });
 
   const letters = (await run(client.list('deadletters'))).items;
   await run(Promise.all(letters.map(({ metadata }) => client.delete('deadletters', metadata.name))));

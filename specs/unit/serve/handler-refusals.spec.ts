@@ -71,7 +71,7 @@ describe.each([undefined, { attempts: 3 }])('with retry %j', (retry) => {
     expect(reports).toEqual([]);
   });
 
-  test("a client's and an actor's refused send become dead letters, and are not reported", async () => {
+  test("a client's and an actor's refused send are listed, and are not reported as bugs", async () => {
     await using site = await start(retry);
     const { app, Wallet, of, reports } = site;
     await app.actor(Wallet, 'ada').send({ type: 'pay', input: 99 });
@@ -81,7 +81,7 @@ describe.each([undefined, { attempts: 3 }])('with retry %j', (retry) => {
     expect(letters.map(({ origin }: any) => origin).sort()).toEqual(['actor', 'client']);
     for (const letter of letters)
       expect(letter).toMatchObject({ code: 'CONFLICT', message: 'no funds', type: 'pay', final: 'Refused' });
-    expect(JSON.stringify(await app.failures())).not.toContain('no funds');
+    expect(await app.failures()).toMatchObject([{ reason: 'Refused', messages: 2, needsReview: true }]);
     expect(reports).toEqual([]);
   });
 });

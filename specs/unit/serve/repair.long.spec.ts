@@ -58,15 +58,20 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
     for (const _ of range(minutes)) await clock.advance(60_000);
   };
 
-  // A client that gets an error sends its event again after the fix.
+  // A client that gets an error or `false` sends its event again after the fix.
   const unsent: (() => Promise<unknown>)[] = [];
+  let unhandled = 0;
   const send = async (id: string) => {
     if (origin === 'actor') return client.actor(Payer, id).send({ type: 'pay', to: id, cents });
     for (const input of cents) {
       const event = { type: 'deposit', input };
       const attempt = () => client.actor(Account, id).send(event);
       if (origin === 'stream') bus.publish(`deposits.${id}`, encode(event), { Cents: String(input) });
-      else await attempt().catch(() => unsent.push(attempt));
+      else {
+        const isHandled = await attempt().catch(() => undefined);
+        if (!isHandled) unsent.push(attempt);
+        if (isHandled === false) unhandled += 1;
+      }
     }
   };
   await run(Promise.all(ids.map(send)));
@@ -81,7 +86,9 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
   };
   // Without its `actor` function, a stream message has no receiver to list.
   const isUnrouted = place === 'subscription actor';
-  expect(await run(listed())).toEqual(unsent.length > 0 || isUnrouted ? [] : [...world.broken].sort());
+  expect(await run(listed())).toEqual(
+    unsent.length > unhandled || isUnrouted ? [] : [...world.broken].sort(),
+  );
   if (isUnrouted)
     expect(await run(client.failures())).toMatchObject([{ messages: (accounts - 1) * deposits }]);
 
@@ -104,7 +111,9 @@ async function runCell({ place, bug, origin, accounts, deposits }: Cell, seed: n
     expect(await states(Fees)).toEqual(ids.map(() => ({ paid: deposits })));
   const keys = [...world.keys.values()].flatMap((ofOne) => [...ofOne]);
   expect([keys.length, new Set(keys).size]).toEqual([world.keys.size, world.keys.size]);
-  expect(await run(client.failures())).toEqual([]);
+  expect(await run(client.failures())).toMatchObject(
+    unhandled ? [{ needsReview: true, messages: unhandled }] : [],
+  );
   await run(stop());
 }
 

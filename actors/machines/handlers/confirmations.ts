@@ -1,0 +1,161 @@
+// Decides who gets the error of a failed call: its caller, or the list of failures. It is never both.
+//
+// An actor cannot see that a caller has left. So the commit of the failure always puts a dead letter in the outbox, and
+// the stored error names it in `details.letter`. A caller confirms the error before it passes it on, and that withdraws
+// the dead letter. The outbox waits a moment for this, so normally none is stored. A later confirmation deletes it,
+// and is refused if it has been redelivered.
+
+import { asTroupeError } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { letterOf, redeliveredError, withoutLetter } from '../../../messaging/outcome.ts';
+import { WAIT, type WaitRequest } from '../../../messaging/state-wait.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import {
+  type ActorMessage,
+  type ActorRecord,
+  type ActorReply,
+  type Completion,
+  DELETE,
+  hostMessage,
+} from '../../runtime/index.ts';
+import type { DurableOwner } from '../definition/definition.ts';
+import { deadLetterIdOf } from '../failures/dead-letters.ts';
+import { READ } from '../outbox/transport.ts';
+import { outboxOf } from '../record/stored-machine.ts';
+import { isRedelivery } from '../xstate/causes.ts';
+
+/** How long the outbox waits for a confirmation. */
+const CONFIRM_MS = 1_000;
+/** Only a redelivery that has read its dead letter before the deletion can still arrive. */
+const MAX_DELETED = 256;
+const REDELIVERED = 'troupe.redelivered';
+
+/** A dead letter that is still in the outbox. */
+interface Queued {
+  readonly confirmed: AbortController;
+  readonly left: Promise<void>;
+  leave(): void;
+  /** This activation has committed it, and has not begun to store it. */
+  isUnstored?: boolean;
+}
+
+/** The ID of the failure that `details.letter` names. The prefix keeps a caller from naming any other. */
+export function failureIdOf(letter: string): string {
+  return `call of ${letter}`;
+}
+
+/** Records that a dead letter was accepted again, for as long as its caller can ask for the first outcome. */
+export function redeliveryMark(from: string): Completion {
+  const request = { id: '', type: REDELIVERED, name: idOfKey(from).name, isNameRetained: true } as const;
+  return { request, result: { value: { kind: 'Reply', value: true } } };
+}
+
+/** The `details.letter` that the message confirms. A client sends a `wait`, and an outbox a read. */
+export function confirmedBy({ event }: ActorMessage): string | undefined {
+  const letter =
+    event.type === WAIT ? (event.wait as WaitRequest)?.ticket?.letter : event.type === READ && event.letter;
+  return typeof letter === 'string' ? letter : undefined;
+}
+
+export class Confirmations {
+  private readonly owner: DurableOwner;
+  /** By the ID of the failure. */
+  private readonly queued = new Map<string, Queued>();
+  /** The names of the latest dead letters that a confirmation has deleted. */
+  private deleted: readonly string[] = [];
+
+  constructor(owner: DurableOwner) {
+    this.owner = owner;
+  }
+
+  observe(record: ActorRecord | undefined): void {
+    if (this.queued.size === 0) return;
+    const ids = new Set(failuresIn(record));
+    for (const [id, { leave }] of this.queued) if (!ids.has(id)) leave();
+  }
+
+  committed(id: string): void {
+    this.open(id).isUnstored = true;
+  }
+
+  /** Resolves to false if the caller has not confirmed the error in time. */
+  async isConfirmed(id: string): Promise<boolean> {
+    const queued = this.open(id);
+    const { signal } = queued.confirmed;
+    await this.owner.host.world.clock.sleep(CONFIRM_MS, signal);
+    if (!signal.aborted) queued.isUnstored = false;
+    return signal.aborted;
+  }
+
+  /** Errors: `CONFLICT` for the redelivery of a dead letter that has just been withdrawn. */
+  checkTurn(message: ActorMessage): void {
+    if (isRedelivery(message) && this.deleted.includes(idOfKey(message.from!).name))
+      throw new TroupeError('CONFLICT', 'its caller has got the error meanwhile');
+  }
+
+  /** The value of the reply is false if the dead letter was redelivered. Never rejects. */
+  confirm(letter: string): Promise<ActorReply> {
+    return this.withdraw(failureIdOf(letter)).then(
+      (value) => ({ ok: true, value: { kind: 'Reply', value } }),
+      (error) => unconfirmed(asTroupeError(error).message),
+    );
+  }
+
+  /** The reply for a caller that does not confirm errors. It counts as waiting until its request times out. */
+  async confirmFor({ untilMs = Infinity }: ActorMessage, error: TroupeError): Promise<ActorReply> {
+    if (untilMs < this.owner.host.world.clock.monotonic()) return unconfirmed('the request has expired');
+    return this.withdraw(failureIdOf(letterOf(error)!)).then(
+      (isWithdrawn) => ({ ok: false, error: isWithdrawn ? withoutLetter(error) : redeliveredError() }),
+      (fault) => unconfirmed(asTroupeError(fault).message),
+    );
+  }
+
+  private async withdraw(id: string): Promise<boolean> {
+    const { actor, host } = this.owner;
+    const isQueued = () => failuresIn(actor.current?.record).includes(id);
+    await this.takeTurn();
+    const queued = isQueued() && !actor.current!.record.actor.isPaused ? this.open(id) : undefined;
+    queued?.confirmed.abort();
+    await queued?.left;
+    if (actor.closed || isQueued()) throw new TroupeError('UNAVAILABLE', 'its actor is paused or has moved');
+    if (queued?.isUnstored) return true;
+    const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
+    try {
+      await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: actor.key });
+    } catch (error) {
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
+    }
+    this.deleted = [...this.deleted, letter.name].slice(-MAX_DELETED);
+    await this.takeTurn();
+    return (await actor.outcomeOf(letter.name, REDELIVERED)) === undefined;
+  }
+
+  /** Resolves when the record is loaded, and the earlier messages are committed. */
+  private async takeTurn(): Promise<void> {
+    const { actor, host } = this.owner;
+    const reply = await new Promise<ActorReply>((answer) =>
+      actor.deliver(hostMessage(host.nextId(), { type: READ, isTurn: true }, answer)),
+    );
+    if (!reply.ok) throw reply.error;
+  }
+
+  private open(id: string): Queued {
+    if (!this.queued.has(id)) {
+      let leave!: () => void;
+      const left = new Promise<void>((resolve) => {
+        leave = () => resolve(void this.queued.delete(id));
+      });
+      this.queued.set(id, { confirmed: new AbortController(), left, leave });
+    }
+    return this.queued.get(id)!;
+  }
+}
+
+function failuresIn(record: ActorRecord | undefined): string[] {
+  return outboxOf(record)?.messages?.flatMap((one) => ('to' in one && one.failure?.id) || []) ?? [];
+}
+
+function unconfirmed(why: string): ActorReply {
+  const text = `the outcome of the call cannot be confirmed: ${why}; repeat it with the same ID`;
+  return { ok: false, error: new TroupeError('TIMEOUT', text) };
+}
