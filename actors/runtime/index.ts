@@ -137,6 +137,7 @@ export {
   type FailedRun,
   isErasure,
   isPending,
+  type KeptValue,
   type LoadedRecord,
   type NewMessage,
   type ObjectIn,

@@ -65,6 +65,7 @@ export type {
   Refusing,
   Timing,
 } from './handlers/types.ts';
+export { upgradeState } from './handlers/upgrade-state.ts';
 export type { ConnectAppOptions, ServeLimits, ServeOptions } from './options.ts';
 export { connectApp, serve } from './serve.ts';
 export type { Health } from './tier.ts';

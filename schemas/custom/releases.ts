@@ -24,6 +24,8 @@ export interface StartedRelease {
   readonly activeAt: number;
   /** Absent for a release of Troupe 0.3.0, and if the annotation has no room for it. */
   readonly outline?: Outline;
+  /** By the name of each schedule, a digest of its event. Absent for a release of Troupe 0.6.0 or earlier. */
+  readonly schedules?: Readonly<Record<string, string>>;
 }
 
 /** The release that started last. */

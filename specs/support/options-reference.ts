@@ -27,6 +27,7 @@ import { SEED_OPTIONS } from '../../lab/sim/run.ts';
 import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
 import { CALL_OPTIONS, SEND_OPTIONS } from '../../library/actors/handlers/context.ts';
 import { HANDLERS_OPTIONS } from '../../library/actors/handlers/options.ts';
+import { UPGRADE_STATE_OPTIONS } from '../../library/actors/handlers/upgrade-state.ts';
 import { CONNECT_APP_OPTIONS, SERVE_OPTIONS } from '../../library/actors/options.ts';
 import * as blocks from '../../library/building-blocks.ts';
 import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
@@ -114,6 +115,11 @@ const SECTIONS: readonly Section[] = [
     title: 'renameTimers',
     table: RENAME_TIMERS_OPTIONS,
     types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
+  },
+  {
+    title: 'upgradeState',
+    table: UPGRADE_STATE_OPTIONS,
+    types: ['library/actors/handlers/upgrade-state.ts StateUpgrade'],
   },
   {
     title: 'serve',

@@ -98,7 +98,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     const source = { world, cluster, view, bucket: opened.buckets.objects };
     // No kind is published or started unless all can continue their stored actors.
     const crds: KubeObject[] = [];
-    for (const one of definitions) crds.push(await checkRelease(one, source));
+    for (const one of definitions) crds.push(await checkRelease(one, source, definitions));
     await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));

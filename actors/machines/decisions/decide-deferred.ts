@@ -87,7 +87,9 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
-      return { entry, error: new TroupeError('CONFLICT', text + unknownMethodAdvice(definition, type)) };
+      const advice = unknownMethodAdvice(definition, type);
+      const remedy = advice && '; deploy a method with this name, and retry';
+      return { entry, error: new TroupeError('CONFLICT', text + advice + remedy) };
     } catch (error) {
       if (!isDeferral(error)) {
         const isRefusal = error instanceof TroupeError;

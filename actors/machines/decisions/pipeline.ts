@@ -233,6 +233,7 @@ function withTimers(decision: Commit, turn: DurableTurn): Commit {
     nowMs,
     deletesSelf,
     isActivity: isActivity(turn),
+    releases: schedules && releasesIn(turn.host.view, definition),
     wereShifted: schedules && isClockAhead(turn.before?.actor.storedAt, nowMs),
   });
   return { ...decision, record: withFields(record, { deadlines }) };

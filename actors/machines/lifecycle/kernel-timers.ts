@@ -2,7 +2,11 @@
 // They are stored among the record's deadlines. Pure.
 
 import type { AnyEventObject } from 'xstate';
+import { sha256 } from '../../../messaging/system/digest.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
+import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
+import { taggedText } from '../../../schemas/custom/tagged-values.ts';
+import { orElse } from '../../../schemas/errors.ts';
 import { nextTimeOrMonthEnd } from '../../../schemas/workload/month-end.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
@@ -36,6 +40,16 @@ export function scheduledEvent(id: string, { lifecycle }: DurableDefinition): An
   return schedules.find(([name]) => id.startsWith(`${SCHEDULE}${name} (`))?.[1].event;
 }
 
+/** By the name of each schedule, a digest of its event. With it, a later release recognises a renamed schedule. */
+export function scheduleEvents({ lifecycle }: DurableDefinition): Record<string, string> | undefined {
+  if (!lifecycle?.schedules) return undefined;
+  const digests = Object.entries(lifecycle.schedules).map(([name, { event }]) => [
+    name,
+    sha256(orElse(undefined, () => taggedText(event)) ?? event.type).slice(0, 8),
+  ]);
+  return Object.fromEntries(digests);
+}
+
 interface Cause {
   readonly nowMs: number;
   /** A client or another actor caused the commit. */
@@ -43,13 +57,14 @@ interface Cause {
   readonly deletesSelf?: boolean;
   /** The deadlines were set by a clock that was ahead, and have been shifted to this one. */
   readonly wereShifted?: boolean;
+  readonly releases?: Releases;
 }
 
 /** The deadlines that a record should have. Those of the machine are kept. Throws for a bad duration or schedule. */
 export function withKernelTimers(
   record: ActorRecord,
   definition: DurableDefinition,
-  { nowMs, isActivity, deletesSelf, wereShifted }: Cause,
+  { nowMs, isActivity, deletesSelf, wereShifted, releases = { started: [] } }: Cause,
 ): Record<string, number> {
   const { object, actor } = record;
   const before = actor.deadlines;
@@ -83,5 +98,43 @@ export function withKernelTimers(
       after === undefined ? before[id] : nextTimeOrMonthEnd({ schedule, timeZone }, after, createdAt);
     if (at !== undefined) deadlines[id] = at;
   }
+  const dropped = Object.keys(before).filter((id) => id.startsWith(SCHEDULE) && !(id in deadlines));
+  if (!dropped.some((id) => before[id]! <= nowMs)) return deadlines;
+  const added = Object.keys(deadlines).filter((id) => id.startsWith(SCHEDULE) && !(id in before));
+  for (const [id, former] of continuedSchedules(dropped, added, definition, releases))
+    if (before[former]! <= nowMs) deadlines[id] = before[former]!;
   return deadlines;
+}
+
+/**
+ * By the ID of an added timer, the dropped one that it continues. That has the same name or, if the kind has lost its
+ * name, the same event or the same times. Closer matches are paired first.
+ */
+function continuedSchedules(
+  dropped: readonly string[],
+  added: readonly string[],
+  definition: DurableDefinition,
+  releases: Releases,
+): Map<string, string> {
+  const events = scheduleEvents(definition) ?? {};
+  const known = Object.assign(
+    {},
+    ...latestFirst(releases)
+      .map((one) => one.schedules)
+      .reverse(),
+    events,
+  );
+  const nameOf = (id: string) => id.slice(SCHEDULE.length, id.lastIndexOf(' ('));
+  const timesOf = (id: string) => id.slice(id.lastIndexOf(' ('));
+  const eventOf = (id: string) => known[nameOf(id)];
+  const unpaired = new Set(dropped);
+  const pairs = new Map<string, string>();
+  for (const keyOf of [nameOf, (id: string) => eventOf(id) + timesOf(id), eventOf, timesOf])
+    for (const former of unpaired) {
+      const id = added.find((one) => !pairs.has(one) && keyOf(one) === keyOf(former));
+      if (id) pairs.set(id, former);
+      // A schedule that is turned off keeps its name, and no other one continues it.
+      if (id || Object.hasOwn(events, nameOf(former))) unpaired.delete(former);
+    }
+  return pairs;
 }

@@ -7,6 +7,8 @@ import { type Charts, describes, nodesOf } from './charts.ts';
 /** These stand for the writes of the object, and for the functions that turn stream messages into events. */
 export const WRITES = 'troupe.writes';
 export const STREAMS = 'troupe.streams';
+/** The value in `others` of {@link handlersOf} for an event that has a reply. */
+export const REPLY = 'reply';
 
 export type Handlers = Readonly<Record<string, string>>;
 
@@ -20,10 +22,20 @@ export function handlersOf(charts: Charts, others: Readonly<Record<string, unkno
   };
   for (const node of charts.all.flatMap(({ machine }) => nodesOf(machine.root)))
     for (const type of node.transitions.keys()) if (!type.startsWith('xstate.')) add(node, type);
+  return Object.fromEntries([...found].map(([type, uses]) => [type, hashOf(uses)]));
+}
+
+function hashOf(uses: readonly unknown[]): string {
   const text = (_: string, value: unknown) =>
     typeof value === 'function' || typeof value === 'bigint' ? String(value) : value;
-  return Object.fromEntries(
-    [...found].map(([type, uses]) => [type, sha256(JSON.stringify(uses, text)).slice(0, 8)]),
+  return sha256(JSON.stringify(uses, text)).slice(0, 8);
+}
+
+/** The descriptors that have a transition, unlike those of queries. */
+export function transitionTypes(handlers: Handlers): string[] {
+  const query = hashOf([REPLY]);
+  return Object.keys(handlers).filter(
+    (type) => type !== WRITES && type !== STREAMS && handlers[type] !== query,
   );
 }
 

@@ -37,19 +37,21 @@ import {
   versionOf,
   withInputs,
 } from '../../runtime/index.ts';
-import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
+import { BATCH, type CheckHost, checkMethods } from './check-methods.ts';
+import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
 
-/** The check yields to the event loop after this many records. */
-const BATCH = 1_000;
-/** The maximum number of different problems in the error. */
-const MAX_PROBLEMS = 5;
-
-type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view' | 'bucket'>;
-
-/** Returns the CustomResourceDefinition to publish. Errors: `INVALID`, with the upgrades to write. */
-export async function checkRelease(given: ActorDefinition, host: CheckHost): Promise<KubeObject> {
+/**
+ * Returns the CustomResourceDefinition to publish. A replica that starts passes all its `kinds`, whose stored work is
+ * checked too. Errors: `INVALID`, with a remedy.
+ */
+export async function checkRelease(
+  given: ActorDefinition,
+  host: CheckHost,
+  kinds?: readonly ActorDefinition[],
+): Promise<KubeObject> {
   const definition = asDurable(given);
   const crd = definition.crd!;
   const id = { plural: definitionKind.plural, namespace: '', name: crd.metadata.name };
@@ -71,6 +73,7 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
         `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
       );
   }
+  if (kinds && stored?.metadata.annotations?.[HOSTED]) await checkMethods(definition, kinds, releases, host);
   if (last && !definition.stepper.charts.rules.isChosen) warnOfFormerBehaviour(definition.kind.kind, last);
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
@@ -111,12 +114,7 @@ async function storedProblems(
   own: CheckedRelease,
   isRollback: boolean,
 ): Promise<string[]> {
-  const found = new Map<string, { readonly key: string; count: number }>();
-  const add = (text: string, key: string) => {
-    const problem = found.get(text) ?? { key, count: 0 };
-    problem.count += 1;
-    if (found.size < MAX_PROBLEMS) found.set(text, problem);
-  };
+  const problems = new ProblemList();
   const version = newestVersion(definition);
   const command = `troupe actor rollback ${definition.crd!.metadata.name}`;
   let seen = 0;
@@ -126,7 +124,10 @@ async function storedProblems(
     if (++seen % BATCH === 0) await world.clock.sleep(0);
     if (versionOf(record) > version) {
       const fix = `while a replica of that release is running, run \`${command} --record-version ${version}\``;
-      add(`a release with more \`upgrades\` has stored record version ${versionOf(record)}; ${fix}`, key);
+      problems.add(
+        `a release with more \`upgrades\` has stored record version ${versionOf(record)}; ${fix}`,
+        key,
+      );
     } else if (isOutdated(record, definition)) {
       const whole = inputPagesOf(record).length > 0 ? await withInputs(bucket, key, record) : record;
       try {
@@ -135,13 +136,11 @@ async function storedProblems(
       } catch (error) {
         const state = isRollback && error instanceof UpgradeNeeded ? error.state : undefined;
         const fix = state === undefined ? '' : `; to roll back, run \`${command} --move ${state}=STATE\``;
-        add(`${messageOf(error)}${fix}`, key);
+        problems.add(`${messageOf(error)}${fix}`, key);
       }
     }
   }
-  return [...found].map(
-    ([text, { key, count }]) => `- ${text} (${count === 1 ? key : `${count} actors, such as ${key}`})`,
-  );
+  return problems.lines;
 }
 
 /** While the last release runs, an actor can still enter a state that this one cannot continue. */

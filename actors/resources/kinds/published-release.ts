@@ -16,7 +16,9 @@ import {
   invokesOf,
   nodesOf,
   outlineOf,
+  REPLY,
   STREAMS,
+  scheduleEvents,
   WRITES,
 } from '../../machines/index.ts';
 import { newestVersion } from '../../runtime/index.ts';
@@ -39,7 +41,7 @@ export function announcedRelease(
   let announced: ReturnType<Announced> | undefined;
   return () => {
     if (announced) return announced;
-    const queries = Object.fromEntries(Object.keys(replies ?? {}).map((type) => [type, 'reply']));
+    const queries = Object.fromEntries(Object.keys(replies ?? {}).map((type) => [type, REPLY]));
     const handlers = handlersOf(charts, { ...queries, [WRITES]: crd.spec, [STREAMS]: subscribes });
     announced = { id: sha256(JSON.stringify([digest(), handlers])).slice(0, 12), handlers };
     return announced;
@@ -65,6 +67,7 @@ export function publishedRelease(
   const [latest] = latestFirst({ started: former });
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
+  const schedules = scheduleEvents(definition);
   const derived = derivedAlike(definition, last?.version === version ? last : undefined);
   const shortKeys = hasLongKeys({ checked: last, started }, charts.rules) ? undefined : true;
   if (latest?.id === id)
@@ -72,7 +75,7 @@ export function publishedRelease(
       ...last!,
       derived,
       shortKeys,
-      releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline } : one))),
+      releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline, schedules } : one))),
     };
   // COMPAT(0.4.0): that release publishes only its invokes, and only until another one starts.
   const replaced = {
@@ -80,7 +83,7 @@ export function publishedRelease(
     outline: latest?.outline ?? (last?.invokes && [{ invokes: last.invokes }]),
   };
   const serial = Math.max(latest?.serial ?? 0, rollback?.serial ?? 0) + 1;
-  const own = { id, digest, version, handlers, serial, activeAt: nowMs, outline };
+  const own = { id, digest, version, handlers, serial, activeAt: nowMs, outline, schedules };
   const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, ...replaced } : one));
   if (!all.includes(own)) all.push(own);
   const kept = latestFirst({ started: all }).slice(0, MAX_RELEASES);

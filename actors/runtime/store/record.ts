@@ -275,6 +275,17 @@ export interface StoredOutbox {
   readonly log?: StoredLog;
   /** The callers of whom the machine knows that they follow the actor. It is here for the same reason as `log`. */
   readonly members?: readonly string[];
+  /** By the index of an entry of `upgrades`, what its `down` has dropped. It is here for the same reason as `log`. */
+  readonly kept?: Readonly<Record<number, readonly KeptValue[]>>;
+}
+
+/** A value of the context that only a newer record version has (machines/upgrades/kept-values.ts). */
+export interface KeptValue {
+  readonly path: readonly string[];
+  /** Absent for a field that was deleted. */
+  readonly value?: unknown;
+  /** A digest of the value that `up` gives the field, if it gives one. */
+  readonly replaces?: string;
 }
 
 export type NewMessage = EventMessage | Publication;

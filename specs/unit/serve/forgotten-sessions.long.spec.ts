@@ -32,12 +32,21 @@ async function startWallets(replicas: number) {
   return { clock, network, connect, first: processes[0]! };
 }
 
-test.each([
+async function election(_: Process, { faults, clock }: any) {
+  faults.onWrite = () => 'loseRequest';
+  faults.onRead = () => 'lose';
+  await clock.sleep(4_000);
+  faults.onWrite = undefined;
+  faults.onRead = undefined;
+}
+
+test.each<[string, number, typeof election]>([
+  ['an election', 2, election],
   ['a freeze of 3 s', 1, (process: Process) => process.freeze(3_000)],
   ['a freeze of 12 s', 1, (process: Process) => process.freeze(12_000)],
   ['a freeze beyond the lease', 2, (process: Process) => process.freeze(20_000)],
 ])('a new and an idle client apply each call once after %s', async (_, replicas, fault) => {
-  const { clock, connect, first } = await startWallets(replicas);
+  const { clock, network, connect, first } = await startWallets(replicas);
   const ids = range(12).map((at) => `w${at}`);
   let requests = 0;
   const callAll = (client: unknown) =>
@@ -47,7 +56,9 @@ test.each([
   await clock.until(callAll(connect('former')));
   await clock.advance(140_000);
   await clock.until(callAll(connect('recent')));
-  await clock.until(Promise.all([fault(first), callAll(idle), callAll(idle), callAll(connect('new'))]));
+  await clock.until(
+    Promise.all([fault(first, network), callAll(idle), callAll(idle), callAll(connect('new'))]),
+  );
   await clock.advance(10_000);
   const { items } = await clock.until(idle.resource(Wallet).list());
   expect(items.map(({ status }) => status.state.cents)).toEqual(ids.map(() => 6));

@@ -1,6 +1,8 @@
-// Deploys that change a function between two runs of one call.
-import { defineHandlers, defineKind } from 'troupe/actors';
+// Deploys that change a function between two runs of one call, or the methods, schedules and state of stored actors.
+import { defineHandlers, defineKind, upgradeState } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
+import { range } from '../../support/growth/application.ts';
+import { meteredService } from '../../support/growth/service.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const Book = defineHandlers({
@@ -84,14 +86,175 @@ describe.each(['crash', 'dead letter'])('after a %s', (cause) => {
   });
 });
 
-test('the dead letter of a timer says that its method is gone', async () => {
+test('a timer that is stored after the check becomes a dead letter, whose remedy works', async () => {
   const Payer = payer({ mutations: { pay: ({ timers }: any) => timers.set('t', '30s').old(), old() {} } });
   const { world, run, api, service, serve } = await startKinds(Payer);
+  const Next = payer({ mutations: { other() {} } });
+  const next = await serve('s2', [Next]);
   await run(Payer.of(api, 'a').pay());
   await run(service.stop());
-  await serve('s2', [payer({ mutations: { pay() {} } })]);
+  await run(next.stop());
+  const restarted = await serve('s3', [Next]);
   await world.clock.advance(120_000);
   expect((await run(api.list('deadletters'))).items).toMatchObject([
-    { spec: { message: expect.stringMatching(/"old" is not handled.*a deploy has removed the method$/) } },
+    {
+      spec: {
+        message: expect.stringMatching(
+          /"old" is not handled.*a deploy has removed the method; deploy .* retry$/,
+        ),
+      },
+    },
   ]);
+  await run(restarted.stop());
+  await serve('s4', [payer({ mutations: { old: ({ state }: any) => (state.hasRun = true) } })]);
+  await run(api.actor(Payer, 'a').retry());
+  expect(await run(api.actor(Payer, 'a').get())).toMatchObject({ status: { state: { hasRun: true } } });
+});
+
+describe('a release without a method', () => {
+  const count = ({ state }: any) => ++state.runs;
+  const hang = () => new Promise(() => {});
+  const seat = (handlers: object, queries = {}) =>
+    payer({
+      state: { runs: 0, text: 'x'.repeat(2_000) },
+      queries: { runs: ({ state }: any) => state.runs, ...queries },
+      mutations: { touch() {}, hold: ({ timers }: any) => timers.set('t', '90s').old() },
+      handlers: { busy() {}, ...handlers },
+    });
+  const Old = seat({ old: hang, busy: hang });
+  const Sender = defineHandlers({
+    kind: 'Sender',
+    state: {},
+    mutations: { tell: ({ send }: any, delay?: string) => send(Old, 'a', { delay }).old() },
+  });
+  const send = (api: any, type: string) => api.actor(Old, 'a').send({ type });
+
+  test.each(
+    Object.entries<(api: any) => Promise<unknown>>({
+      'a timer': (api) => send(api, 'hold'),
+      'a running call': (api) => send(api, 'old'),
+      'a waiting call': (api) => send(api, 'busy').then(() => send(api, 'old')),
+      'a delayed send': (api) => Sender.of(api, 'a').tell('90s'),
+      'an undelivered message': (api) =>
+        api
+          .actor(Old, 'a')
+          .pause()
+          .then(() => Sender.of(api, 'a').tell()),
+    }),
+  )('is refused for %s in a large kind, until a second name has taken it', async (sort, store) => {
+    const { client, clock, run, start, stop } = meteredService();
+    await run(start([Old, Sender]));
+    await run(Promise.all(['a', ...range(20)].map((id) => Old.of(client, String(id)).touch())));
+    await run(store(client));
+    const text = new RegExp(`method "old": ${sort} \\(\\S+\\.a\\)\\nKeep each name`);
+    const refusal = { code: 'INVALID', message: expect.stringMatching(text) };
+    await expect(run(start([seat({ renamed: count }), Sender]))).rejects.toMatchObject(refusal);
+    await run(stop());
+    await expect(run(start([seat({}, { old: () => 0 }), Sender]))).rejects.toMatchObject(refusal);
+    await run(start([seat({ renamed: count, old: count }), Sender]));
+    await run(client.actor(Old, 'a').resume());
+    await clock.advance(90_000);
+    await run(start([seat({ renamed: count }), Sender]));
+    expect(await run(Old.of(client, 'a').runs())).toBe(1);
+  });
+
+  test('is refused as a rollback, also in a cluster', async () => {
+    const { run, api, service, serve } = await startKinds(seat({}));
+    await serve('s2', [Old]);
+    await run(service.stop());
+    await run(send(api, 'hold'));
+    await expect(serve('s3', [seat({}), Sender])).rejects.toThrow('calls the method "old": a timer');
+  });
+});
+
+describe.each(['handlers', 'a machine'])('with %s', (sort) => {
+  /** Each function returns the fields to change. */
+  function kindOf(data: object, changes: Record<string, (data: any) => object>, options = {}): any {
+    const each = (wrap: (change: any) => unknown) =>
+      Object.fromEntries(Object.entries(changes).map(([name, change]) => [name, wrap(change)]));
+    const mutations = each(
+      (change) =>
+        ({ state }: any) =>
+          void Object.assign(state, change(state)),
+    );
+    if (sort === 'handlers') return payer({ state: data, mutations, ...options });
+    const on: any = each((change) => ({ actions: assign(({ context }) => change(context)) }));
+    return defineKind({ kind: 'Payer', machine: createMachine({ context: data, on }), ...options });
+  }
+
+  async function startWith(first: any) {
+    const service = meteredService();
+    const { clock, client, run, start } = service;
+    await run(start([first]));
+    const actor: any = client.actor(first, 'a');
+    const read = () => run<any>(actor.get()).then(({ status }) => status.state ?? status.context);
+    return { ...service, read, send: (type: string) => clock.until(actor.send({ type })) };
+  }
+
+  /** A yearly schedule, some minutes after this time. */
+  const cronAt = (ms: number, minutes: number) => {
+    const at = new Date(ms + minutes * 60_000);
+    return `${at.getUTCMinutes()} ${at.getUTCHours()} ${at.getUTCDate()} ${at.getUTCMonth() + 1} *`;
+  };
+
+  test.each([
+    ['its cron', 'bill', 90, 'bill', ['bill']],
+    ['its name', 'next', 2, 'bill', ['bill']],
+    ['its name and its cron', 'next', 90, 'bill', ['bill']],
+    ['its name and its event', 'next', 2, 'charge', ['charge']],
+    ['everything', 'next', 90, 'charge', []],
+  ])('a due run of a schedule that changes %s', async (_, name, minutes, type, runs) => {
+    const note = (what: string) => (data: any) => ({ runs: [...data.runs, what] });
+    const changes = { open: note('open'), bill: note('bill'), charge: note('charge') };
+    const now = meteredService().clock.now();
+    const at = (after: number, type: string) => ({ cron: cronAt(now, after), event: { type } });
+    const release = (schedules: object) => kindOf({ runs: [] }, changes, { schedules });
+    const { clock, run, start, stop, send, read } = await startWith(release({ bill: at(2, 'bill') }));
+    await send('open');
+    await run(stop());
+    await clock.advance(180_000);
+    await run(start([release({ added: at(60, 'open'), [name]: at(minutes, type) })]));
+    expect(await read()).toEqual({ runs: ['open', ...runs] });
+  });
+
+  const onContext = (change: any) => (record: any) => ({
+    ...record,
+    actor: { ...record.actor, context: change(record.actor.context) },
+  });
+  const First = kindOf({ cents: 0 }, { add: ({ cents }) => ({ cents: cents + 5 }) });
+  function second(given: object) {
+    const up = ({ cents }: any) => ({ total: cents, ...given });
+    const down = ({ total }: any) => ({ cents: total });
+    const upgrade =
+      sort === 'handlers' ? upgradeState({ up, down }) : { up: onContext(up), down: onContext(down) };
+    return kindOf(
+      { total: 0, tags: [] },
+      { tag: ({ tags }) => ({ tags: [...tags, 'gold'] }) },
+      { upgrades: [upgrade] },
+    );
+  }
+
+  test('a field that is added with an upgrade reaches an actor after a stop', async () => {
+    const { run, start, stop, send, read } = await startWith(First);
+    await send('add');
+    for (const _ of range(2)) {
+      await run(stop());
+      await run(start([second({})]));
+      await send('tag');
+    }
+    expect(await read()).toEqual({ total: 5, tags: ['gold', 'gold'] });
+  });
+
+  test.each([{}, { tags: [] }])(
+    'its value outlasts writes of the earlier release, if `up` adds %j',
+    async (given) => {
+      const { run, start, stop, send, read } = await startWith(First);
+      await send('add');
+      await run(start([second(given)]));
+      // Only one release has each event, so the actor moves between them.
+      for (const type of ['tag', 'add', 'tag', 'add']) await send(type);
+      await run(stop());
+      expect(await read()).toEqual({ total: 15, tags: ['gold', 'gold'] });
+    },
+  );
 });

@@ -1,0 +1,79 @@
+// Keeps the values of a context that an entry of `upgrades` cannot convert back, such as those of a field that its
+// release has added. Records are stored through `down` until no earlier release can be running. Pure.
+//
+// Invariant: `up(down(record))` has the context of `record`, provided that `up` is pure. If the earlier release changes
+// the data from which `up` derives a value, the derived value is the newer one, and replaces the kept one.
+
+import { sha256 } from '../../../messaging/system/digest.ts';
+import { orElse } from '../../../schemas/errors.ts';
+import { isPlainObject, sameJson, stableText } from '../../../schemas/json.ts';
+import type { ActorRecord, KeptValue, RecordUpgrade } from '../../runtime/index.ts';
+import { outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
+
+type Fields = Record<string, unknown>;
+
+/** Wraps the entry of a user's `upgrades` that has this index. */
+export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgrade {
+  const { up, down } = upgrade;
+  // COMPAT(0.4.0): its upgrades can lack `down`.
+  if (typeof down !== 'function') return upgrade;
+  return {
+    up(older) {
+      const kept = outboxOf(older)?.kept?.[index];
+      if (!kept) return up(older);
+      const newer = up(withKept(older, index, []));
+      return withFields(newer, { context: kept.reduce(withValue, newer.actor.context) });
+    },
+    down(newer) {
+      // The functions may modify their argument.
+      const context = copyOf(newer.actor.context);
+      const older = down(newer);
+      // The next load reports an `up` that throws.
+      const derived = orElse(context, () => up(copyOf(older)).actor.context);
+      return withKept(older, index, lostValues(context, derived, []));
+    },
+  };
+}
+
+function withKept(record: ActorRecord, index: number, values: readonly KeptValue[]): ActorRecord {
+  const outbox = outboxOf(record);
+  const { [index]: former, ...others } = outbox?.kept ?? {};
+  if (!former && values.length === 0) return record;
+  const kept = values.length > 0 ? { ...others, [index]: values } : others;
+  return withOutbox(record, {
+    sequence: 0,
+    ...outbox,
+    kept: Object.keys(kept).length > 0 ? kept : undefined,
+  });
+}
+
+function lostValues(value: unknown, derived: unknown, path: readonly string[]): KeptValue[] {
+  if (!isPlainObject(value) || !isPlainObject(derived))
+    return sameJson(value, derived) ? [] : [{ path, value, replaces: digestOf(derived) }];
+  return Object.keys({ ...value, ...derived }).flatMap((name) =>
+    lostValues(fieldOf(value, name), fieldOf(derived, name), [...path, name]),
+  );
+}
+
+function withValue(fields: Fields, kept: KeptValue): Fields {
+  const [name = '', ...path] = kept.path;
+  const derived = fieldOf(fields, name);
+  if (path.length > 0)
+    return isPlainObject(derived) ? { ...fields, [name]: withValue(derived, { ...kept, path }) } : fields;
+  if (digestOf(derived) !== kept.replaces) return fields;
+  const restored = { ...fields, [name]: kept.value };
+  if (kept.value === undefined) delete restored[name];
+  return restored;
+}
+
+function fieldOf(fields: Fields, name: string): unknown {
+  return Object.hasOwn(fields, name) ? fields[name] : undefined;
+}
+
+function digestOf(value: unknown): string | undefined {
+  return value === undefined ? undefined : sha256(stableText(value)).slice(0, 12);
+}
+
+function copyOf<T>(stored: T): T {
+  return JSON.parse(JSON.stringify(stored));
+}

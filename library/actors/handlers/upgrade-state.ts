@@ -1,0 +1,47 @@
+// `upgradeState`: an entry of `upgrades` that converts the state of a kind from `defineHandlers`.
+
+import { fromJson, toJson } from '../../../actors/machines/index.ts';
+import type { RecordUpgrade } from '../../../actors/runtime/index.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
+import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/options.ts';
+
+interface StateUpgrade<Former, Next> {
+  /** Gets the state of the earlier release, and returns that of this one. It must be pure. */
+  readonly up: (state: Former) => Next;
+  /** Converts the state back, while replicas of the earlier release can be running, and for a rollback. */
+  readonly down: (state: Next) => Former;
+}
+
+export const UPGRADE_STATE_OPTIONS = fields<StateUpgrade<object, object>>({
+  up: mandatory(ofType('function')),
+  down: mandatory(ofType('function')),
+});
+
+/**
+ * An upgrade for the state of a kind from `defineHandlers`. Both functions get a copy of the state as a handler does,
+ * with its dates, maps and sets. Errors: `INVALID`.
+ *
+ * @example
+ * const centsToTotal = upgradeState({
+ *   up: ({ cents, ...others }: { cents: number }) => ({ ...others, total: cents }),
+ *   down: ({ total, ...others }) => ({ ...others, cents: total }),
+ * });
+ */
+export function upgradeState<Former extends object, Next extends object>(
+  options: StateUpgrade<Former, Next>,
+): RecordUpgrade {
+  checkDefinition(UPGRADE_STATE_OPTIONS, options, 'upgradeState');
+  return { up: onState('up', options.up), down: onState('down', options.down) };
+}
+
+function onState<State>(name: string, convert: (state: State) => object): RecordUpgrade['up'] {
+  return ({ object, actor }) => {
+    if (!isPlainObject(actor.context.state))
+      throw new TypeError('upgradeState: the actor has no state; it needs a kind from defineHandlers');
+    const converted = convert(fromJson(actor.context.state, () => {}) as State);
+    if (!isPlainObject(converted) || converted instanceof Promise)
+      throw new TypeError(`upgradeState: ${name} must return the state as a plain object`);
+    const state = toJson(converted, 'state', () => {});
+    return { object, actor: { ...actor, context: { ...actor.context, state } } };
+  };
+}

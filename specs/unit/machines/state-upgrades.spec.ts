@@ -1,0 +1,65 @@
+// What the functions of a user's upgrade get, and what is kept of the values that they drop.
+import { upgradeState } from 'troupe/actors';
+import { keepingValues, toJson } from '../../../actors/machines/index.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+
+const asStored = (value: unknown) => JSON.parse(JSON.stringify(value));
+const recordOf = (state: object, actor = {}): any => ({
+  object: {},
+  actor: { ...actor, context: { state: toJson(state, 'state', () => {}), results: [] } },
+});
+
+test('upgradeState infers both types from `up`, and converts dates and sets', () => {
+  const { up, down } = upgradeState({
+    up: ({ at }: { at: Date }) => ({ times: new Set([at.getTime()]) }),
+    down: ({ times }) => ({ at: new Date(Math.max(...times)) }),
+  });
+  const older = recordOf({ at: new Date(5) });
+  expect(up(older)).toEqual(recordOf({ times: new Set([5]) }));
+  expect(down(up(older))).toEqual(older);
+  // @ts-expect-error `down` must return the former state.
+  upgradeState({ up: ({ a }: { a: number }) => ({ b: a }), down: ({ b }) => ({ c: b }) });
+});
+
+test('upgradeState names a function that is missing, or returns no state', () => {
+  expect(() => upgradeState({ up: () => ({}) } as never)).toThrow(/upgradeState.*down/);
+  for (const up of [() => {}, async () => ({})])
+    expect(() => upgradeState({ up, down: up } as never).up(recordOf({}))).toThrow(
+      'up must return the state',
+    );
+});
+
+test('any state outlasts a round trip through two upgrades that lose data', () => {
+  const random = seededRandom('kept');
+  const anyValue = (depth: number): unknown =>
+    depth > 0 && random.below(2)
+      ? stateOf(depth - 1)
+      : [0, null, 'a', [1], new Date(3), new Set([2])][random.below(6)];
+  const stateOf = (depth: number): object =>
+    Object.fromEntries(
+      ['a', 'b', 'constructor'].filter(() => random.below(3)).map((name) => [name, anyValue(depth)]),
+    );
+  const replacing = (fields: object) => (state: object) => ({ ...state, ...fields });
+  for (let round = 0; round < 200; round += 1) {
+    const [first, second] = [0, 1].map((index) =>
+      keepingValues(upgradeState({ up: replacing(stateOf(2)), down: replacing(stateOf(2)) }), index),
+    );
+    const record = recordOf(stateOf(2));
+    const { actor } = second!.up(first!.up(asStored(first!.down(second!.down(record)))));
+    expect(asStored(actor.context)).toEqual(asStored(record.actor.context));
+    expect(actor.outgoing?.kept).toBeUndefined();
+  }
+});
+
+test('a change by the earlier release replaces only the value that derives from it', () => {
+  const upgrade = upgradeState({
+    up: ({ euros }: { euros: number }) => ({ price: { cents: euros * 100 } }),
+    down: ({ price }) => ({ euros: Math.round(price.cents / 100) }),
+  });
+  const { up, down } = keepingValues(upgrade, 0);
+  const older = down(recordOf({ price: { cents: 150, note: 'sale' } }));
+  expect(older.actor.context.state).toEqual({ euros: 2 });
+  expect(up(recordOf({ euros: 7 }, older.actor)).actor.context.state).toEqual({
+    price: { cents: 700, note: 'sale' },
+  });
+});
