@@ -114,8 +114,8 @@ export class ActorRef<
     event: Event & { readonly type: Type },
     options?: AskOptions<State>,
   ): Promise<ClientReply<Replies, Type, Own>> {
-    const isCall = this.#kind.functions?.get(event?.type) === 'handler';
-    return waitForActor(() => this.#ask(event, options), isCall ? this.id.plural : undefined);
+    const isQuery = this.#kind.functions?.get(event?.type) === 'query';
+    return waitForActor(() => this.#ask(event, options), isQuery ? undefined : this.id.plural);
   }
 
   async #ask<Type extends string>(

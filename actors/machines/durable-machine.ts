@@ -62,7 +62,7 @@ import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
 import { canAllWait } from './lifecycle/upgrade-shape.ts';
 import { LogWriter } from './log/log-writer.ts';
 import { readOwnLog } from './log/read-own-log.ts';
-import { isFromHolder, PROBE } from './outbox/call-cycles.ts';
+import { blockedKindsIn, PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
@@ -280,7 +280,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type === PROBE) {
-      if (isFromHolder(effect.params)) this.invocations?.onAwaitedByHolder();
+      this.invocations?.onAwaitedBy(blockedKindsIn(effect.params));
       return void this.outbox?.openCycles().receive(effect.params);
     }
     if (effect.type === RESUME_EFFECTS) {
@@ -389,7 +389,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     this.outbox = new Outbox(this.actor, this.host, {
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
-      holdsPermit: () => this.invocations?.holdsPermit === true,
+      blockedKinds: () => this.invocations?.blockedKinds ?? [],
       isConfirmed: async (id) => (await this.callers?.openConfirmations().isConfirmed(id)) === true,
       onUnconfirmed: ({ event, failure }) => {
         const call = {

@@ -1,10 +1,10 @@
-// Lets a running handler or promise know when it waits for another actor, so that other work can have its permit.
+// Lets a running handler or promise know when it waits for another actor, so that a deadlock can be found.
 // A client has no argument for its caller, so the async context carries it. Only kinds with `concurrency` set one.
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 export interface Waiter {
-  /** Settles like `result`, once the work may continue. `handlerOf` is the receiver's plural, if a handler may run. */
-  wait<T>(result: Promise<T>, handlerOf: string | undefined): Promise<T>;
+  /** Settles like `result`, once the work may continue. `plural` is the receiver's kind, except for a query. */
+  wait<T>(result: Promise<T>, plural: string | undefined): Promise<T>;
   /** The user's function has returned, and only Troupe's own work is left. */
   finish(): void;
 }
@@ -24,8 +24,8 @@ export function currentWaiter(): Waiter | undefined {
 /** Starts a request to an actor. A request that `start` makes in turn is part of the same wait. */
 export function waitForActor<T>(
   start: () => Promise<T>,
-  handlerOf?: string,
+  plural?: string,
   waiter = current.getStore(),
 ): Promise<T> {
-  return waiter ? waiter.wait(current.run(undefined, start), handlerOf) : start();
+  return waiter ? waiter.wait(current.run(undefined, start), plural) : start();
 }

@@ -7,8 +7,8 @@ import { isInline, isRetryMachine } from '../xstate/invoke-identity.ts';
 export interface InvocationOptions {
   /**
    * The maximum number of invocations that run in one replica: in `total`, and of the logic with a name in
-   * `setup({ actors })`. A number is the total. Further ones wait. One that awaits another actor passes its
-   * permit on if that actor may need it, and with `releaseWhileWaiting` after a second in any case. Default: no limit.
+   * `setup({ actors })`. A number is the total. Further ones wait. One that awaits another actor keeps its
+   * permit, except in a deadlock, or after a second with `releaseWhileWaiting`. Default: no limit.
    */
   readonly concurrency?:
     | number

@@ -120,13 +120,13 @@ export class Invocations implements StepRuntime {
     return this.runs.size > 0;
   }
 
-  get holdsPermit(): boolean {
-    return [...this.runs.values()].some(({ permit }) => permit?.isHeld);
+  get blockedKinds(): string[] {
+    return [...this.runs.values()].flatMap(({ permit }) => permit?.blockedKinds ?? []);
   }
 
-  /** Work that holds a permit waits for this actor. */
-  onAwaitedByHolder(): void {
-    for (const { permit } of this.runs.values()) permit?.onAwaitedByHolder();
+  /** Work that holds a permit of these kinds waits for this actor. */
+  onAwaitedBy(kinds: readonly string[]): void {
+    for (const { permit } of this.runs.values()) permit?.onAwaitedBy(kinds);
   }
 
   get runStates(): RunState[] {

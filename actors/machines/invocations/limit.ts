@@ -1,17 +1,12 @@
-// One option of `concurrency` in one replica: who counts towards it, and who is admitted next.
+// One option of `concurrency` in one replica: a semaphore that breaks its own deadlocks.
 //
-// A holder of a permit either runs, or lends the permit while it awaits another actor. This must be below `size`:
-//
-//   to continue with an answer            the holders that run
-//   to start what an actor may await      those, and the lenders with the same name, so a name never exceeds `size`
-//   to start anything else                all holders
-//
-// Work that waits to continue may have something that all running work needs, such as a connection of a pool. So if
-// that queue stands still, its first entry runs above the limit.
+// Waits form a cycle if they lead from a holder back to work of its kind, which needs a permit too. That is a deadlock
+// once every holder awaits an actor, and one of them then gives up its permit. A holder can also wait for what Troupe
+// does not see, such as a connection that a waiting invocation keeps. So a queue that stands still counts as well.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 
-/** How long the queue stands still until one more runs. It is four times as long for each that is above the limit. */
+/** How long the queue may stand still. It is four times as long for each holder above the limit. */
 const STALL_MS = 10_000;
 
 export interface Claim {
@@ -19,8 +14,8 @@ export interface Claim {
   readonly key: string;
   /** The name of the handler or logic. */
   readonly name: string;
-  /** True if another actor may be waiting for its result. */
-  readonly isAwaited: boolean;
+  /** True for a handler that another actor has called. */
+  readonly isCalled: boolean;
 }
 
 export interface LimitHost {
@@ -40,15 +35,16 @@ export class Limit {
   /** The name of the logic, unless this is the total. */
   readonly logic: string | undefined;
   readonly holders = new Set<Claim>();
-  /** From when the holder of any permit is known to await work in its lines, until they are empty. */
-  mayBeDeadlocked = false;
+  /** The other kinds whose holders await queued work, and so wait for these holders. It is cleared with the queue. */
+  readonly blockedKinds = new Set<string>();
   private readonly host: LimitHost;
-  private readonly running = new Set<Claim>();
-  /** By name, the number of holders that do not run. */
-  private readonly lenders = new Map<string, number>();
-  /** The work that has its answer. It goes first. */
+  /** The holders that await an actor, each with the function that gives up its permit. */
+  private readonly waiting = new Map<Claim, () => void>();
+  /** The holders that await work of their kind, and the queued work that such a holder awaits. */
+  private readonly inCycle = new Set<Claim>();
+  /** The work that has given up its permit, and has its answer. It goes first. */
   private readonly continuing = new Map<Claim, Queued>();
-  /** The work that has not started. The claims of one line are admitted under the same condition. */
+  /** The work that has not started, by `isCalled` and name. */
   private readonly lines = new Map<string, Map<Claim, Queued>>();
   private arrivals = 0;
   private stall: Timer | undefined;
@@ -59,114 +55,104 @@ export class Limit {
     this.logic = logic;
   }
 
-  /** Returns true if it runs now. Otherwise `onAdmitted` follows, unless it lends or leaves first. */
+  /** Returns true if it holds a permit now. Otherwise `onAdmitted` follows, unless it leaves first. */
   enter(claim: Claim, hasStarted: boolean, onAdmitted: () => void): boolean {
-    // Whatever could run has been admitted, so this overtakes nothing that waits for the same room.
-    if (hasStarted ? this.running.size < this.size : this.mayStart(claim)) {
-      this.run(claim);
-      return true;
-    }
-    const queued = { claim, arrival: this.arrivals++, onAdmitted };
-    if (hasStarted) {
-      this.continuing.set(claim, queued);
-      if (this.continuing.size === 1) this.watchForStall();
-    } else {
-      const line = this.lines.get(lineOf(claim)) ?? new Map();
-      this.lines.set(lineOf(claim), line.set(claim, queued));
-    }
+    if (this.holders.size < this.size) this.holders.add(claim);
+    if (this.holders.has(claim)) return true;
+    const line = hasStarted ? this.continuing : (this.lines.get(lineOf(claim)) ?? new Map());
+    if (!hasStarted) this.lines.set(lineOf(claim), line);
+    line.set(claim, { claim, arrival: this.arrivals++, onAdmitted });
+    this.breakDeadlock();
     return false;
   }
 
-  /** The claim stops running, and stays a holder if it is one. */
-  lend(claim: Claim): void {
-    this.dequeue(claim);
-    if (this.running.delete(claim)) this.countLender(claim, 1);
-    this.admitAll();
-  }
-
-  /** Work that holds a permit, of any limit, waits for work that needs this one. */
-  onAwaitedByHolder(): void {
-    if (this.lines.size > 0) this.mayBeDeadlocked = true;
-  }
-
-  /** Ends the hold of a lender. Work with its name is likely to wait too, so other work goes first. */
-  giveUp(claim: Claim): void {
-    if (this.running.has(claim) || !this.holders.delete(claim)) return;
-    this.countLender(claim, -1);
-    const other = this.nextToStart(claim.name);
-    if (other) this.admit(other);
-    this.admitAll();
-  }
-
   leave(claim: Claim): void {
+    // A holder that leaves during its wait makes room for what it may be waiting for.
+    const waiter = this.waiting.has(claim) ? claim : undefined;
+    this.holders.delete(claim);
     this.dequeue(claim);
-    if (this.holders.delete(claim) && !this.running.delete(claim)) this.countLender(claim, -1);
-    this.admitAll();
+    const next = this.holders.size < this.size && this.next(waiter);
+    if (next) this.admit(next);
+    this.onRunning(claim);
   }
 
-  private mayStart({ name, isAwaited }: Claim): boolean {
-    return (isAwaited ? this.running.size + (this.lenders.get(name) ?? 0) : this.holders.size) < this.size;
+  onWaiting(claim: Claim, giveUp: () => void): void {
+    if (this.holders.has(claim)) this.waiting.set(claim, giveUp);
+    this.breakDeadlock();
   }
 
-  private admitAll(): void {
-    while (this.running.size < this.size) {
-      const [next = this.nextToStart()] = this.continuing.values();
-      if (!next) return;
-      this.admit(next);
+  onCycle(claim: Claim): void {
+    this.inCycle.add(claim);
+    this.breakDeadlock();
+  }
+
+  onRunning(claim: Claim): void {
+    this.waiting.delete(claim);
+    this.inCycle.delete(claim);
+    this.breakDeadlock();
+  }
+
+  private breakDeadlock(): void {
+    const isQueued = this.lines.size + this.continuing.size > 0;
+    const hasCycle = isQueued && this.inCycle.size > 0 && this.waiting.size > 0;
+    if (!isQueued) this.blockedKinds.clear();
+    if (hasCycle && this.waiting.size === this.holders.size) this.freePermit();
+    else if (!hasCycle && this.continuing.size === 0) this.endStall();
+    else {
+      const excess = Math.max(0, this.holders.size - this.size);
+      this.stall ??= this.host.clock.after(STALL_MS * 4 ** excess, () => this.onStalled());
     }
   }
 
+  private freePermit(): void {
+    const all = [...this.waiting];
+    const [, giveUp] = all.find(([claim]) => this.inCycle.has(claim)) ?? all[0]!;
+    giveUp();
+  }
+
+  private onStalled(): void {
+    this.endStall();
+    const [first] = this.continuing.values();
+    if (!first) return void this.freePermit();
+    this.host.onExceeded(first.claim);
+    this.admit(first);
+    this.breakDeadlock();
+  }
+
+  private endStall(): void {
+    this.stall?.cancel();
+    this.stall = undefined;
+  }
+
+  /** In order of arrival, except that work which can end a cycle goes before work that would only join it. */
+  private next(waiter: Claim | undefined): Queued | undefined {
+    for (const queued of this.continuing.values()) return queued;
+    for (const claim of this.inCycle) {
+      const awaited = this.lines.get(lineOf(claim))?.get(claim);
+      if (awaited) return awaited;
+    }
+    const heads = Array.from(this.lines.values(), (line) => line.values().next().value!);
+    heads.sort((left, right) => left.arrival - right.arrival);
+    const called = this.inCycle.size > 0 ? heads.filter(({ claim }) => claim.isCalled) : [];
+    const preferred = called.length > 0 ? called : heads;
+    return preferred.find(({ claim }) => claim.name !== waiter?.name) ?? preferred[0];
+  }
+
   private admit({ claim, onAdmitted }: Queued): void {
-    this.run(claim);
+    this.holders.add(claim);
     this.dequeue(claim);
+    this.endStall();
     // A chain of invocations that end at once must not deepen the stack.
     void Promise.resolve().then(onAdmitted);
   }
 
-  /** The first to have arrived of those that may start. */
-  private nextToStart(exceptName?: string): Queued | undefined {
-    let next: Queued | undefined;
-    for (const line of this.lines.values()) {
-      const first = line.values().next().value!;
-      if (first.claim.name === exceptName || !this.mayStart(first.claim)) continue;
-      if (!next || first.arrival < next.arrival) next = first;
-    }
-    return next;
-  }
-
-  private run(claim: Claim): void {
-    if (this.holders.has(claim) && !this.running.has(claim)) this.countLender(claim, -1);
-    this.holders.add(claim);
-    this.running.add(claim);
-  }
-
   private dequeue(claim: Claim): void {
-    const wasFirst = this.continuing.keys().next().value === claim;
     this.continuing.delete(claim);
-    if (wasFirst) this.watchForStall();
     const line = this.lines.get(lineOf(claim));
     if (line?.delete(claim) && line.size === 0) this.lines.delete(lineOf(claim));
-    if (this.lines.size === 0) this.mayBeDeadlocked = false;
-  }
-
-  /** Call it whenever another claim has become the first to continue. */
-  private watchForStall(): void {
-    this.stall?.cancel();
-    const [first] = this.continuing.values();
-    const excess = Math.max(0, this.running.size - this.size);
-    this.stall =
-      first &&
-      this.host.clock.after(STALL_MS * 4 ** excess, () => {
-        this.host.onExceeded(first.claim);
-        this.admit(first);
-      });
-  }
-
-  private countLender({ name }: Claim, change: number): void {
-    this.lenders.set(name, (this.lenders.get(name) ?? 0) + change);
   }
 }
 
-function lineOf({ name, isAwaited }: Claim): string {
-  return `${isAwaited} ${name}`;
+function lineOf({ name, isCalled }: Claim): string {
+  return `${isCalled} ${name}`;
 }

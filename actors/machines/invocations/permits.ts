@@ -1,13 +1,7 @@
 // Limits the number of a kind's invocations that run in this process. The others wait, in order of arrival.
 //
-// An invocation that awaits another actor may hold the permit that this actor needs in order to answer. It may also do
-// other work meanwhile, which the limit must bound, and which cannot be told from waiting. So it takes these steps:
-//
-// 1. It keeps its permit, but lends it to work that an actor may be waiting for (limit.ts).
-// 2. If it awaits a handler of its own kind, which is known to need a permit, it gives the permit up at once. Otherwise
-//    it does so after `KEEP_MS`, but only if a probe of call-cycles.ts has shown that a holder awaits the queued work,
-//    or with `releaseWhileWaiting`. A call that is merely slow keeps its permit, since the limit may exist to bound it.
-// 3. The last answer that it awaits is passed on once it may run again.
+// An invocation holds its permit until it ends. While it awaits another actor, it gives the permit up only in a
+// deadlock (limit.ts), or with `releaseWhileWaiting`. Its last answer is then passed on once it has a permit.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import type { Waiter } from '../../../messaging/system/waiter.ts';
@@ -16,8 +10,9 @@ import type { EndSignal } from './ending.ts';
 import { type Claim, Limit, type LimitHost } from './limit.ts';
 import { WatchedPromise } from './watched-promise.ts';
 
-/** How long an invocation that awaits another actor keeps its permit at least. */
+/** A request that is answered within this time has probably not waited for a permit. */
 const KEEP_MS = 1_000;
+const MAX_KINDS = 64;
 
 export class Permits {
   private readonly total: readonly Limit[];
@@ -36,8 +31,9 @@ export class Permits {
 }
 
 export interface PermitOwner extends Claim {
-  /** The plural of its kind, if it is a handler. */
-  readonly handlerOf: string | undefined;
+  /** Of its kind. */
+  readonly plural: string;
+  readonly isHandler: boolean;
   readonly releaseWhileWaiting: boolean;
   readonly clock: Pick<Clock, 'after'>;
   /** Aborted when the invocation has a result or is stopped. */
@@ -58,7 +54,9 @@ export class Permit implements Waiter {
   private turn = 0;
   /** The number of requests that it awaits. */
   private awaited = 0;
-  /** Gives up the permit. */
+  /** Those of them that go to its own kind. */
+  private awaitedOfKind = 0;
+  /** Fires when the wait has lasted `KEEP_MS`. */
   private keeping: Timer | undefined;
   /** Passes on the answer that waits for the permit. */
   private resume: (() => void) | undefined;
@@ -75,13 +73,23 @@ export class Permit implements Waiter {
     return this.awaited > 0;
   }
 
-  get isHeld(): boolean {
-    return this.limits.some(({ holders }) => holders.has(this.owner));
+  /** The kinds with a permit that is not returned while this invocation waits. */
+  get blockedKinds(): string[] {
+    return this.held.flatMap(({ blockedKinds }) => [this.owner.plural, ...blockedKinds]);
   }
 
-  /** Tells every limit, because the holders of a logic's limit may be waiting for the total. */
-  onAwaitedByHolder(): void {
-    if (this.queuedAt) for (const limit of this.limits) limit.onAwaitedByHolder();
+  private get held(): Limit[] {
+    return this.limits.filter(({ holders }) => holders.has(this.owner));
+  }
+
+  /** Holders of these kinds await it. Every limit is told, since those of a logic may be waiting for the total. */
+  onAwaitedBy(kinds: readonly string[]): void {
+    if (!this.queuedAt) return;
+    for (const limit of this.limits)
+      for (const kind of kinds) {
+        if (kind === this.owner.plural) limit.onCycle(this.owner);
+        else if (limit.blockedKinds.size < MAX_KINDS) limit.blockedKinds.add(kind);
+      }
   }
 
   /** Calls `onTaken` when every limit has room, which may be at once. */
@@ -91,20 +99,25 @@ export class Permit implements Waiter {
       if (this.turn !== turn) return;
       const limit = this.limits[index];
       this.queuedAt = limit;
-      if (!limit) onTaken();
-      else if (limit.enter(this.owner, hasStarted, () => takeFrom(index + 1))) takeFrom(index + 1);
+      if (!limit) {
+        for (const taken of this.limits) taken.onRunning(this.owner);
+        onTaken();
+      } else if (limit.enter(this.owner, hasStarted, () => takeFrom(index + 1))) takeFrom(index + 1);
     };
     takeFrom(0);
   }
 
-  release(): void {
-    this.stopKeeping();
-    for (const limit of this.limits) limit.leave(this.owner);
-    this.abandonTake();
+  /** It also leaves the limits after `first`, because they must be taken in order. */
+  release(first = this.limits[0]!): void {
+    for (const limit of this.limits.slice(this.limits.indexOf(first))) limit.leave(this.owner);
+    this.turn += 1;
+    this.queuedAt = undefined;
+    this.resume?.();
   }
 
   finish(): void {
     this.isFinished = true;
+    this.keeping?.cancel();
     this.release();
   }
 
@@ -114,56 +127,48 @@ export class Permit implements Waiter {
   }
 
   /** Work that has started a request and goes on without awaiting it still runs. */
-  wait<T>(result: Promise<T>, handlerOf: string | undefined): Promise<T> {
+  wait<T>(result: Promise<T>, plural: string | undefined): Promise<T> {
+    const isOfKind = plural === this.owner.plural;
     let state: 'started' | 'awaited' | 'settled' = 'started';
     const outcome = result.finally(() => {
       const wasAwaited = state === 'awaited';
       state = 'settled';
-      return wasAwaited ? this.onAnswer() : undefined;
+      return wasAwaited ? this.onAnswer(isOfKind) : undefined;
     });
     return WatchedPromise.of(outcome, () => {
       if (state !== 'started') return;
       state = 'awaited';
       this.awaited += 1;
-      if (handlerOf !== undefined && handlerOf === this.owner.handlerOf) this.release();
-      else if (this.awaited === 1) this.startWait(this.limits);
+      if (isOfKind) this.awaitedOfKind += 1;
+      if (this.awaited === 1 || (isOfKind && this.awaitedOfKind === 1)) this.startWait(this.limits);
     });
   }
 
   private startWait(limits: readonly Limit[]): void {
-    if (this.isFinished || limits.length === 0) return;
-    for (const limit of limits) limit.lend(this.owner);
-    this.abandonTake();
-    this.stopKeeping();
-    this.keep(limits);
-  }
-
-  private keep(limits: readonly Limit[]): void {
     const { owner } = this;
-    this.keeping = owner.clock.after(KEEP_MS, () => {
-      for (const limit of limits) if (owner.releaseWhileWaiting || limit.mayBeDeadlocked) limit.giveUp(owner);
-      if (limits.some(({ holders }) => holders.has(owner))) this.keep(limits);
-    });
-  }
-
-  private stopKeeping(): void {
+    if (this.isFinished || limits.length === 0) return;
+    if (this.queuedAt) this.release(this.queuedAt);
+    const checkCycle = () => {
+      for (const limit of limits)
+        if (this.awaitedOfKind > 0 && limit.holders.has(owner)) limit.onCycle(owner);
+    };
+    // Every handler needs a permit, but a machine can answer without one.
+    if (owner.isHandler) checkCycle();
+    for (const limit of limits) limit.onWaiting(owner, () => this.release(limit));
     this.keeping?.cancel();
-    this.keeping = undefined;
+    this.keeping = owner.clock.after(
+      KEEP_MS,
+      owner.releaseWhileWaiting ? () => this.release(limits[0]) : checkCycle,
+    );
   }
 
-  private abandonTake(): void {
-    this.turn += 1;
-    this.queuedAt = undefined;
-    this.resume?.();
-  }
-
-  private onAnswer(): Promise<void> | undefined {
+  private onAnswer(isOfKind: boolean): Promise<void> | undefined {
     this.awaited -= 1;
+    if (isOfKind) this.awaitedOfKind -= 1;
     if (this.awaited > 0 || this.isFinished) return undefined;
-    this.take(() => {
-      this.stopKeeping();
-      this.resume?.();
-    }, true);
+    this.keeping?.cancel();
+    for (const limit of this.limits) limit.onRunning(this.owner);
+    this.take(() => this.resume?.(), true);
     if (!this.queuedAt) return undefined;
     this.owner.onQueued();
     return new Promise((resolve) => {

@@ -211,11 +211,11 @@ export class Starts {
     let leftMs = 0;
     return new Permit(limits, {
       key: actor.key,
-      handlerOf: call ? actor.id.plural : undefined,
+      plural: actor.id.plural,
+      isHandler: call !== undefined,
       releaseWhileWaiting: invocations.releaseWhileWaiting,
       name: call?.type ?? logic,
-      // A machine does not store who waits for its work.
-      isAwaited: !call || call.request?.isFromOutbox === true,
+      isCalled: call?.request?.isFromOutbox === true,
       clock: host.world.clock,
       ended,
       onQueued: () => {

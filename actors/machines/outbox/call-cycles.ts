@@ -28,14 +28,16 @@ export interface Probe {
   readonly id: string;
   /** Each actor that it has passed, with the number of the call that it followed from there. */
   readonly path: readonly (readonly [key: string, sequence: number])[];
-  /** One of them holds a permit of `concurrency`, which the receiver may need. */
+  /** The plurals of the kinds with a permit of `concurrency` that is not returned until the receiver answers. */
+  readonly blockedKinds?: readonly string[];
+  // COMPAT(0.6.0): it sends and reads only whether there is such a kind.
   readonly holdsPermit?: true;
 }
 
 export interface CyclePorts {
   /** The oldest call to each receiver that running work waits for. */
   waiting(): readonly Waiting[];
-  holdsPermit(): boolean;
+  blockedKinds(): readonly string[];
   probe(to: string, probe: Probe): void;
   refuseIfBusy(call: Waiting, reason: string): void;
 }
@@ -95,10 +97,12 @@ export class CallCycles {
     });
   }
 
-  private pass({ id, path, ...before }: Probe): void {
-    const holdsPermit = before.holdsPermit === true || this.ports.holdsPermit() || undefined;
+  private pass(probe: Probe): void {
+    const { id, path } = probe;
+    const blockedKinds = [...new Set([...blockedKindsIn(probe), ...this.ports.blockedKinds()])];
+    const permits = blockedKinds.length > 0 && { blockedKinds, holdsPermit: true as const };
     for (const { to, sequence } of this.ports.waiting())
-      this.ports.probe(to, { id, path: [...path, [this.actor.key, sequence]], holdsPermit });
+      this.ports.probe(to, { id, path: [...path, [this.actor.key, sequence]], ...permits });
   }
 
   private onReturned({ path }: Probe): void {
@@ -124,8 +128,11 @@ function isProbe(value: unknown): value is Probe {
   );
 }
 
-export function isFromHolder(probe: unknown): boolean {
-  return isProbe(probe) && probe.holdsPermit === true;
+export function blockedKindsIn(probe: unknown): string[] {
+  if (!isProbe(probe) || !probe.holdsPermit) return [];
+  const { path, blockedKinds } = probe;
+  const kinds = Array.isArray(blockedKinds) ? blockedKinds : path.map(([key]) => key.split('.')[0]);
+  return kinds.slice(0, MAX_PATH).map(String);
 }
 
 export function describeActor(key: string): string {

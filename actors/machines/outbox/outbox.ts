@@ -51,7 +51,7 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 /** What the outbox needs of its actor's machine. */
 export interface OutboxHooks {
   onBlocked(sequence: number, text: string): void;
-  holdsPermit(): boolean;
+  blockedKinds(): readonly string[];
   /** Resolves to true if the caller of a failed call has got its error. */
   isConfirmed(failureId: string): Promise<boolean>;
   /** Such a call has become a dead letter instead. */
@@ -146,7 +146,7 @@ export class Outbox {
   }
 
   call(uid: string, call: NewCall): Promise<unknown> {
-    if (!call.made && this.hooks.holdsPermit()) this.openCycles().announcePermit();
+    if (!call.made && this.hooks.blockedKinds().length > 0) this.openCycles().announcePermit();
     // The step that starts an `askActor` has normally stored its call.
     const head = uid === this.uid ? this.heads.get(call.message.to) : undefined;
     const queued = head && callOf(head);
@@ -156,7 +156,7 @@ export class Outbox {
   openCycles(): CallCycles {
     this.cycles ??= new CallCycles(this.actor, this.host, {
       waiting: () => this.waitingCalls(),
-      holdsPermit: () => this.hooks.holdsPermit(),
+      blockedKinds: () => this.hooks.blockedKinds(),
       probe: (to, probe) => this.transport.probe(to, probe),
       refuseIfBusy: (call, reason) => {
         const lane = this.lanes.get(call.to);

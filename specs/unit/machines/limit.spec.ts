@@ -16,26 +16,27 @@ test.each(CELLS)('seed %i, releaseWhileWaiting: %s', async (seed, releaseWhileWa
   const peaks = { all: 0, own: 0 };
   const run = async (work: { name: string }) => {
     running.add(work);
-    peaks.all = Math.max(peaks.all, running.size);
+    peaks.all = Math.max(peaks.all, running.size, all!.holders.size);
     peaks.own = Math.max(peaks.own, [...running].filter(({ name }) => name === 'a').length);
     await clock.sleep(random.below(300));
     running.delete(work);
   };
   const invoke = async (name: string, callers: Permit[] = []): Promise<void> => {
     const ended = new AbortController();
-    const isAwaited = random.below(2) === 0;
+    const isCalled = random.below(2) === 0;
     const owner = {
       key: name,
-      handlerOf: 'kind',
+      plural: 'kind',
+      isHandler: seed % 2 === 0,
       releaseWhileWaiting,
       name,
-      isAwaited,
+      isCalled,
       clock,
       ended: ended.signal,
     };
     const permit = new Permit(permits.limitsOf(name), { ...owner, onQueued() {}, onContinued() {} });
     const probe = () => {
-      if (callers.some(({ isHeld }) => isHeld)) permit.onAwaitedByHolder();
+      permit.onAwaitedBy(callers.flatMap(({ blockedKinds }) => blockedKinds));
       if (callers.length > 0 && !ended.signal.aborted) clock.after(1_000, probe);
     };
     clock.after(200, probe);
@@ -76,7 +77,7 @@ test('while no running work ends, work that has its answer exceeds the limit eve
   const limit = new Limit({ clock, onExceeded: () => seconds.push((clock.now() - startedAt) / 1_000) }, 1);
   const admitted: string[] = [];
   for (const key of ['runs', 'new', 'a', 'b', 'c', 'd'])
-    limit.enter({ key, name: 'work', isAwaited: false }, key !== 'new', () => admitted.push(key));
+    limit.enter({ key, name: 'work', isCalled: false }, key !== 'new', () => admitted.push(key));
   await clock.advance(600_000);
   expect([admitted, seconds]).toEqual([
     ['a', 'b', 'c'],

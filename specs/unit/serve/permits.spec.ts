@@ -106,7 +106,7 @@ const HIDDEN_WAYS: typeof WAYS = {
 };
 
 test.each(Object.keys(HIDDEN_WAYS))(
-  'a handler that awaits %s gives up its permit after a second',
+  'a handler that awaits %s gives up its permit when a probe finds the deadlock',
   async (way) => {
     const it = await started();
     it.scripts.pay = (scope) => HIDDEN_WAYS[way]!(it, scope).then(() => it.outside(10));
@@ -175,11 +175,24 @@ describe('the peak of outside work is that of 0.5.0, which was `concurrency`', (
     expect(it.use.peak).toBe(2);
   });
 
-  test('beside quick calls, for a caller that holds a permit', async () => {
+  test.each(['a call', 'a slow call'])('beside %s, for a caller that holds a permit', async (way) => {
     const it = await started({ concurrency: 2 });
-    it.scripts.both = (scope) => Promise.all([BESIDE['a call']!(it, scope), it.outside(2_000)]);
+    it.scripts.both = (scope) => Promise.all([BESIDE[way]!(it, scope), it.outside(2_000)]);
     it.scripts.spread = ({ call }) => Promise.all(ids.map((id) => call(it.Left, id).run(['both'])));
     await it.run(it.Right.of(it.api, 'all').run(['spread']));
+    expect(it.use.peak).toBe(2);
+  });
+
+  test('in the several logics of a machine that each await another kind', async () => {
+    const step = (onDone: string) => ({
+      invoke: { src: fromPromise(() => it.Free.of(it.api, `f${calls++}`).run(['credit'])), onDone },
+    });
+    let calls = 0;
+    const states = { idle: { on: { go: 'read' } }, read: step('write'), write: step('done'), done: {} };
+    const machine = createMachine({ initial: 'idle', states } as any);
+    const Job: any = defineKind({ kind: 'Job', machine, concurrency: 2 });
+    const it: Started = await started({}, Job);
+    await it.run(Promise.all(ids.map((id) => it.api.actor(Job, id).ask({ type: 'go' }, { until: 'done' }))));
     expect(it.use.peak).toBe(2);
   });
 
