@@ -14,12 +14,15 @@ export interface StoredWork {
   readonly isAwaited?: boolean;
 }
 
+const ON_REFUSED = 'the `onRefused` of a send';
+
 /** The record can be of any user's kind. `plural` is that of the kind with the methods. */
 export function* storedWorkFor(plural: string, key: string, record: ActorRecord): Iterable<StoredWork> {
   const { machine, deadlines, deferred = [] } = record.actor;
   const isOwn = idOfKey(key).plural === plural;
   for (const message of outboxOf(record)?.messages ?? []) {
     if (!('to' in message) || message.failure) continue;
+    if (isOwn && message.onRefused) yield { method: message.onRefused, sort: ON_REFUSED };
     if (idOfKey(message.to).plural === plural)
       yield { method: message.event.type, sort: 'an undelivered message', isAwaited: !!message.wants };
   }
@@ -28,11 +31,16 @@ export function* storedWorkFor(plural: string, key: string, record: ActorRecord)
     if (!(deadline in deadlines)) continue;
     const method = timerEventType(machine, deadline);
     if (isOwn && to === ROOT) yield { method, sort: 'a timer' };
-    if (typeof to === 'object' && (to.address as Partial<Target>).kind?.plural === plural)
-      yield { method, sort: 'a delayed send' };
+    const target = typeof to === 'object' ? (to.address as Partial<Target>) : {};
+    if (target.kind?.plural === plural) yield { method, sort: 'a delayed send' };
+    if (isOwn && target.onRefused) yield { method: target.onRefused, sort: ON_REFUSED };
+  }
+  const running = runningCallOf(record);
+  for (const call of [running, ...deferred]) {
+    const named = call?.notes?.onRefused;
+    if (named && idOfKey(named.sender).plural === plural) yield { method: named.method, sort: ON_REFUSED };
   }
   if (!isOwn) return;
   for (const { event } of deferred) yield { method: event.type, sort: 'a waiting call' };
-  const running = runningCallOf(record);
   if (running) yield { method: running.type, sort: 'a running call' };
 }

@@ -158,6 +158,21 @@ describe('a release without a method', () => {
     expect(await run(Old.of(client, 'a').runs())).toBe(1);
   });
 
+  test('is refused for the `onRefused` of a send that is delayed, undelivered, running or waiting', async () => {
+    const tell = ({ send }: any, { to, delay }: any) => send(Old, to, { delay, onRefused: 'undo' }).busy();
+    const sender = (more: object) => payer({ kind: 'Sender', mutations: { tell, ...more } });
+    const First = sender({ undo() {} });
+    const { client, run, start } = meteredService();
+    await run(start([Old, First]));
+    await run(Promise.all([send(client, 'busy'), Old.of(client, 'paused').touch()]));
+    await run(client.actor(Old, 'paused').pause());
+    for (const input of [{ to: 'later', delay: '1h' }, { to: 'paused' }, { to: 'idle' }, { to: 'a' }])
+      await run(First.of(client, input.to).tell(input));
+    await expect(run(start([Old, sender({})]))).rejects.toThrow(
+      '"undo": the `onRefused` of a send (4 actors',
+    );
+  });
+
   test('is refused as a rollback, also in a cluster', async () => {
     const { run, api, service, serve } = await startKinds(seat({}));
     await serve('s2', [Old]);
