@@ -94,7 +94,7 @@ export class ActorSet<Event, State extends string = string> {
     return this.run('edit', options, taggedJson(edit));
   }
 
-  /** An actor whose state does not handle the event counts as `unchanged`. */
+  /** An actor whose state does not handle the event counts as `unchanged`, and a call that throws as `failed`. */
   async send(event: Event, options?: BulkOptions): Promise<BulkProgress> {
     return this.run('send', options, taggedJson(event));
   }

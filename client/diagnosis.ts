@@ -47,7 +47,9 @@ export async function diagnoseActor(client: Source, kind: Kind, object: KubeObje
   const id = { plural: kind.plural, namespace, name };
   const [inspection, letter] = await Promise.all([
     inspect(client, id),
-    firstDeadLetter(client, kind, { namespace, name }).catch(unless('FORBIDDEN', 'UNSUPPORTED')),
+    firstDeadLetter(client, kind, { namespace, name }, object.metadata.uid).catch(
+      unless('FORBIDDEN', 'UNSUPPORTED'),
+    ),
   ]);
   const problems = problemsOf(object, inspection, client.clock.now());
   if (letter) {

@@ -1,6 +1,6 @@
 // Finds the failed work of users' kinds, and groups it by kind and cause. It holds one page at a time.
 import type { FailedWork, FailureList, ObjectName } from '../messaging/failure-list.ts';
-import { type ActorId, hashOf } from '../messaging/identity.ts';
+import { type ActorId, hashOf, keyOf } from '../messaging/identity.ts';
 import type { ActorInspection } from '../messaging/inspection.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
 import { CAUSE_ID, type FailureCause, isFailedWork, unservedFailure } from '../schemas/custom/failures.ts';
@@ -117,7 +117,11 @@ export async function firstDeadLetter(
   client: Pick<Client, 'raw'>,
   kind: Kind,
   { namespace, name }: ObjectName,
+  uid?: string,
 ): Promise<DeadLetter | undefined> {
+  const key = keyOf({ plural: kind.plural, namespace, name });
+  const hasEnded = ({ spec }: DeadLetter) =>
+    uid && spec?.sender === key && (spec.receiver?.uid ?? uid) !== uid;
   const escaped = name.replace(/[\\,=]/g, '\\$&');
   const fieldSelector = `spec.receiver.kind=${qualifiedKindName(kind)},spec.receiver.name=${escaped}`;
   const search = (within?: string) =>
@@ -125,7 +129,8 @@ export async function firstDeadLetter(
       client,
       collectionOf(deadLetterKind, within),
       fieldSelector,
-      (letter) => isFailedWork(letter) && (letter.spec?.receiver?.namespace ?? '') === namespace,
+      (letter) =>
+        isFailedWork(letter) && !hasEnded(letter) && (letter.spec?.receiver?.namespace ?? '') === namespace,
     );
   return search().catch((error) => (hasCode(error, 'FORBIDDEN') ? search(namespace) : Promise.reject(error)));
 }

@@ -22,6 +22,8 @@ export const HEADER = {
   recheck: 'Troupe-Recheck',
   /** Between hosts: the flow and priority level of a limited user's request, as URL-encoded JSON. */
   flow: 'Troupe-Flow',
+  /** Between hosts: what an actor must match when a bulk operation's request is applied, as JSON. */
+  condition: 'Troupe-Condition',
   /** The revision of the sender's record. A receiver rejects a lower one than it has already seen. */
   fence: 'Troupe-Fence',
   /** Between hosts and nodes: incremented each time another computer takes over the node's name. */

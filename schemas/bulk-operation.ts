@@ -77,6 +77,7 @@ const bulkOperationStatus = struct(
     actors: meta(int64, 'The number of selected actors.'),
     messages: meta(int64, 'For `retry`: the number of selected dead letters.'),
     succeeded: meta(int64, 'The number of actors to which the verb was applied.'),
+    unconfirmed: meta(int64, 'How many of those accepted a call whose end the operation did not see.'),
     unchanged: meta(int64, 'The number of actors that had nothing to do, or did not handle the event.'),
     skipped: meta(int64, 'The number of actors that were gone, or no longer matched, when their turn came.'),
     failed: meta(int64, 'The number of actors for which the verb failed.'),
@@ -103,6 +104,8 @@ export interface BulkCounts {
   /** For `retry`: the number of selected dead letters. */
   readonly messages: number;
   readonly succeeded: number;
+  /** Those of `succeeded` that accepted a call whose end the operation did not see. Absent if there are none. */
+  readonly unconfirmed?: number;
   /** Those that had nothing to do, or did not handle the event. */
   readonly unchanged: number;
   /** Those that were gone, or no longer matched, when their turn came. */

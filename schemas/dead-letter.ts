@@ -13,7 +13,13 @@ const receiver = struct(
     kind: meta(text, 'The name of its CustomResourceDefinition.'),
     name: meta(text, 'The name of its object.'),
   },
-  { namespace: meta(text, 'Its namespace.') },
+  {
+    namespace: meta(text, 'Its namespace.'),
+    uid: meta(
+      text,
+      'The UID of the actor that gave up on the message. If it is also the sender, no other actor gets it.',
+    ),
+  },
 );
 
 const streamMessage = struct(
@@ -106,6 +112,12 @@ export function isRetried({ spec }: DeadLetter): boolean {
   const mayBeAnswered =
     spec?.origin === 'client' && spec.code === 'STEP_FAILED' && spec.release === undefined;
   return spec?.code !== 'FORBIDDEN' && spec?.final === undefined && !mayBeAnswered && !spec?.partOf;
+}
+
+// COMPAT(0.6.0): it stores neither the sender of a failed call nor the UID of its receiver.
+/** True if it can be from its receiver's own timer or schedule, or from another actor. */
+export function hasUnknownSender({ origin, release, sender, receiver }: DeadLetterSpec): boolean {
+  return origin === 'actor' && release !== undefined && (sender ?? receiver?.uid) === undefined;
 }
 
 /** The names of the dead letters that hold the event of this one, in order. */

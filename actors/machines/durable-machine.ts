@@ -56,6 +56,7 @@ import { StuckTracker } from './failures/stuck.ts';
 import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
 import { stepsOfCalls } from './handlers/call-steps.ts';
 import { Callers, mayEndCall } from './handlers/callers.ts';
+import { withEdits } from './handlers/edited-state.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
@@ -67,7 +68,7 @@ import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { largeInputsOf, sharedFormOf } from './record/repeated-values.ts';
-import { IDLE, runningCallOf } from './record/stored-call.ts';
+import { IDLE, type Returned, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { hasFailed, needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { membersOf } from './record/stored-members.ts';
@@ -77,7 +78,7 @@ import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
 import { liveWaits } from './waits/live-waits.ts';
 import { ATTEMPT } from './xstate/invoke-identity.ts';
-import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
+import { LOCAL, REPORT, type ReportEvent, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 import { atStepTime } from './xstate/step-time.ts';
 
@@ -480,8 +481,27 @@ class HandlersActor extends DurableActor {
 
   override enrich(message: ActorMessage): Promise<ActorMessage> | undefined {
     if (mayEndCall(message)) this.callers.suspend();
-    if (message.origin.type === 'report') this.deferrals?.asks.offerFirst(true);
-    return super.enrich(message);
+    if (message.origin.type !== 'report') return super.enrich(message);
+    this.deferrals?.asks.offerFirst(true);
+    const merged = this.afterEdits(message);
+    return merged && Promise.resolve(merged);
+  }
+
+  /** The message to decide on in place of a handler's result, if the state has been edited since its start. */
+  private afterEdits(message: ActorMessage): ActorMessage | undefined {
+    const report = (message.event as ReportEvent)[REPORT];
+    if (report?.type !== 'done') return undefined;
+    const started = this.invocations?.startOf(report.from);
+    const { current } = this.actor;
+    if (!started || !current || started.revision === current.revision) return undefined;
+    // The step fails until the upgrade succeeds, and the result is then offered again.
+    if (isOutdated(current.record, this.definition)) return undefined;
+    const value = withEdits(report.value as Returned, started.record, current.record);
+    if (value === report.value) return undefined;
+    if (value) return { ...message, event: { ...message.event, [REPORT]: { ...report, value } } };
+    this.invocations!.repeat(report.from, true);
+    // A report without the object's UID is ignored.
+    return { ...message, origin: { type: 'report', uid: undefined } };
   }
 
   override perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {

@@ -42,6 +42,7 @@ import { type ActorDefinition, admissionOf } from './definition/definition.ts';
 import type { SharedRule } from './definition/observation.ts';
 import { presentRecord, withResourceVersion } from './definition/stored-objects.ts';
 import { ActorControl, CONTROL_EVENTS } from './operations/actor-control.ts';
+import { checkInTurn } from './operations/condition.ts';
 import { followsLog } from './operations/log-followers.ts';
 import { Reconciler } from './reconcile/reconciler.ts';
 import type { ResourceHost } from './registry/registry.ts';
@@ -152,6 +153,7 @@ class ResourceActor implements Decider {
     const { current } = actor;
     const controlled = this.control?.decide(message);
     if (controlled) return controlled;
+    if (message.options?.condition !== undefined) checkInTurn(this.definition.kind, message, current);
     if (message.event.mustStore && asksToUpgrade(message)) return decideRewrite(message, actor);
     if (verbOf(message.event)) {
       inner.checkRelease?.(message);

@@ -1,5 +1,7 @@
 // `troupe actor pause`, `resume`, `edit` and `delete`. They also work while no replica of the service runs.
 import type { ActorEdit } from '../../messaging/actor-operations.ts';
+import { HEADER } from '../../messaging/envelope.ts';
+import { taggedJson } from '../../schemas/custom/tagged-values.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -69,10 +71,11 @@ export const edit: CommandDefinition<EditFlags> = {
     const change = { state, context, revision: revision && Number(revision) } as ActorEdit;
     if (hasSelection('edit', flags, ['dryRun', 'output']))
       return runOnSelection(session, { verb: 'edit', args, body: change }, flags);
-    const { actor, label } = await actorTarget(session, 'edit', args);
-    const result = await actor.edit(change, { dryRun });
-    if (format) session.io.stdout.write(documentText(result, format));
-    else session.print(`${label} edited`);
+    const { id, label } = await actorTarget(session, 'edit', args);
+    const { raw } = await session.client();
+    const { value, headers } = await raw.ask('edit', id, { body: taggedJson(change), options: { dryRun } });
+    if (format) session.io.stdout.write(documentText(value, format));
+    else session.print(`${label} ${headers[HEADER.result] === 'unchanged' ? 'unchanged' : 'edited'}`);
     return 0;
   },
 };

@@ -63,11 +63,20 @@ export async function reported(
 }
 
 function summaryOf(verb: BulkVerb, result: BulkProgress, dryRun = false): string {
-  const { actors, messages, succeeded, unchanged, skipped, failed } = result;
+  const { actors, messages, succeeded, unchanged, skipped, failed, unconfirmed = 0 } = result;
   const selected = counted(actors, 'actor') + (verb === 'retry' ? `, ${counted(messages, 'message')}` : '');
   if (dryRun || actors === 0) return selected;
-  const others = Object.entries({ unchanged, skipped, failed, 'not reached': actors - doneCount(result) });
-  const parts = [[PAST_TENSE[verb], succeeded] as const, ...others.filter(([, count]) => count > 0)];
+  const others = Object.entries({
+    'accepted it without a result yet': unconfirmed,
+    unchanged,
+    skipped,
+    failed,
+    'not reached': actors - doneCount(result),
+  });
+  const parts = [
+    [PAST_TENSE[verb], succeeded - unconfirmed] as const,
+    ...others.filter(([, count]) => count > 0),
+  ];
   return `${selected}: ${parts.map(([word, count]) => `${numberText(count)} ${word}`).join(', ')}`;
 }
 

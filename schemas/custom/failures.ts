@@ -79,13 +79,13 @@ export function isFailedWork({ spec }: DeadLetter): boolean {
   return spec?.final !== 'Answered' && !spec?.handled && !spec?.partOf;
 }
 
-export function failureOfDeadLetter(letter: DeadLetter): FailureDetails {
+export function failureOfDeadLetter(letter: DeadLetter, isSkipped = !isRetried(letter)): FailureDetails {
   const { metadata, spec } = letter;
   const { code = '', final, type: name, message = '', stack, release, receiver, event } = spec ?? {};
   const reason = final === 'Refused' ? final : code;
   const values = [...(receiver ? [idOf({ metadata: receiver })] : []), ...valuesOf(event)];
   const since = metadata.creationTimestamp ?? '';
-  const needsReview = (isFailedWork(letter) && !isRetried(letter)) || undefined;
+  const needsReview = (isFailedWork(letter) && isSkipped) || undefined;
   return identified(
     { sort: 'deadLetter', reason, name, message, stack, release, since, needsReview },
     values,

@@ -5,7 +5,7 @@ import { bulkOperationKind } from '../../../schemas/bulk-operation.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { defineKind } from '../../resources/index.ts';
 import { bulkAdmission } from './admission.ts';
-import { bulkMachine } from './machine.ts';
+import { bulkMachine, withUnconfirmed } from './machine.ts';
 import { selections } from './selections.ts';
 import { step } from './step.ts';
 
@@ -39,6 +39,12 @@ export const BulkOperation = defineKind({
   status({ context: { progress, end } }) {
     const phase = end?.phase ?? (progress.selectedAt === undefined ? 'Selecting' : 'Running');
     const message = end?.phase === 'Cancelled' ? undefined : progress.message;
-    return { phase, ...progress.counts, message, completionTime: end && timestamp(end.at) };
+    const followed = end ? progress.batch.filter(({ acceptedAt }) => acceptedAt !== undefined).length : 0;
+    return {
+      phase,
+      ...withUnconfirmed(progress.counts, followed),
+      message,
+      completionTime: end && timestamp(end.at),
+    };
   },
 });

@@ -1,7 +1,9 @@
 // State machine of a BulkOperation. It stores the progress that each step reports.
+
 import { assign, enqueueActions, setup } from 'xstate';
 import type { RepairResult } from '../../../messaging/actor-operations.ts';
 import { type BulkCounts, type BulkOperation, NO_COUNTS } from '../../../schemas/bulk-operation.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
 import { effect } from '../../machines/index.ts';
 import { kernelEffects, machineTypes } from '../../resources/index.ts';
 
@@ -22,9 +24,21 @@ export interface Target extends Selected {
   readonly since: number;
   /** The attempts that have had no outcome. */
   readonly attempts?: number;
+  /** Its request waits behind the calls of the actor. */
+  readonly isHeld?: true;
+  /** The time at which the actor accepted a call that has not ended yet. */
+  readonly acceptedAt?: number;
   /** For a `retry` that takes several requests: the number of this one, and the sum of the earlier replies. */
   readonly part?: { readonly number: number } & Omit<RepairResult, 'apiVersion' | 'kind'>;
 }
+
+export type Outcome =
+  | { readonly type: 'succeeded' | 'unconfirmed' | 'unchanged' | 'skipped' }
+  | { readonly type: 'failed'; readonly error: TroupeError }
+  /** The request has no outcome yet. */
+  | { readonly type: 'open'; readonly error: TroupeError }
+  /** The target needs another request. */
+  | { readonly type: 'continued'; readonly target: Target };
 
 export interface Progress {
   readonly steps: number;
@@ -56,6 +70,12 @@ type BulkEvent =
   | { readonly type: 'step.due' }
   | { readonly type: 'bulk.cancelled' }
   | { readonly type: 'bulk.stepped'; readonly progress: Progress };
+
+/** Counts calls that their actors have accepted, and that the operation no longer follows. */
+export function withUnconfirmed(counts: BulkCounts, calls: number): BulkCounts {
+  if (calls === 0) return counts;
+  return { ...counts, succeeded: counts.succeeded + calls, unconfirmed: (counts.unconfirmed ?? 0) + calls };
+}
 
 const START: Progress = { steps: 0, nextAt: 0, counts: NO_COUNTS, cursor: '', messagesTaken: 0, batch: [] };
 

@@ -10,6 +10,7 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import { failureOfActor } from '../../../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind, isRetried } from '../../../schemas/dead-letter.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { receiverOf } from '../../resources/index.ts';
 import { recordIn } from '../../runtime/index.ts';
 import type { Selected } from './machine.ts';
 import type { Plan } from './plan.ts';
@@ -180,6 +181,7 @@ async function addLetters(
       const entry = await source.bucket.get(own);
       const letter = (entry && recordIn(entry)?.object) as DeadLetter | undefined;
       if (!letter || !isRetried(letter)) return;
+      if ((await receiverOf(source.bucket, letter)).type === 'unknown') return;
       if (!actor)
         position = LETTER_POSITION + String(letter.spec!.order ?? entry!.revision).padStart(16, '0');
     }

@@ -8,16 +8,18 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { type BulkCounts, type BulkOperation, doneCount } from '../../../schemas/bulk-operation.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
-import type { EffectScope } from '../../machines/index.ts';
-import { applyTo, isLetter, type Outcome } from './apply.ts';
-import type { Progress, Selected, Target } from './machine.ts';
-import { authorizeOperation, checkReleases, type Plan, planOf } from './plan.ts';
+import { type EffectScope, isDeferral } from '../../machines/index.ts';
+import { applyTo, isLetter } from './apply.ts';
+import { type Outcome, type Progress, type Selected, type Target, withUnconfirmed } from './machine.ts';
+import { authorizeOperation, checkConditionsApply, checkReleases, type Plan, planOf } from './plan.ts';
 import type { Window } from './select.ts';
 import { selections } from './selections.ts';
 
 /** So few requests are in flight that other callers keep their share of a host, whatever the rate. */
 const CONCURRENCY = 8;
 const MAX_BATCH = 250;
+/** The accepted calls that a batch follows besides its other targets. */
+const MAX_FOLLOWED = 500;
 /** A batch has the targets of this time, at the operation's rate. */
 const BATCH_MS = 500;
 /** The pause after a request that had no outcome. */
@@ -45,6 +47,7 @@ export async function step({ progress }: { progress: Progress }, scope: EffectSc
     // During a rollback the operation waits.
     isAbortable = false;
     checkReleases(held.host, plan);
+    checkConditionsApply(held.host, plan);
     next = await withBatchApplied(held, plan, next, startedAt);
     next = await withNextBatch(held, plan, next);
   } catch (thrown) {
@@ -69,36 +72,50 @@ async function withBatchApplied(
   const { batch, selectedAt = 0 } = progress;
   const outcomes = new Map<Target, Outcome>();
   const apply = async (target: Target) => outcomes.set(target, await applyTo(host, plan, target, selectedAt));
-  await inParallel(
-    batch.filter((target) => !isLetter(target)),
-    CONCURRENCY,
-    apply,
-  );
+  const others = batch.filter((target) => !isLetter(target) && !target.isHeld);
+  // A request that waits for its turn loses its place unless it is repeated soon, and it costs the host little.
+  await Promise.all([
+    inParallel(others, CONCURRENCY, apply),
+    ...batch.filter(({ isHeld }) => isHeld).map(apply),
+  ]);
   // A later publication must not overtake one that may still be sent.
   for (const letter of batch.filter(isLetter)) if ((await apply(letter)).get(letter)!.type === 'open') break;
   let { counts } = progress;
   let blocker: TroupeError | undefined;
   const open: Target[] = [];
+  let followed = 0;
   for (const target of batch) {
     const outcome = outcomes.get(target) ?? { type: 'continued', target };
     const attempts = (target.attempts ?? 0) + 1;
-    if (outcome.type === 'continued') open.push(outcome.target);
+    const isExcess = outcome.type === 'continued' && isFollowed(outcome.target) && ++followed > MAX_FOLLOWED;
+    if (outcome.type === 'unconfirmed' || isExcess) counts = withUnconfirmed(counts, 1);
+    else if (outcome.type === 'continued') open.push({ ...outcome.target, isHeld: undefined });
     else if (outcome.type !== 'open' && outcome.type !== 'failed')
       counts = { ...counts, [outcome.type]: counts[outcome.type] + 1 };
     else if (outcome.type === 'failed' || attempts > MAX_ATTEMPTS)
       counts = withFailure(counts, target, outcome.error);
     else {
       // Without a replica every actor would fail, so these attempts do not count.
-      open.push(outcome.error.code === 'NO_HOST' ? target : { ...target, attempts });
+      if (outcome.error.code === 'NO_HOST') open.push(target);
+      else open.push(isDeferral(outcome.error) ? { ...target, isHeld: true } : { ...target, attempts });
       blocker ??= outcome.error;
     }
   }
   const pauseMs = blocker?.code === 'NO_HOST' ? WAIT_MS : blocker ? RETRY_MS : 0;
   const nextAt = Math.max(
-    startedAt + Math.ceil((batch.length * 1_000) / plan.spec.rate!),
+    startedAt + (unsentIn(batch) === 0 && followed > 0 ? BATCH_MS : 0),
+    startedAt + Math.ceil((unsentIn(batch) * 1_000) / plan.spec.rate!),
     host.world.clock.now() + pauseMs,
   );
   return { ...progress, counts, batch: open, nextAt, message: blocker && textOf(blocker) };
+}
+
+function isFollowed({ acceptedAt }: Target): boolean {
+  return acceptedAt !== undefined;
+}
+
+function unsentIn(batch: readonly Target[]): number {
+  return batch.filter((target) => !isFollowed(target)).length;
 }
 
 function withFailure(counts: BulkCounts, { key }: Target, error: TroupeError): BulkCounts {
@@ -127,7 +144,7 @@ async function withNextBatch(held: Selections, plan: Plan, progress: Progress): 
   const { targets, end } = window;
   const left = targets.slice(indexAfter(window, cursor));
   const size = Math.min(Math.ceil((rate! * BATCH_MS) / 1_000), MAX_BATCH);
-  const taken = dryRun ? left : left.slice(0, Math.max(0, size - batch.length));
+  const taken = dryRun ? left : left.slice(0, Math.max(0, size - unsentIn(batch)));
   const isUsedUp = taken.length === left.length;
   const since = await bucket.lastRevision();
   const added = dryRun ? [] : taken.map((one) => targetOf(one, since));

@@ -1,6 +1,6 @@
 // Applies the limits to the dead letters that can be the only copy of accepted work. One is deleted only if it is
 // older than the retention of its kind, and a limit is exceeded. One host checks that, hourly while they exceed it.
-// While there are parts of large dead letters, it also deletes those whose dead letter is gone.
+// It also deletes the parts whose dead letter is gone, and what an actor that is gone had sent to itself.
 
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Timer } from '../../../messaging/ports.ts';
@@ -15,6 +15,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
   deadLetterExpiries,
+  receiverOf,
   type SourceHost,
   type SourceWatch,
   type VerbHost,
@@ -40,6 +41,8 @@ interface KeptLetter {
   readonly expiresAt: number;
   /** The key of the dead letter whose event it holds. */
   readonly partOf: string | undefined;
+  /** Unless it is a part. */
+  readonly object: DeadLetter | undefined;
 }
 
 class Expiry {
@@ -83,7 +86,7 @@ class Expiry {
     if (isOver || this.isWanted) this.request(isOver ? CHECK_MS : FIRST_CHECK_MS);
   }
 
-  /** Resolves to whether a limit is still exceeded, or a part may lose its dead letter. */
+  /** Resolves to whether a limit is still exceeded, or a dead letter may lose its whole or its actor. */
   private async sweep(): Promise<boolean> {
     const { clock, trace } = this.host.world;
     const kinds = new Map<string, Amount & { expiresAt: number }>();
@@ -101,8 +104,15 @@ class Expiry {
       used !== undefined && (used.count > limit.count || used.bytes > limit.bytes);
     const isOver = (kind: string) => exceeds(kinds.get(kind), PER_KIND) || exceeds(total, PER_CLUSTER);
     const parts = new Map<string, KeptLetter[]>();
+    let mayEnd = false;
     for await (const letter of this.letters()) {
-      const { partOf } = letter;
+      const { partOf, object } = letter;
+      const receiver = object && (await receiverOf(this.host.bucket, object));
+      mayEnd ||= receiver?.type === 'only';
+      if (receiver?.type === 'ended') {
+        await this.delete(letter);
+        continue;
+      }
       if (partOf && (await this.deleteIfOrphan(letter, partOf))) continue;
       if (partOf) parts.set(partOf, [...(parts.get(partOf) ?? []), letter]);
       count(letter, 1);
@@ -129,7 +139,7 @@ class Expiry {
     }
     const left = over.filter(([kind]) => isOver(kind));
     deadLetterExpiries.set(this.host.view, new Map(left.map(([kind, { expiresAt }]) => [kind, expiresAt])));
-    return left.length > 0 || parts.size > 0;
+    return left.length > 0 || parts.size > 0 || mayEnd;
   }
 
   private async deleteIfOrphan(part: KeptLetter, whole: string): Promise<boolean> {
@@ -156,7 +166,15 @@ class Expiry {
       const expiresAt = (Date.parse(creationTimestamp) || 0) + this.retentionMs(kind);
       const name = letter.spec?.partOf;
       const partOf = name && keyOf({ ...idOfKey(entry.key), name });
-      yield { key: entry.key, uid, kind, bytes: entry.sizeBytes, expiresAt, partOf };
+      yield {
+        key: entry.key,
+        uid,
+        kind,
+        bytes: entry.sizeBytes,
+        expiresAt,
+        partOf,
+        object: partOf ? undefined : letter,
+      };
     }
   }
 

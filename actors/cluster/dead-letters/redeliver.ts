@@ -11,31 +11,50 @@ import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { actorNameErrors } from '../../../schemas/custom/actor-name.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { type DeadLetter, type DeadLetterSpec, partNames } from '../../../schemas/dead-letter.ts';
+import {
+  type DeadLetter,
+  type DeadLetterSpec,
+  hasUnknownSender,
+  partNames,
+} from '../../../schemas/dead-letter.ts';
 import { fromStatus, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
-import { type Rerouted, type RerouteRequest, republish, unpackEvent } from '../../machines/index.ts';
 import {
+  type Rerouted,
+  type RerouteRequest,
+  republish,
+  UNKNOWN_SENDER,
+  unpackEvent,
+} from '../../machines/index.ts';
+import {
+  type Condition,
   checkDepth,
   checkHosted,
+  conditionOf,
+  conditionText,
   finalizeRefusal,
+  isUnmet,
   type KindVerb,
+  receiverOf,
   unknownKind,
   type VerbHost,
 } from '../../resources/index.ts';
 import { type CallNotes, DELETE, recordIn } from '../../runtime/index.ts';
 import { FROM_POD, republishInPod } from '../hosting/pod-streams.ts';
 
+/** The ID of each redelivered message starts with this. */
+export const REDELIVERY_ID = 'redeliver-';
+
 const MAX_MESSAGE_LENGTH = 512;
 /** The parts of a dead letter are stored after it, normally within this time. */
 const PARTS_WITHIN_MS = 60_000;
 const SUCCESS = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success' } as const;
 
-export const redeliver: KindVerb = async (id, body, host, { options: _none, ...sender }) => {
+export const redeliver: KindVerb = async (id, body, host, { options, ...sender }) => {
   if (Object.keys(body ?? {}).length > 0) throw new TroupeError('BAD_REQUEST', 'redeliver takes no body');
   const entry = await host.bucket.get(keyOf(id), { confirmed: true });
   const letter = (entry && recordIn(entry)?.object) as DeadLetter | undefined;
@@ -45,7 +64,14 @@ export const redeliver: KindVerb = async (id, body, host, { options: _none, ...s
     await finalizeRefusal(host.router, id, DELETE, how, notFound(id));
     return SUCCESS;
   }
-  await sendAgain(host, id, letter, entry!.revision, sender.user);
+  const given = conditionOf({ options });
+  const uid = await requiredUid(host, id, letter);
+  await sendAgain(host, id, letter, entry!.revision, sender.user, uid ? { ...given, uid } : given).catch(
+    async (error: unknown) => {
+      if (isUnmet(error)) await requiredUid(host, id, letter);
+      throw error;
+    },
+  );
   const preconditions = { uid: letter.metadata.uid };
   await host.router.ask(id, { type: DELETE, body: { preconditions } }, how).catch((error: unknown) => {
     if (hasCode(error, 'NOT_FOUND')) return;
@@ -57,29 +83,47 @@ export const redeliver: KindVerb = async (id, body, host, { options: _none, ...s
   return SUCCESS;
 };
 
+/** Undefined if any actor with the receiver's ID may get it. Errors: `GONE`, after it is deleted; `BAD_REQUEST`. */
+async function requiredUid(host: VerbHost, id: ActorId, letter: DeadLetter): Promise<string | undefined> {
+  const receiver = await receiverOf(host.bucket, letter);
+  if (receiver.type === 'any') return undefined;
+  if (receiver.type === 'only') return receiver.uid;
+  if (receiver.type === 'unknown')
+    throw cannotRedeliver(
+      id,
+      'its actor was deleted, and Troupe 0.6.0 did not store whether it is from a timer of that actor; ' +
+        'if it is not, send its event yourself, and in both cases delete it',
+    );
+  const body = { preconditions: { uid: letter.metadata.uid } };
+  // expiry.ts deletes it if this fails.
+  await host.router.ask(id, { type: DELETE, body }, { from: 'host' }).catch(() => {});
+  const text = `dead letter "${id.name}" has ended with the actor that sent it to itself`;
+  throw new TroupeError('GONE', text, { details: { name: id.name } });
+}
+
 async function sendAgain(
   host: VerbHost,
   id: ActorId,
   letter: DeadLetter,
   revision: number,
   user: UserInfo | undefined,
+  condition: Condition | undefined,
 ): Promise<void> {
   // A finalizer keeps a dead letter that has been redelivered.
   if (letter.metadata.deletionTimestamp) throw cannotRedeliver(id, 'it is being deleted');
   if (letter.spec!.partOf) throw cannotRedeliver(id, `it is a part of "${letter.spec!.partOf}"`);
   const spec = await routed(host, id, await withParts(host, id, letter));
   if (!spec) return;
-  const messageId = `redeliver-${letter.metadata.uid}-${spec.redeliveries ?? 0}`;
+  const messageId = `${REDELIVERY_ID}${letter.metadata.uid}-${spec.redeliveries ?? 0}`;
   // An erasure removes only the dead letters that name their receiver.
   const storedAt = letter.spec!.receiver && revision;
   const refusal = await (spec.publication === undefined
-    ? sendEvent(host, id, { ...spec, storedAt }, messageId, user)
+    ? sendEvent(host, id, { ...spec, storedAt, condition }, messageId, user)
     : publish(host, id, letter, messageId, user));
   if (!refusal) return;
   const { code, message } = refusal;
   const counted = {
-    code,
-    message: message.slice(0, MAX_MESSAGE_LENGTH),
+    ...(!isUnmet(refusal) && { code, message: message.slice(0, MAX_MESSAGE_LENGTH) }),
     redeliveries: (spec.redeliveries ?? 0) + 1,
     order: spec.order ?? revision,
     receiver: spec.receiver,
@@ -143,7 +187,7 @@ async function routed(
 async function sendEvent(
   host: VerbHost,
   id: ActorId,
-  spec: DeadLetterSpec & { storedAt?: number },
+  spec: DeadLetterSpec & { storedAt?: number; condition?: Condition },
   messageId: string,
   user: UserInfo | undefined,
 ): Promise<TroupeError | undefined> {
@@ -165,11 +209,20 @@ async function sendEvent(
   const notes = await notesIn(host, spec, user);
   try {
     await host.router.ask(to, event, {
-      from: keyOf(id),
+      // If an actor's own call fails again, the new dead letter must also end with it.
+      from: spec.sender === keyOf(to) ? spec.sender : hasUnknownSender(spec) ? UNKNOWN_SENDER : keyOf(id),
       id: messageId,
       identity: 'key',
       user,
-      options: { mustHandle: true, wants: 'nothing', run, caller, notes, storedAt },
+      options: {
+        mustHandle: true,
+        wants: 'nothing',
+        run,
+        caller,
+        notes,
+        storedAt,
+        condition: spec.condition && conditionText(spec.condition),
+      },
       hasShardGroup: true,
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     });

@@ -9,6 +9,7 @@ import type { DurableOwner } from '../definition/definition.ts';
 import {
   type FailedMessage,
   originOfSender,
+  partiesOf,
   storeDeadLetter,
   storeUntilStopped,
 } from '../failures/dead-letters.ts';
@@ -60,20 +61,26 @@ export class Deferrals {
     if (refusalMessage(turn.actor.key, { ...next.entry, error: next.error }, false)) return undefined;
     checkStoredEvent(this.owner, next.entry.event.type);
     const event = { ...message.event, dropped: next.entry.id };
-    return storeDeadLetter(this.owner.host, this.dropped(next.entry, next.error)).then(() => ({
+    return storeDeadLetter(this.owner.host, this.dropped(before!, next.entry, next.error)).then(() => ({
       ...message,
       event,
     }));
   }
 
-  /** The events of a deleted actor. A crash can skip their dead letters. */
-  async onRemoved({ actor: { deferred = [] } }: ActorRecord): Promise<void> {
+  /** The events that others have sent to a deleted actor. A crash can skip their dead letters. */
+  async onRemoved(record: ActorRecord): Promise<void> {
+    const { host, actor } = this.owner;
     const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
-    for (const entry of deferred) await storeUntilStopped(this.owner.host, this.dropped(entry, error));
+    for (const entry of record.actor.deferred ?? [])
+      if (entry.from !== actor.key) await storeUntilStopped(host, this.dropped(record, entry, error));
   }
 
   /** Publishes the event, and returns its dead letter. */
-  private dropped({ id, from, caller, event, run, notes }: DeferredEvent, error: TroupeError): FailedMessage {
+  private dropped(
+    { object }: ActorRecord,
+    { id, from, caller, event, run, notes }: DeferredEvent,
+    error: TroupeError,
+  ): FailedMessage {
     const { actor, definition } = this.owner;
     actor.deadLetter(actor.id, { event, id, from }, error);
     const to = actor.id;
@@ -81,6 +88,7 @@ export class Deferrals {
     return {
       id: `${keyOf(to)} ${id}`,
       origin: originOfSender(from),
+      ...partiesOf(actor.key, object.metadata.uid, from),
       owner: to,
       to,
       event,

@@ -5,7 +5,7 @@
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ActorHandle, type ActorMessage, HeldMessages, REPLY_MS } from '../../runtime/index.ts';
+import { type ActorHandle, type ActorMessage, DELETE, HeldMessages, REPLY_MS } from '../../runtime/index.ts';
 import { type HandlersDefinition, runningCallOf } from '../record/stored-call.ts';
 import { deferralError, IS_OLDEST } from '../record/stored-deferred.ts';
 
@@ -59,8 +59,9 @@ export class HeldAsks {
     return this.places.size;
   }
 
+  /** The deletion of a bulk operation can wait among the calls. */
   private typeOf({ type }: ActorMessage['event']): string {
-    return this.handlers?.names.has(type) ? ANY_CALL : type;
+    return this.handlers && (type === DELETE || this.handlers.names.has(type)) ? ANY_CALL : type;
   }
 
   /** True if an earlier request with this type of event waits. Call it in the turn of the message. */

@@ -41,6 +41,9 @@ const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQ
 const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'BAD_REQUEST', 'CONFLICT', 'NOT_FOUND'];
 const RETRY_DELAY = exponential(250, 10_000);
 
+// COMPAT(0.6.0): its dead letter of a call can be from a timer. If the call fails again, the next one is as unclear.
+export const UNKNOWN_SENDER = 'unknown';
+
 export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 
 export interface FailedMessage
@@ -52,6 +55,8 @@ export interface FailedMessage
   /** The actor that gives up on the message. The dead letter is in its namespace, and counts for its kind. */
   readonly owner: ActorId;
   readonly to?: ActorId;
+  /** The UID of `owner`. */
+  readonly uid?: string;
   readonly event?: AnyEventObject;
   readonly notes?: CallNotes;
   readonly publication?: Publication;
@@ -111,14 +116,24 @@ export function storeIfDropped(
   const report = (event as ReportEvent)[REPORT];
   if (!report || !('event' in report) || !['STEP_FAILED', 'TOO_LARGE', 'CONFLICT'].includes(error.code))
     return undefined;
+  const uid = actor.current?.record.object.metadata.uid;
   const to = report.to === ROOT ? owner : undefined;
-  const failed = { ...common(), origin: 'invocation', sender: key, to, event: report.event } as const;
+  const failed = { ...common(), origin: 'invocation', sender: key, uid, to, event: report.event } as const;
   return storeUntilStopped(host, failed).finally(actor.begin());
 }
 
 export function originOfSender(from: string | undefined): FailedMessage['origin'] {
   if (from === undefined || from === 'api') return 'client';
   return from.startsWith('stream.') ? 'stream' : 'actor';
+}
+
+/** A receiver names only itself as `sender`, since the erasure of a sender removes the dead letter. */
+export function partiesOf(
+  key: string,
+  uid: string | undefined,
+  from: string | undefined,
+): Pick<FailedMessage, 'sender' | 'uid'> {
+  return from === UNKNOWN_SENDER ? {} : { uid, sender: from === key ? key : undefined };
 }
 
 /** The JSON in a `packedEvent`. Throws if there is none. */
@@ -224,6 +239,7 @@ async function create(
 function specOf(failed: FailedMessage): DeadLetterSpec {
   const { owner, origin, sender, to, error, run, final } = failed;
   const told = (value: unknown) => (typeof value === 'string' ? value : undefined);
+  const isForOwner = to && keyOf(to) === keyOf(owner) && origin !== 'client' && origin !== 'stream';
   return {
     kind: fromToken(owner.plural),
     origin,
@@ -233,7 +249,12 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
     release: told(error.details.release) ?? failed.release,
     sender,
     caller: failed.caller,
-    receiver: to && { kind: fromToken(to.plural), namespace: to.namespace || undefined, name: to.name },
+    receiver: to && {
+      kind: fromToken(to.plural),
+      namespace: to.namespace || undefined,
+      name: to.name,
+      uid: isForOwner ? failed.uid : undefined,
+    },
     type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
     run,
     ...failed.notes,

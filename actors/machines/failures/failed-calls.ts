@@ -12,7 +12,7 @@ import type { DurableOwner } from '../definition/definition.ts';
 import { reportError, shortMessageOf } from '../effects/user-code.ts';
 import { Refusal } from '../record/stored-call.ts';
 import type { Effect } from '../xstate/step.ts';
-import { type DeadLetterHost, originOfSender, storeDeadLetter } from './dead-letters.ts';
+import { type DeadLetterHost, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
 
 /** The effect whose parameters are a {@link FailedCall}. */
 export const CALL_FAILED = 'troupe.callFailed';
@@ -73,6 +73,7 @@ export function storeFailedCall(
   host: DeadLetterHost,
   { id: to, key }: ActorHandle,
   { event, failure }: EventMessage,
+  uid: string,
 ): Promise<void> {
   const { id, from, caller, stack, release, run, notes, isReported } = failure!;
   const error = errorOfFailure(failure!);
@@ -87,6 +88,7 @@ export function storeFailedCall(
     run,
     notes,
     final,
+    ...partiesOf(key, uid, from),
   };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });
 }

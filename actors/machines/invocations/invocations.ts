@@ -35,7 +35,7 @@ interface Run {
   /** A move waits only for a promise. An `askActor` continues at the next owner, and other logic may never end. */
   readonly logic: 'promise' | 'ask' | 'other';
   /** The record that started it. */
-  readonly started: LoadedRecord;
+  started: LoadedRecord;
   /** The monotonic time at which this activation has found it in the record. */
   readonly requestedAt: number;
   permit?: Permit;
@@ -147,6 +147,11 @@ export class Invocations implements StepRuntime {
     return this.runs.get(ref)?.hasResult === true;
   }
 
+  /** The record that has started the invocation, if that runs here. */
+  startOf(ref: Ref): LoadedRecord | undefined {
+    return this.runs.get(ref)?.started;
+  }
+
   update(current: LoadedRecord): void {
     this.current = current;
     this.reader = undefined;
@@ -256,6 +261,8 @@ export class Invocations implements StepRuntime {
     const events = run.earlyEvents!;
     run.earlyEvents = undefined;
     run.hold = undefined;
+    // An operator can edit the state while a handler waits for its start.
+    if (this.owner.definition.handlers) run.started = this.current;
     run.allowHandover = this.delayHandover(() => this.watchForHang(run));
     if (run.logic === 'promise')
       run.allowMove = this.host.departures.begin(this.owner.actor.id, run.work.name);

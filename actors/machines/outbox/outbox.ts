@@ -352,7 +352,7 @@ export class Outbox {
         ((await this.hooks.isConfirmed(id)) || this.actor.closed || !(await this.isStillQueued(message, uid)))
       )
         return { isHeld: false };
-      await storeFailedCall(this.host, this.actor, message);
+      await storeFailedCall(this.host, this.actor, message, uid);
       if (isAwaited) this.hooks.onUnconfirmed(message);
       return { isHeld: false };
     }
@@ -443,6 +443,7 @@ export class Outbox {
       owner: actor.id,
       origin: 'actor',
       sender: actor.key,
+      uid,
       error,
     });
     actor.deadLetter(to, failed, error);

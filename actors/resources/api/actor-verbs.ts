@@ -46,7 +46,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
       id: messageIdOf(message.headers) ?? host.world.random.uuid(),
       from: 'api',
       user,
-      options,
+      options: { ...options, condition: message.headers[HEADER.condition] },
     },
   };
   if (verb === 'retry' || verb === 'cancel') return repair(host, operation);

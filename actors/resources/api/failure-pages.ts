@@ -3,6 +3,7 @@
 // Unlike a list, it is not a snapshot, so it can continue at any later time. Its pages are in the order of the keys. It
 // therefore has each key at most once, and has every actor that is failed from its first page to its last.
 // The index names the candidates, and each one's record decides. A host keeps the next candidates between pages.
+
 import type { FailedWork, FailureList } from '../../../messaging/failure-list.ts';
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
 import {
@@ -34,6 +35,7 @@ import {
   wakeTerms,
 } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import { receiverOf } from '../operations/letter-receiver.ts';
 import { inNamespace } from './listing.ts';
 import { pageBytes, SNAPSHOT_MS } from './paging.ts';
 import type { Options } from './requests.ts';
@@ -112,7 +114,13 @@ export class FailurePages {
       const entry = await bucket.get(key);
       const record = entry && recordIn(entry);
       // Any client can write a record.
-      return record && orElse(undefined, () => failureIn(kind, key, record, world.clock.now(), isUnserved));
+      const found =
+        record && orElse(undefined, () => failureIn(kind, key, record, world.clock.now(), isUnserved));
+      if (!found?.work.deadLetter) return found;
+      const letter = record!.object as DeadLetter;
+      const { type } = await receiverOf(bucket, letter);
+      if (type === 'ended') return undefined;
+      return type === 'unknown' ? letterFailure(key, letter, true) : found;
     };
     for (let start = 0; start < keys.length; start += PARALLEL_READS) {
       const batch = keys.slice(start, start + PARALLEL_READS);
@@ -173,21 +181,23 @@ function failureIn(
   isUnserved: boolean,
 ): Found | undefined {
   const { namespace, name } = idOfKey(key);
-  if (kind.plural === deadLetterKind.plural) {
-    const letter = record.object as DeadLetter;
-    if (!isFailedWork(letter)) return undefined;
-    const { since, ...cause } = failureOfDeadLetter(letter);
-    const receiver = letter.spec?.receiver;
-    const actor = receiver && { namespace: receiver.namespace ?? '', name: receiver.name };
-    const deadLetter = { namespace, name };
-    return { cause, work: { kind: kindOfDeadLetter(letter), cause: cause.cause, since, actor, deadLetter } };
-  }
+  if (kind.plural === deadLetterKind.plural) return letterFailure(key, record.object as DeadLetter);
   const failure = failureOfActor(record.object) ?? overdueIn(record, nowMs);
   const isWaiting = isUnserved && !record.actor.isPaused && hasUnfinishedWork(record);
   const cause = failure ?? (isWaiting ? unservedFailure(kind.kind) : undefined);
   if (!cause) return undefined;
   const actor = { namespace, name };
   return { cause, work: { kind: fromToken(kind.plural), cause: cause.cause, since: failure?.since, actor } };
+}
+
+function letterFailure(key: string, letter: DeadLetter, isSkipped?: true): Found | undefined {
+  if (!isFailedWork(letter)) return undefined;
+  const { namespace, name } = idOfKey(key);
+  const { since, ...cause } = failureOfDeadLetter(letter, isSkipped);
+  const receiver = letter.spec?.receiver;
+  const actor = receiver && { namespace: receiver.namespace ?? '', name: receiver.name };
+  const deadLetter = { namespace, name };
+  return { cause, work: { kind: kindOfDeadLetter(letter), cause: cause.cause, since, actor, deadLetter } };
 }
 
 function overdueIn({ actor }: ActorRecord, nowMs: number) {

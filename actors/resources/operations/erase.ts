@@ -10,7 +10,6 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { onCodes, poll, retry } from '../../../messaging/retry.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
-import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
@@ -32,6 +31,8 @@ import {
 } from '../../runtime/index.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { YIELD } from './actor-control.ts';
+import { checkStored } from './condition.ts';
+import { receiverKeyOf } from './letter-receiver.ts';
 import { askOwner, type OperationRequest, releaseReceivers } from './operate.ts';
 
 const PARALLEL = 16;
@@ -91,6 +92,8 @@ async function eraseRecord(
       const writer = new OutsideWriter(host, key, entry, message);
       const earlier = writer.earlierRevision();
       if (earlier !== undefined) return { erasedAt: earlier, isDuplicate: true } as const;
+      // The past of a selected actor is also erased if it has been deleted since.
+      if (entry && recordIn(entry)) checkStored(kind, message, entry);
       const revision = await writer.erase(host.index.rules);
       const record = entry && recordIn(entry);
       if (!record) return { erasedAt: revision };
@@ -127,12 +130,7 @@ async function eraseDeadLetters(host: ResourceHost, erasure: Erasure, key: strin
 
 function partiesOf(entry: Entry): string[] {
   const { sender, receiver } = (recordIn(entry)?.object as DeadLetter | undefined)?.spec ?? {};
-  const to = receiver && {
-    plural: storagePlural(receiver.kind),
-    namespace: receiver.namespace ?? '',
-    name: receiver.name,
-  };
-  return [...(sender ? [sender] : []), ...(to ? [keyOf(to)] : [])];
+  return [...(sender ? [sender] : []), ...(receiver ? [receiverKeyOf(receiver)] : [])];
 }
 
 /** An Event is named after its object, with a suffix. Those with `spared` as its UID are the next actor's. */

@@ -29,6 +29,8 @@ export interface QueuedLetter {
   readonly id: ActorId;
   readonly order: number;
   readonly isRetried: boolean;
+  /** Without its content. */
+  readonly object: Pick<DeadLetter, 'metadata' | 'spec'>;
 }
 
 /** The dead letters with an order in the range `(after, upTo]`. */
@@ -62,13 +64,16 @@ export async function nextLetters(
     record !== undefined && terms.some((term) => term in letterTerms(record.object as DeadLetter));
   const add = (key: string, record: ActorRecord | undefined, revision: number) => {
     if (!isQueued(record) || record.object.metadata.deletionTimestamp) return;
-    const { metadata } = record.object as DeadLetter;
+    const { metadata, spec } = record.object as DeadLetter;
     const order = orderOf({
       ...record.object,
       metadata: { ...metadata, resourceVersion: `${revision}` },
     } as DeadLetter);
     const id = { plural, namespace: metadata.namespace ?? '', name: metadata.name };
-    if (order > after) found.set(key, { id, order, isRetried: isRetried(record.object as DeadLetter) });
+    const { kind, origin, code, sender, release } = spec!;
+    const object = { metadata, spec: { kind, origin, code, sender, release, receiver: spec!.receiver } };
+    if (order > after)
+      found.set(key, { id, order, object, isRetried: isRetried(record.object as DeadLetter) });
   };
   const readTerm = async (term: string, maxKeys?: number) => {
     const { keys } = await index.lookUp(term, { plural, maxKeys, signal: view.stopped });

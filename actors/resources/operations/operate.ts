@@ -16,7 +16,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { outboxOf } from '../../machines/index.ts';
+import { outboxOf, runningCallOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
@@ -36,7 +36,8 @@ import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
 import { CHECK_EDIT, YIELD } from './actor-control.ts';
-import { edited, paused, resumed } from './operated-record.ts';
+import { checkStored } from './condition.ts';
+import { edited, hasHandlers, patchWarnings, paused, resumed } from './operated-record.ts';
 
 /** How long a request waits for the actor's owner, which it can do without. */
 const OWNER_MS = 1_000;
@@ -110,9 +111,16 @@ async function update(
   const stored = { record: before, revision: entry.revision };
   const outcome = (current: LoadedRecord, result: 'configured' | 'unchanged') => ({
     value: shown(request, current),
-    headers: resultHeaders({ result, warnings }),
+    headers: resultHeaders({ result, warnings: [...warnings, ...patchWarnings(before, edit, result)] }),
   });
-  if (writer.isDuplicate()) return outcome(stored, 'configured');
+  if (writer.isDuplicate()) {
+    const { applied, outcomes } = before.actor;
+    return outcome(
+      stored,
+      applied === message.id && outcomes?.current?.isOutcomeOnly ? 'unchanged' : 'configured',
+    );
+  }
+  checkStored(request.kind, message, entry);
   const user = usernameOf(message);
   const after =
     operation === 'edit'
@@ -120,6 +128,7 @@ async function update(
       : operation === 'pause'
         ? paused(before, timestamp(host.world.clock.now()), user)
         : resumed(before);
+  if (operation === 'edit' && after !== before) checkEditLasts(host, id, after);
   const result = after === before ? 'unchanged' : 'configured';
   if (isDryRun(message.options) || (after === before && !mayHaveDuplicates(message.origin.identity)))
     return outcome({ ...stored, record: after }, result);
@@ -129,6 +138,12 @@ async function update(
       : { objectRevision: undefined, event: { id: message.id, type: message.event.type } };
   const record = { object: after.object, actor: { ...after.actor, ...commit } };
   return outcome({ record, revision: await writer.store(record, after === before) }, result);
+}
+
+// COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
+function checkEditLasts({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): void {
+  const running = hasHandlers(after) && runningCallOf(after);
+  if (running) peers.require(7, `an edit while the handler "${running.type}" runs`, plural);
 }
 
 function shown({ operation, kind }: OperationRequest, { record, revision }: LoadedRecord): unknown {
@@ -148,6 +163,7 @@ async function remove(
   const value = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success' };
   if (writer.isDuplicate()) return { value, headers: { [HEADER.result]: 'configured' } };
   if (entry?.operation !== 'put') throw notFound(id);
+  checkStored(kind, message, entry);
   const record = recordIn(entry);
   if (!isDryRun(message.options)) {
     const revision = await writer.remove();

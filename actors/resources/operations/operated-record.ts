@@ -2,12 +2,20 @@
 
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { isPlainObject } from '../../../schemas/json.ts';
+import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { EDITED, outboxOf, withCondition } from '../../machines/index.ts';
+import { EDITED, IDLE, outboxOf, RUNNING, withCondition } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
 const PAUSED = 'Paused';
+/** The fields of a context of `defineHandlers` that an edit can change with an effect. */
+const HANDLERS_FIELDS = ['state', 'fields', 'running', 'results'];
+
+/** True for an actor of `defineHandlers`. A host that does not run the kind can tell that only from the record. */
+export function hasHandlers({ object: { status = {} }, actor: { value, context } }: ActorRecord): boolean {
+  if (value !== IDLE && value !== RUNNING) return false;
+  return Array.isArray(context.results) && isPlainObject(context.state) && isPlainObject(status.state);
+}
 
 /** Returns the same record if it is paused already. `since` is in RFC 3339. */
 export function paused(record: ActorRecord, since: string, user: string | undefined): ActorRecord {
@@ -30,7 +38,7 @@ export function resumed(record: ActorRecord): ActorRecord {
 
 /**
  * The actor's owner completes the edit as it does an upgrade: it starts and stops timers and invocations, and computes
- * the status. Returns the same record for an empty edit. Errors: `CONFLICT`.
+ * the status. Returns the same record for an edit without effect. Errors: `CONFLICT`.
  */
 export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): ActorRecord {
   const { object, actor } = record;
@@ -41,6 +49,10 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
   if (actor.quarantine || outboxOf(record)?.isDeleted)
     throw new TroupeError('CONFLICT', `the machine of ${name} no longer runs; it can only be deleted`);
   const context = mergePatch(actor.context, edit.context ?? {}) as typeof actor.context;
+  const isSame = hasHandlers(record)
+    ? HANDLERS_FIELDS.every((field) => sameJson(context[field], actor.context[field]))
+    : sameJson(context, actor.context);
+  if (isSame && edit.state === undefined) return record;
   // The revision is a time that has passed, and it differs for each edit.
   const changed = { ...actor, context, deadlines: { ...actor.deadlines, [EDITED]: revision } };
   if (edit.state === undefined) return { object, actor: changed };
@@ -53,6 +65,21 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
   };
   const release = actor.release && { ...actor.release, state: undefined };
   return { object, actor: { ...changed, value, machine, release } };
+}
+
+/** Says so if the patch, or a part of it, has no effect. */
+export function patchWarnings(
+  before: ActorRecord,
+  { context }: ActorEdit,
+  result: 'configured' | 'unchanged',
+): string[] {
+  if (!context) return [];
+  const stray = hasHandlers(before) && Object.keys(context).find((field) => !HANDLERS_FIELDS.includes(field));
+  if (!stray) return result === 'unchanged' ? ['the patch changes nothing'] : [];
+  const field = JSON.stringify(stray.slice(0, 64));
+  return [
+    `the patch's field ${field} has no effect: handlers read only "state", as in {"state":{${field}:...}}`,
+  ];
 }
 
 function movedTo(value: unknown, [key, ...rest]: readonly string[]): unknown {

@@ -15,7 +15,9 @@ import { type ActorResponse, OutsideWriter, recordIn, throwNoLeader } from '../.
 import { type ActionSubresource, subresourcesOf } from '../definition/definition.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
+import { checkStored, isUnmet } from './condition.ts';
 import { type LetterRange, nextLetters, type QueuedLetter } from './letter-queue.ts';
+import { receiverOf } from './letter-receiver.ts';
 import type { OperationRequest } from './operate.ts';
 
 /** A reply follows this soon, even if dead letters are left, so that the client does not repeat its request. */
@@ -70,6 +72,7 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
   if (work === 0) {
     // An earlier copy of this request has ended the failure.
     if (new OutsideWriter(host, keyOf(id), entry, message).isDuplicate()) return 1;
+    checkStored(kind, message, entry);
     return record && 0;
   }
   if (isDryRun(message.options)) return work;
@@ -80,7 +83,7 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
     id: message.id,
     identity: message.origin.identity,
     user: message.user,
-    options: { wants: 'nothing' },
+    options: { wants: 'nothing', condition: message.options?.condition },
     onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
   });
   return work;
@@ -99,8 +102,14 @@ async function redeliver(
   if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request, untilMs);
   const counts = { messages: 0, skipped: 0 };
   for (const letter of letters) {
-    const isSent = letter.isRetried && (isDry || (await send(host, request, letter)));
-    counts[isSent ? 'messages' : 'skipped'] += 1;
+    const { type } = await receiverOf(host.bucket, letter.object);
+    if (type !== 'ended') {
+      // What the `retry` has applied can itself make the actor stop matching.
+      const condition = hasContinued || counts.messages > 0 ? undefined : request.message.options?.condition;
+      const isSent =
+        letter.isRetried && type !== 'unknown' && (isDry || (await send(host, request, letter, condition)));
+      counts[isSent ? 'messages' : 'skipped'] += 1;
+    }
     if (clock.monotonic() > untilMs) return { ...counts, continue: `${letter.order}-${range.upTo}` };
   }
   return end < range.upTo ? { ...counts, continue: `${end}-${range.upTo}` } : counts;
@@ -121,17 +130,24 @@ async function send(
   host: ResourceHost,
   { message }: OperationRequest,
   { id }: QueuedLetter,
+  condition: unknown,
 ): Promise<boolean> {
   const verbs = new Map(subresourcesOf(host.registry.get(deadLetterKind.plural)!));
   const { perform } = verbs.get('redeliver') as ActionSubresource;
   try {
-    await perform(id, undefined, host, { user: message.user });
+    await perform(id, undefined, host, { user: message.user, options: { condition } });
     return true;
   } catch (thrown) {
     const error = asTroupeError(thrown);
     // Another attempt has redelivered it.
     if (error.code === 'NOT_FOUND' && error.details.name === id.name) return true;
-    if (!isRefusal(error) || ['STEP_FAILED', 'FORBIDDEN', 'NO_HOST', 'GONE'].includes(error.code))
+    // It has just ended with its actor.
+    if (error.code === 'GONE' && error.details.name === id.name) return false;
+    if (
+      !isRefusal(error) ||
+      isUnmet(error) ||
+      ['STEP_FAILED', 'FORBIDDEN', 'NO_HOST', 'GONE'].includes(error.code)
+    )
       throw error;
     return false;
   }

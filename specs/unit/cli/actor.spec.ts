@@ -53,6 +53,10 @@ test('send waits for a state, and stuck lists an actor until an edit moves it on
   );
   expect(await run(`edit door/b --state closed --patch '{"code":7}'`)).toEqual(printed('b edited'));
   await rig.client.actor(Door, 'b').until(({ status }) => status.phase === 'closed');
+  expect(await run(`edit door/b --patch '{"code":7}'`)).toEqual({
+    ...printed('b unchanged'),
+    err: 'Warning: the patch changes nothing\n',
+  });
   expect(await run('stuck doors -A')).toEqual({ code: 0, out: '', err: 'No stuck actors found.\n' });
 });
 

@@ -1,0 +1,388 @@
+// An operator's bulk operations, edits and retries, while clients, handlers and timers act on the same actors.
+import { defineHandlers, defineKind } from 'troupe/actors';
+import { createMachine, fromPromise } from 'xstate';
+import { clientOf } from '../../../client/index.ts';
+import { encode } from '../../../messaging/envelope.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { recordAt, startKinds } from '../../support/user-kinds.ts';
+
+const OPEN = { fieldSelector: 'status.state.step=open' };
+const GOLD = { labelSelector: 'tier=gold' };
+
+async function start(options = {}) {
+  const code = { isBroken: true, runs: [] as { cents: number; key: string }[] };
+  const check = () => {
+    if (code.isBroken) throw new Error('a bug');
+  };
+  const Cart: any = defineHandlers({
+    kind: 'Cart',
+    state: { step: 'open', cents: 0, mails: 0, since: new Date(0), cron: '' },
+    selectableFields: ['status.state.step'],
+    schedules: { bill: { cron: ({ state }) => state.cron || undefined, event: { type: 'bill' } } },
+    mutations: {
+      set: ({ state }, fields?: object) => void Object.assign(state, fields),
+      charge({ state }) {
+        check();
+        state.cents += 1;
+      },
+      decline: ({ refuse }) => refuse('no'),
+      timer: ({ timers }: any, method: string) => void timers.set('t', '1s')[method](),
+      tell: ({ send }: any, id: string) => void send(Cart, id, { delay: '1s' }).bill(),
+    },
+    handlers: {
+      async work({ state, key }: any, { ms, add = 'mails', step, mayFail }: any) {
+        code.runs.push({ cents: state.cents, key });
+        await clock.sleep(ms);
+        if (mayFail) check();
+        state[add] += 1;
+        state.step = step ?? state.step;
+      },
+      async bill({ state }) {
+        check();
+        state.cents += 1;
+      },
+    },
+    ...options,
+  });
+  const Order: any = defineKind({
+    kind: 'Order',
+    machine: createMachine({
+      context: { note: 0 },
+      initial: 'new',
+      states: {
+        new: { on: { ship: 'shipping' } },
+        shipping: { invoke: { src: fromPromise(async () => check()) } },
+      },
+    }),
+  });
+  const started = await startKinds(Cart, Order);
+  const { world } = started;
+  const { clock, network } = world;
+  const run = (work: Promise<any>) => started.run(work);
+  const warnings: string[] = [];
+  const api: any = clientOf({
+    ...world.of('operator'),
+    cluster: 'spec',
+    onWarning: (text) => warnings.push(text),
+  });
+  const cart = api.actor(Cart, 'a');
+  const send = (type: string, input?: unknown) => run(cart.send({ type, input }));
+  const stored = (plural = 'carts') => recordAt(world, `${plural}_actors_troupe_dev.default.a`);
+  await send('set');
+  return {
+    ...{ ...started, run, api, clock, code, Cart, Order, cart, send, stored, warnings },
+    state: async () => (await stored())?.actor.context.state as any,
+    letters: async () => (await run(api.resource('deadletters').list())).items,
+    /** Delays the host's next message to such a subject until `change` is done. */
+    overtake(pattern: RegExp, change: () => Promise<unknown>) {
+      const pass = network.send.bind(network);
+      network.send = (from, subject, ...rest) => {
+        if (from.name !== 'h1' || !pattern.test(subject)) return pass(from, subject, ...rest);
+        network.send = pass;
+        void change().then(() => pass(from, subject, ...rest));
+        return 1;
+      };
+    },
+  };
+}
+
+describe('a bulk operation', () => {
+  const VERBS = ['send', 'edit', 'pause', 'resume', 'delete', 'forceDelete', 'erase', 'retry', 'cancel'];
+  const CHANGES: Record<string, (order: any) => Promise<unknown>> = {
+    label: (order) => order.patch({ metadata: { labels: null } }),
+    state: (order) => order.edit({ state: 'new' }),
+    cause: (order) => order.cancel(),
+    uid: (order) => order.delete().then(() => order.send({ type: 'ship' })),
+  };
+
+  test.each(VERBS.flatMap((verb) => Object.keys(CHANGES).map((what) => [verb, what])))(
+    '%s skips an actor whose %s changes while the request is under way',
+    async (verb, what) => {
+      const { run, api, Order, overtake, stored } = await start();
+      const order = api.actor(Order, 'a');
+      await run(order.send({ type: 'ship' }));
+      await run(order.patch({ metadata: { labels: { tier: 'gold' } } }));
+      const [{ cause }] = await run(api.failures(Order));
+      const selector = {
+        label: GOLD,
+        state: { fieldSelector: 'state=shipping' },
+        cause: { cause },
+        uid: { all: true },
+      }[what];
+      overtake(new RegExp(`\\.api\\.${verb.toLowerCase()}\\.`), () => CHANGES[what]!(order));
+      const body = { send: { type: 'ship' }, edit: { context: { note: 1 } } }[verb];
+      expect(await run(api.actors(Order, selector)[verb](body))).toMatchObject({ actors: 1, skipped: 1 });
+      const { context, isPaused } = (await stored('orders'))!.actor;
+      expect([context, isPaused]).toEqual([{ note: 0 }, undefined]);
+    },
+  );
+
+  test('does not create an actor that is deleted while its event is under way', async () => {
+    const { run, api, Cart, cart, overtake, state } = await start();
+    overtake(/\.api\.send\./, () => cart.delete());
+    expect(await run(api.actors(Cart, { all: true }).send({ type: 'set' }))).toMatchObject({ skipped: 1 });
+    expect(await state()).toBeUndefined();
+  });
+
+  test('keeps a dead letter as it is, if the receiver stops matching before its turn', async () => {
+    const { run, api, Cart, send, code, state, letters } = await start();
+    await send('bill');
+    code.isBroken = false;
+    await send('work', { ms: 8_000, step: 'paid' });
+    expect(await run(api.actors(Cart, OPEN).retry())).toMatchObject({ skipped: 1 });
+    expect(await letters()).toMatchObject([{ spec: { message: 'a bug' } }]);
+    await run(api.actors(Cart, { all: true }).retry());
+    expect(await state()).toMatchObject({ cents: 1 });
+  });
+
+  describe.each([
+    ['delete', undefined],
+    ['send', { type: 'set', input: { step: 'expired' } }],
+  ])('%s', (verb, event) => {
+    test.each(['work', 'set'])('waits for the running handler and an accepted "%s"', async (type) => {
+      const { run, api, Cart, send, state } = await start();
+      await send('work', { ms: 8_000 });
+      await send(type, { ms: 1_000, step: 'paid' });
+      expect(await run(api.actors(Cart, OPEN)[verb](event))).toMatchObject({ skipped: 1 });
+      expect(await state()).toMatchObject({ step: 'paid' });
+    });
+
+    test.each(['send', 'ask'])('gets a turn although another %s always waits', async (how) => {
+      const { run, api, clock, Cart, cart } = await start();
+      const callAgain = () => {
+        cart[how]({ type: 'work', input: { ms: 1_500 } }).catch(() => {});
+        timer = clock.after(1_000, callAgain);
+      };
+      let timer = clock.after(0, callAgain);
+      await clock.advance(12_000);
+      expect(await run(api.actors(Cart, OPEN)[verb](event))).toMatchObject({ succeeded: 1 });
+      timer.cancel();
+    });
+
+    test('stops waiting for a handler that is stuck', async () => {
+      const { api, clock, Cart, send } = await start();
+      await send('work', { ms: 1e9 });
+      const result = await clock.until(api.actors(Cart, OPEN)[verb](event), 400_000);
+      expect(result).toMatchObject(event ? { failures: [{ code: 'CONFLICT' }] } : { succeeded: 1 });
+    });
+  });
+
+  test.each([
+    [{ type: 'bill' }, 'a bug'],
+    [{ type: 'charge' }, 'a bug'],
+    [{ type: 'work', input: { ms: 9_000, mayFail: true } }, 'a bug'],
+    [{ type: 'decline' }, 'no'],
+    [{ type: 'nothing' }, 'it has no handler or mutation with this name'],
+  ])('counts %j as failed, and keeps it, whether or not it had to wait', async (event, message) => {
+    const { run, api, Cart, send, letters } = await start();
+    await run(api.actor(Cart, 'b').send({ type: 'set' }));
+    await send('work', { ms: 3_000 });
+    const result = await run(api.actors(Cart, { all: true }).send(event));
+    expect(result).toMatchObject({ phase: 'Failed', succeeded: 0, failures: [{ message }, { message }] });
+    expect(await letters()).toHaveLength(2);
+  });
+
+  test('counts an event for a failed machine as failed', async () => {
+    const { run, api, Order } = await start();
+    await run(api.actor(Order, 'a').send({ type: 'ship' }));
+    expect(await run(api.actors(Order, { all: true }).send({ type: 'ship' }))).toMatchObject({ failed: 1 });
+  });
+
+  test.each([
+    [9_000, undefined],
+    [40_000, 1],
+  ])('follows a call of %i ms through a crash, for up to 30 seconds', async (ms, unconfirmed) => {
+    const { run, api, clock, Cart, service, serve, state } = await start();
+    const sent = api.actors(Cart, { all: true }).send({ type: 'work', input: { ms } });
+    await clock.advance(2_000);
+    service.crash();
+    await serve('s2');
+    const result = await run(sent);
+    expect([result.succeeded, result.unconfirmed]).toEqual([1, unconfirmed]);
+    await clock.advance(100_000);
+    expect(await state()).toMatchObject({ mails: 1 });
+  });
+});
+
+test('while 0.6.0 runs, a deletion by selector waits, and an edit during a handler is refused', async () => {
+  const { world, run, api, clock, Cart, cart, send, state, warnings } = await start();
+  const beat = {
+    host: 'old',
+    incarnation: 'a',
+    state: 'leaving',
+    reads: {},
+
+    troupe: 6,
+    number: 0,
+  };
+  const publish = () => {
+    beat.number += 1;
+    world.network.bus('old').publish(subjectsOf('spec').hostBeat('old'), encode(beat));
+    timer = clock.after(1_000, publish);
+  };
+  let timer = clock.after(0, publish);
+  await send('work', { ms: 1e9 });
+  const context = { state: { cents: 5 } };
+  await expect(run(cart.edit({ context }))).rejects.toThrow('the handler "work" runs needs Troupe 0.7');
+  await run(cart.edit({ state: 'idle', context }));
+  const deleted = api.actors(Cart, OPEN).delete();
+  await clock.advance(15_000);
+  expect(await state()).toMatchObject({ cents: 5 });
+  expect(warnings).toEqual([expect.stringContaining('delete with a selector needs Troupe 0.7')]);
+  timer.cancel();
+  expect(await run(deleted)).toMatchObject({ succeeded: 1 });
+});
+
+describe('an edit', () => {
+  const edit = { context: { state: { cents: 500, since: new Date(7) } } };
+  const WHEN = [
+    'runs',
+    'has returned during a pause',
+    'restarts',
+    'has attempts',
+    'waits for an attempt',
+    'waits for a permit',
+  ];
+
+  test.each(WHEN.flatMap((when) => ['mails', 'cents'].map((add) => [when, add])))(
+    'lasts if a handler %s, and changes %s',
+    async (when, add) => {
+      const retry = when.includes('attempt') ? { attempts: 3, backOffMs: 5_000 } : undefined;
+      const { run, api, clock, Cart, cart, code, service, serve } = await start({
+        retry,
+        concurrency: 1,
+      });
+      const waits = when.startsWith('waits');
+      if (when.includes('permit'))
+        await run(api.actor(Cart, 'b').send({ type: 'work', input: { ms: 4_000 } }));
+      const call = Cart.of(api, 'a').work({ ms: waits ? 10 : 3_000, add, mayFail: true });
+      await clock.advance(500);
+      code.isBroken = false;
+      if (when.includes('pause')) await run(cart.pause().then(() => clock.sleep(4_000)));
+      await run(cart.edit(edit));
+      await run(cart.resume());
+      if (when === 'restarts') {
+        service.crash();
+        await serve('s2');
+      }
+      await run(call);
+      const { state } = (await run(cart.get())).status;
+      expect([state.cents, state.mails, +new Date(state.since)]).toEqual(
+        add === 'cents' ? [501, 0, 7] : [500, 1, 7],
+      );
+      const runsAgain = add === 'cents' || waits || when === 'restarts';
+      expect(code.runs.map(({ cents }) => cents)).toEqual(runsAgain ? [0, 500] : [0]);
+      expect(new Set(code.runs.map(({ key }) => key)).size).toBe(when.includes('permit') ? 2 : 1);
+    },
+  );
+
+  test('ends a handler with the state "idle", and its late result is dropped', async () => {
+    const { run, clock, cart, send, state } = await start();
+    await send('work', { ms: 9_000, add: 'cents' });
+    await send('work', { ms: 1 });
+    await run(cart.edit({ ...edit, state: 'idle' }));
+    await clock.advance(20_000);
+    expect(await state()).toMatchObject({ cents: 500, mails: 1 });
+  });
+
+  test.each([
+    [{ cents: 5 }, 'field "cents" has no effect'],
+    [{ state: { cents: 0 } }, 'changes nothing'],
+  ])('says that %j has no effect', async (context, text) => {
+    const { run, api, Cart, cart, warnings } = await start();
+    await run(cart.edit({ context }));
+    expect(warnings).toEqual([expect.stringContaining(text)]);
+    expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ unchanged: 1 });
+  });
+});
+
+describe("the dead letter of an actor's own call", () => {
+  const SOURCES = [
+    ['set', { cron: '@every 1m' }],
+    ['timer', 'bill'],
+    ['timer', 'charge'],
+    ['tell', 'a'],
+  ] as const;
+  const ENDS = ['delete', 'forceDelete', 'expire', 'replace'];
+
+  test.each(SOURCES.flatMap((source) => ENDS.map((end) => [...source, end] as const)))(
+    'from %s %j ends with %s, also after a retry that failed',
+    async (type, input, end) => {
+      const { run, api, clock, Cart, cart, code, send, state, letters } = await start({
+        expireAfter: { idle: '100s' },
+      });
+      await send(type, input);
+      await clock.advance(61_000);
+      await send('set', { cron: '' });
+      expect(await run(cart.retry())).toMatchObject({ messages: 1 });
+      expect(await run(api.failures(Cart))).toHaveLength(1);
+      await (end === 'expire' ? clock.advance(101_000) : run(cart[end === 'replace' ? 'delete' : end]()));
+      if (end === 'replace') await send('set');
+      code.isBroken = false;
+      expect(await run(api.failures(Cart))).toEqual([]);
+      expect(await run(api.actors(Cart, { all: true }).retry())).toMatchObject({ actors: 0 });
+      const retried = await run(cart.retry().catch((error: unknown) => error));
+      expect(retried).toMatchObject(end === 'replace' ? { messages: 0, skipped: 0 } : { code: 'NOT_FOUND' });
+      if (end === 'replace') expect((await run(cart.why())).causes).toEqual([]);
+      const [{ metadata }] = await letters();
+      await expect(run(api.redeliver(metadata.name))).rejects.toMatchObject({ code: 'GONE' });
+      expect([await letters(), (await state())?.cents]).toEqual([[], end === 'replace' ? 0 : undefined]);
+    },
+  );
+
+  test('does not create an actor that is deleted during the redelivery', async () => {
+    const { run, api, clock, cart, send, state, letters, overtake } = await start();
+    await send('timer', 'bill');
+    await clock.advance(2_000);
+    const [{ metadata }] = await letters();
+    overtake(/carts_.*\.default\.a$/, () => cart.forceDelete());
+    await expect(run(api.redeliver(metadata.name))).rejects.toMatchObject({ code: 'GONE' });
+    expect(await state()).toBeUndefined();
+  });
+
+  test('is deleted, and a waiting call leaves none, but the messages of others are kept', async () => {
+    const { run, api, clock, Cart, cart, code, send, state, letters } = await start();
+    await send('timer', 'bill');
+    await send('bill');
+    await run(Cart.of(api, 'b').tell('a'));
+    await clock.advance(2_000);
+    await send('timer', 'bill');
+    await send('work', { ms: 1e9 });
+    await clock.advance(2_000);
+    await run(cart.delete());
+    expect(await letters()).toHaveLength(3);
+    await clock.advance(61_000);
+    expect(await letters()).toHaveLength(2);
+    code.isBroken = false;
+    await run(cart.retry());
+    expect(await state()).toMatchObject({ cents: 2 });
+  });
+
+  test('from 0.6.0 is retried while its actor exists, and afterwards only listed for review', async () => {
+    const { run, api, clock, Cart, cart, send, state, letters } = await start();
+    const kind = 'carts.actors.troupe.dev';
+    const receiver = { kind, namespace: 'default', name: 'a' };
+    const spec = {
+      kind,
+      receiver,
+      origin: 'actor',
+      code: 'STEP_FAILED',
+      release: 'r',
+      event: '{"type":"bill"}',
+    };
+    await run(api.resource('deadletters').create({ metadata: { name: 'old' }, spec }));
+    expect(await run(cart.retry())).toMatchObject({ messages: 1 });
+    await run(cart.delete());
+    await clock.advance(61_000);
+    for (const cents of [undefined, 0]) {
+      expect(await run(api.failures(Cart))).toMatchObject([{ needsReview: true }]);
+      expect(await run(cart.retry())).toMatchObject({ messages: 0, skipped: 1 });
+      expect(await run(api.actors(Cart, { all: true }).retry())).toMatchObject({ actors: 0 });
+      await expect(run(api.redeliver((await letters())[0].metadata.name))).rejects.toThrow(
+        'its actor was deleted',
+      );
+      expect((await state())?.cents).toBe(cents);
+      await send('set');
+    }
+  });
+});
