@@ -90,7 +90,8 @@ function withInitialFields(decision: Commit, { definition, before }: DurableTurn
   return { ...filled, record: { object: { ...object, status }, actor } };
 }
 
-/** A field that an operator clears gets its initial value again. An edit leaves the status, which still has it. */
+// COMPAT(0.6.0): its edit leaves a cleared field in `fields` and in the status.
+/** A field that an operator clears gets its initial value again. */
 function withoutClearedFields(context: HandlersContext, { object }: ActorRecord): HandlersContext {
   const shown = (object.status?.state ?? {}) as object;
   return { ...context, fields: context.fields?.filter((field) => !Object.hasOwn(shown, field)) };
@@ -239,7 +240,12 @@ function failedRunOf(record: ActorRecord): string {
   const { children, actors } = record.actor.machine!;
   const ref = children![HANDLER]!;
   const calls = outboxOf(record)?.calls?.[runOfInvocation(ref)];
-  const run: FailedRun = { ref, cause: actors![ref]!.cause, calls: calls && withoutFailedCalls(calls) };
+  const run: FailedRun = {
+    ref,
+    uid: record.object.metadata.uid,
+    cause: actors![ref]!.cause,
+    calls: calls && withoutFailedCalls(calls),
+  };
   return JSON.stringify(run);
 }
 

@@ -31,6 +31,8 @@ export const REF_BASE = 2 ** 44;
 /** A round remembers this many request IDs and timers. */
 const ROUND_SIZE = 32;
 const SEEN_LENGTH = 5;
+/** A cause that starts with this is followed by the whole idempotency key. No digest has this character. */
+const KEPT_KEY = '=';
 
 export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRecord): Cause {
   const { type, identity } = origin;
@@ -56,10 +58,10 @@ export function notesOf(message: ActorMessage): CallNotes | undefined {
 
 /** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */
 export function failedRunIn(text: string): FailedRun {
-  const { ref, cause, calls } = orElse({}, () => JSON.parse(text) ?? {});
+  const { ref, cause, uid, calls } = orElse({}, () => JSON.parse(text) ?? {});
   const hasCalls = calls === undefined || areCallLogs(calls);
   if (Number.isFinite(ref) && ref > 0 && typeof (cause ?? '') === 'string' && hasCalls)
-    return { ref, cause, calls };
+    return { ref, cause, calls, ...(typeof uid === 'string' && { uid }) };
   throw new TroupeError('BAD_REQUEST', 'the `run` of the dead letter is not valid');
 }
 
@@ -77,8 +79,15 @@ export function uidFrom(message: ActorMessage, cluster: string, key: string): st
 
 /** The idempotency key of a stored child. Only its record decides it, so it is the same in every replica. */
 export function idempotencyKeyOf(uid: string, { ref, cause }: ChildName): string {
+  if (cause?.startsWith(KEPT_KEY)) return cause.slice(KEPT_KEY.length);
   // COMPAT(0.5.0): the work of that and earlier releases has no cause.
   return cause === undefined ? `${uid}.${ref}` : uuidOf(`${uid} ${cause}`);
+}
+
+/** A call that is redelivered keeps its key, also if its actor has been deleted and created again. */
+function nameOfRun(run: FailedRun, record: ActorRecord | undefined): ChildName {
+  if (run.uid === undefined || run.uid === record?.object.metadata.uid) return run;
+  return { ref: run.ref, cause: KEPT_KEY + idempotencyKeyOf(run.uid, run) };
 }
 
 function uuidOf(text: string): string {
@@ -114,7 +123,7 @@ export class StepNames {
     const { type, id, run }: Cause = origin
       ? (causeOfResult(charts, event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before))
       : { type: 'once', id: `upgrade ${machine?.sequence ?? 0}` };
-    this.former = run === undefined ? undefined : failedRunIn(run);
+    this.former = run === undefined ? undefined : nameOfRun(failedRunIn(run), origin?.before);
     const counters = `${(machine?.sequence ?? 0) % REF_BASE}.${outboxOf(origin?.before)?.sequence ?? 0}`;
     this.stored = machine?.causes ?? { since: counters };
     // One message can take several steps, as when it creates its actor, and two timers can be due at once.

@@ -35,6 +35,7 @@ import {
   WAKE,
   withInputs,
 } from '../../runtime/index.ts';
+import { withStoredParts } from '../upgrades/shown-records.ts';
 import { followsLog, LogFollowers } from './log-followers.ts';
 import { edited } from './operated-record.ts';
 import { Waiters } from './waiters.ts';
@@ -43,6 +44,12 @@ import { Waiters } from './waiters.ts';
 export const YIELD = 'actor.yield';
 /** Asks whether the machine can continue after the `edit`. */
 export const CHECK_EDIT = 'actor.checkEdit';
+
+/** The reply to {@link CHECK_EDIT}: the status after the edit, if that is applied to the record of this revision. */
+export interface EditPreview {
+  readonly revision?: number;
+  readonly status?: Record<string, unknown>;
+}
 
 /** The events that the machine never gets. */
 export const CONTROL_EVENTS: ReadonlySet<string> = new Set([WAIT, YIELD, CHECK_EDIT]);
@@ -131,12 +138,16 @@ export class ActorControl implements RunningWork {
         definition,
         host.world.clock.now(),
       );
-      definition.status?.({ ...step, object: record.object });
+      const status = definition.status?.({ ...step, object: record.object });
+      const preview: EditPreview = {
+        revision: entry.revision,
+        status: status && withStoredParts(status, stored),
+      };
+      return noChange(preview);
     } catch (error) {
       const why = messageOf(error).replace(/; (append renameStates|compute it from).*/s, '');
       throw new TroupeError('INVALID', `the actor could not continue after this edit: ${why}`);
     }
-    return noChange({});
   }
 
   get isRunning(): boolean {

@@ -16,7 +16,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { outboxOf, runningCallOf } from '../../machines/index.ts';
+import { outboxOf, READ, runningCallOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
@@ -35,7 +35,7 @@ import { presentRecord } from '../definition/stored-objects.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
-import { CHECK_EDIT, YIELD } from './actor-control.ts';
+import { CHECK_EDIT, type EditPreview, YIELD } from './actor-control.ts';
 import { checkStored } from './condition.ts';
 import { edited, hasHandlers, patchWarnings, paused, resumed } from './operated-record.ts';
 
@@ -51,25 +51,35 @@ export interface OperationRequest {
   readonly message: Omit<ActorMessage, 'answer'>;
 }
 
+type CheckedEdit = EditPreview & { readonly warnings: readonly string[] };
+
 /** Errors: `BAD_REQUEST`, `NOT_FOUND`, `CONFLICT`, `INVALID`, and those of the store. */
 export async function operate(host: ResourceHost, request: OperationRequest): Promise<ActorResponse> {
   const { operation, id, body } = request;
   const edit = operation === 'edit' ? checkedEdit(body) : checkedOptions(operation, body);
-  const warnings = (edit.state ?? edit.context) === undefined ? [] : await checkEdit(host, request, edit);
+  const isChange = (edit.state ?? edit.context) !== undefined;
+  let checked: CheckedEdit = isChange ? await checkEdit(host, request, edit) : { warnings: [] };
+  let lacksStatus = false;
   const policy = { maxAttempts: host.limits.commitAttempts, retryIf: onCodes('STALE_REVISION') };
   try {
     return await retry(policy, undefined, async (attempt) => {
       // A busy actor commits again before a read and a write of this host are done.
       if (attempt > 0) await askOwner(host, request, { type: YIELD }).catch(() => {});
       const entry = await host.bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
-      return operation === 'forcedelete'
-        ? remove(host, request, entry)
-        : update(host, request, entry, edit, warnings);
+      if (operation === 'forcedelete') return remove(host, request, entry);
+      lacksStatus = checked.revision !== undefined && checked.revision !== entry?.revision;
+      // A paused actor computes no status until it is resumed.
+      if (lacksStatus && entry && recordIn(entry)?.actor.isPaused)
+        checked = await checkEdit(host, request, edit);
+      return update(host, request, entry, edit, checked);
     });
   } catch (error) {
     throw hasCode(error, 'STALE_REVISION') ? commitFailedError(keyOf(id), error) : error;
   } finally {
     if (host.view.isSelective) await askOwner(host, request, OUTSIDE_WRITE).catch(() => {});
+    // The owner completes the edit before it answers, so that a list after the reply shows it.
+    if (lacksStatus)
+      await host.router.ask(id, { type: READ }, { from: 'api', withinMs: OWNER_MS }).catch(() => {});
   }
 }
 
@@ -86,14 +96,21 @@ export function askOwner(
 }
 
 /** Only a replica has the machine. Resolves to a warning if none could check the edit. Errors: `INVALID`. */
-async function checkEdit(host: ResourceHost, request: OperationRequest, edit: ActorEdit): Promise<string[]> {
+async function checkEdit(
+  host: ResourceHost,
+  request: OperationRequest,
+  edit: ActorEdit,
+): Promise<CheckedEdit> {
   try {
-    await askOwner(host, request, { type: CHECK_EDIT, edit: { ...edit, revision: undefined } });
-    return [];
+    const { value } = await askOwner(host, request, {
+      type: CHECK_EDIT,
+      edit: { ...edit, revision: undefined },
+    });
+    return { ...(value as EditPreview), warnings: [] };
   } catch (error) {
     if (hasCode(error, 'INVALID')) throw error;
     const why = hasCode(error, 'NO_HOST') ? 'no replica is running' : asTroupeError(error).message;
-    return [`the edit was not checked against the machine: ${why}`];
+    return { warnings: [`the edit was not checked against the machine: ${why}`] };
   }
 }
 
@@ -102,7 +119,7 @@ async function update(
   request: OperationRequest,
   entry: Entry | undefined,
   edit: ActorEdit,
-  warnings: readonly string[],
+  { warnings, status, revision }: CheckedEdit,
 ): Promise<ActorResponse> {
   const { operation, id, message } = request;
   const writer = new OutsideWriter(host, keyOf(id), entry, message);
@@ -136,7 +153,11 @@ async function update(
     after === before
       ? { objectRevision: objectRevisionOf(stored) }
       : { objectRevision: undefined, event: { id: message.id, type: message.event.type } };
-  const record = { object: after.object, actor: { ...after.actor, ...commit } };
+  const hasStatus = status && after !== before && revision === stored.revision;
+  const record = {
+    object: hasStatus ? { ...after.object, status } : after.object,
+    actor: { ...after.actor, ...commit },
+  };
   return outcome({ record, revision: await writer.store(record, after === before) }, result);
 }
 

@@ -7,6 +7,8 @@ import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { EDITED, IDLE, outboxOf, RUNNING, withCondition } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
+type Context = ActorRecord['actor']['context'];
+
 const PAUSED = 'Paused';
 /** The fields of a context of `defineHandlers` that an edit can change with an effect. */
 const HANDLERS_FIELDS = ['state', 'fields', 'running', 'results'];
@@ -54,7 +56,11 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
     : sameJson(context, actor.context);
   if (isSame && edit.state === undefined) return record;
   // The revision is a time that has passed, and it differs for each edit.
-  const changed = { ...actor, context, deadlines: { ...actor.deadlines, [EDITED]: revision } };
+  const changed = {
+    ...actor,
+    context: hasHandlers(record) ? withoutClearedFields(context, actor.context) : context,
+    deadlines: { ...actor.deadlines, [EDITED]: revision },
+  };
   if (edit.state === undefined) return { object, actor: changed };
   const value = movedTo(actor.value, edit.state.split('.'));
   const machine = actor.machine && {
@@ -65,6 +71,14 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
   };
   const release = actor.release && { ...actor.release, state: undefined };
   return { object, actor: { ...changed, value, machine, release } };
+}
+
+/** A field of the state that `fields` does not name gets its initial value. */
+function withoutClearedFields(context: Context, before: Context): Context {
+  const has = ({ state }: Context, field: string) => Object.hasOwn(Object(state), field);
+  const { fields } = context;
+  if (!Array.isArray(fields)) return context;
+  return { ...context, fields: fields.filter((field) => has(context, field) || !has(before, field)) };
 }
 
 /** Says so if the patch, or a part of it, has no effect. */

@@ -326,6 +326,8 @@ export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'r
 /** What the next run of a failed call needs, so that it repeats no outside work. */
 export interface FailedRun extends Pick<StoredChild, 'cause'> {
   readonly ref: Ref;
+  /** Of the actor on which it has run. */
+  readonly uid?: string;
   readonly calls?: Readonly<Record<string, CallLog>>;
 }
 

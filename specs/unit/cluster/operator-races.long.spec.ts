@@ -276,6 +276,23 @@ describe('an edit', () => {
     },
   );
 
+  test.each(['idle', 'paused', 'busy'])('of an actor that is %s is in the next list', async (how) => {
+    const { run, api, Cart, cart, send } = await start();
+    await send('set', { cents: 3 });
+    if (how === 'paused') await run(cart.pause());
+    const traffic = async () => {
+      for (let mails = 1; how === 'busy' && mails < 30; mails += 1)
+        await cart.send({ type: 'set', input: { mails } });
+    };
+    const listed = cart
+      .edit({ context: { state: { step: 'paid', cents: null } } })
+      .then(() => api.resource(Cart).list({ fieldSelector: 'status.state.step=paid' }));
+    const [{ items }] = await run(Promise.all([listed, traffic()]));
+    expect(items).toMatchObject([{ status: { state: { cents: 0 } } }]);
+    expect(items[0].status.conditions?.[0].type).toBe(how === 'paused' ? 'Paused' : undefined);
+    expect(await run(api.actors(Cart, OPEN).forceDelete())).toMatchObject({ actors: 0 });
+  });
+
   test('ends a handler with the state "idle", and its late result is dropped', async () => {
     const { run, clock, cart, send, state } = await start();
     await send('work', { ms: 9_000, add: 'cents' });
@@ -294,6 +311,18 @@ describe('an edit', () => {
     expect(warnings).toEqual([expect.stringContaining(text)]);
     expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ unchanged: 1 });
   });
+});
+
+test("a client's call keeps its key when it is retried on later actors", async () => {
+  const { run, cart, code, send, state } = await start();
+  await send('work', { ms: 1, mayFail: true });
+  for (const isBroken of [true, false]) {
+    code.isBroken = isBroken;
+    await run(cart.delete());
+    await run(cart.retry());
+  }
+  expect(await state()).toMatchObject({ mails: 1 });
+  expect(code.runs.map(({ key }) => key)).toEqual(Array(3).fill(code.runs[0]!.key));
 });
 
 describe("the dead letter of an actor's own call", () => {
