@@ -43,7 +43,7 @@ export {
   type StreamSubscription,
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
-export { UNKNOWN_SENDER, unpackEvent } from './failures/dead-letters.ts';
+export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';

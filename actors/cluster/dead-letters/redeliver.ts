@@ -23,13 +23,7 @@ import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
-import {
-  type Rerouted,
-  type RerouteRequest,
-  republish,
-  UNKNOWN_SENDER,
-  unpackEvent,
-} from '../../machines/index.ts';
+import { type Rerouted, type RerouteRequest, republish, unpackEvent } from '../../machines/index.ts';
 import {
   type Condition,
   checkDepth,
@@ -207,10 +201,11 @@ async function sendEvent(
   if (user)
     for (const wanted of permissionsFor(kind, { ...to, verb: 'send' })) await authorize(host, user, wanted);
   const notes = await notesIn(host, spec, user);
+  // If an actor's own call fails again, the new dead letter must also end with it.
+  const sentBy = spec.sender === keyOf(to) ? 'self' : hasUnknownSender(spec) && 'unknown';
   try {
     await host.router.ask(to, event, {
-      // If an actor's own call fails again, the new dead letter must also end with it.
-      from: spec.sender === keyOf(to) ? spec.sender : hasUnknownSender(spec) ? UNKNOWN_SENDER : keyOf(id),
+      from: keyOf(id),
       id: messageId,
       identity: 'key',
       user,
@@ -219,7 +214,7 @@ async function sendEvent(
         wants: 'nothing',
         run,
         caller,
-        notes,
+        notes: sentBy ? { ...notes, sentBy } : notes,
         storedAt,
         condition: spec.condition && conditionText(spec.condition),
       },

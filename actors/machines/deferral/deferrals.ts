@@ -8,6 +8,7 @@ import type { Turn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import {
   type FailedMessage,
+  isOwnCall,
   originOfSender,
   partiesOf,
   storeDeadLetter,
@@ -72,7 +73,7 @@ export class Deferrals {
     const { host, actor } = this.owner;
     const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
     for (const entry of record.actor.deferred ?? [])
-      if (entry.from !== actor.key) await storeUntilStopped(host, this.dropped(record, entry, error));
+      if (!isOwnCall(actor.key, entry)) await storeUntilStopped(host, this.dropped(record, entry, error));
   }
 
   /** Publishes the event, and returns its dead letter. */
@@ -88,7 +89,7 @@ export class Deferrals {
     return {
       id: `${keyOf(to)} ${id}`,
       origin: originOfSender(from),
-      ...partiesOf(actor.key, object.metadata.uid, from),
+      ...partiesOf(actor.key, object.metadata.uid, { from, notes }),
       owner: to,
       to,
       event,

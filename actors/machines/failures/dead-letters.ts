@@ -41,9 +41,6 @@ const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQ
 const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'BAD_REQUEST', 'CONFLICT', 'NOT_FOUND'];
 const RETRY_DELAY = exponential(250, 10_000);
 
-// COMPAT(0.6.0): its dead letter of a call can be from a timer. If the call fails again, the next one is as unclear.
-export const UNKNOWN_SENDER = 'unknown';
-
 export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 
 export interface FailedMessage
@@ -64,6 +61,7 @@ export interface FailedMessage
   readonly error: TroupeError;
 }
 
+type SentCall = { readonly from?: string; readonly notes?: CallNotes };
 type Content = Pick<DeadLetterSpec, 'event' | 'packedEvent' | 'publication' | 'streamMessage' | 'truncated'>;
 
 const unawaited = new WeakMap<DeadLetterHost, number>();
@@ -131,9 +129,15 @@ export function originOfSender(from: string | undefined): FailedMessage['origin'
 export function partiesOf(
   key: string,
   uid: string | undefined,
-  from: string | undefined,
+  call: SentCall,
 ): Pick<FailedMessage, 'sender' | 'uid'> {
-  return from === UNKNOWN_SENDER ? {} : { uid, sender: from === key ? key : undefined };
+  if (call.notes?.sentBy === 'unknown') return {};
+  return { uid, sender: isOwnCall(key, call) ? key : undefined };
+}
+
+/** True if the actor with this key has sent the call to itself. */
+export function isOwnCall(key: string, { from, notes }: SentCall): boolean {
+  return from === key || notes?.sentBy === 'self';
 }
 
 /** The JSON in a `packedEvent`. Throws if there is none. */
@@ -257,7 +261,8 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
     },
     type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
     run,
-    ...failed.notes,
+    dueAt: failed.notes?.dueAt,
+    onRefused: failed.notes?.onRefused,
     handled: failed.handled,
     final: final ?? (error.details.refused ? 'Refused' : undefined),
   };

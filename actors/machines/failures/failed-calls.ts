@@ -88,7 +88,7 @@ export function storeFailedCall(
     run,
     notes,
     final,
-    ...partiesOf(key, uid, from),
+    ...partiesOf(key, uid, { from, notes }),
   };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });
 }

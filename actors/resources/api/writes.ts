@@ -64,7 +64,6 @@ export async function handleWrite(
   const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
   const confirming = isEvent && message.headers[HEADER.prefer] === CONFIRMS_ERROR && { confirms: true };
   const named = isEvent && HEADER.caller in message.headers && { caller: callerIn(message.headers) };
-  const conditional = HEADER.condition in message.headers && { condition: message.headers[HEADER.condition] };
   const target = { plural, namespace, name };
   const payload = options.patchType ? { patch: body } : { body };
   const event = isEvent
@@ -84,7 +83,7 @@ export async function handleWrite(
       ...custom,
       ...named,
       ...confirming,
-      ...conditional,
+      condition: message.headers[HEADER.condition],
       ...(isMinimal && { wants: 'nothing' }),
     },
     withinMs: actorTimeoutMs(host, message),

@@ -191,6 +191,8 @@ export interface Cause {
 
 /** What stays with a call that nobody waits for, until it ends. Its dead letter has these fields too. */
 export interface CallNotes {
+  /** For a redelivery: the actor had sent the call to itself, or a dead letter of 0.6.0 does not tell. */
+  readonly sentBy?: 'self' | 'unknown';
   /** When its timer or schedule was due, in epoch milliseconds. */
   readonly dueAt?: number;
   /** The key of the actor, and its method, that get a refusal. */
