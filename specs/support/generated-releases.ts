@@ -15,7 +15,7 @@ const CHOICES = {
   isInChild: [false, true],
 } as const;
 
-type Shape = { [Name in keyof typeof CHOICES]: (typeof CHOICES)[Name][number] } & {
+export type Shape = { [Name in keyof typeof CHOICES]: (typeof CHOICES)[Name][number] } & {
   isRenamed?: boolean;
   hasBonus?: boolean;
   hasReview?: boolean;

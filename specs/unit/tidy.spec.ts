@@ -236,6 +236,7 @@ const SPEC_PROGRAMS = [
   'specs/support/recovery/replica.ts',
   'specs/sim/support/golden-main.ts',
   'specs/sim/support/self-test-main.ts',
+  'specs/support/audit/main.ts',
   'specs/support/agent-process.ts',
   'specs/support/operation-costs.ts',
   'specs/support/write-work.ts',

@@ -4,23 +4,16 @@ import { AUDIT_LIMITS } from '../../../actors/runtime/store/index-audit.ts';
 import { entryKey } from '../../../actors/runtime/store/index-entries.ts';
 import { WAKE_TERM } from '../../../actors/runtime/store/index-terms.ts';
 import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/indexer.ts';
-import { chance, watchBreakRule } from '../../../messaging/memory/fault-rules.ts';
-import type { NetworkFaults } from '../../../messaging/memory/faults.ts';
 import { injectLimits } from '../limits.ts';
 import type { Reminders } from './reminders.ts';
 import { OBJECTS, type Site } from './site.ts';
+import { STORE_FAULTS } from './store-faults.ts';
 
 export const STEP_MS = 31 * 60_000;
 /** The timer whose entry is damaged. */
 const SLEEPER_MS = 10_000;
 
 type Fault = (site: Site, reminders: Reminders) => Promise<void>;
-
-async function withStore(site: Site, ms: number, faults: NetworkFaults): Promise<void> {
-  site.storeFaults = faults;
-  await site.clock.sleep(ms);
-  site.storeFaults = {};
-}
 
 function checkpointOf({ network, clock }: Site): number {
   const entry = network.buckets.get(OBJECTS)!.newest('indexes._.checkpoint', clock.now());
@@ -36,10 +29,7 @@ export const FAULTS = {
     await site.clock.sleep(7_000);
     await site.startReplica();
   },
-  'slow store'(site) {
-    const slow = () => ({ delayMs: 200 + site.random.below(1_500) });
-    return withStore(site, 5_000, { onWrite: slow, onRead: slow });
-  },
+  'slow store': STORE_FAULTS['slow store'],
   async 'slow handler'(site) {
     const { workMs, clock } = site;
     site.workMs = 8_000;
@@ -47,12 +37,7 @@ export const FAULTS = {
     site.workMs = workMs;
     await clock.sleep(8_000);
   },
-  /** The old leader stores its last writes without an answer. Then there is none, and then watches start again. */
-  async election(site) {
-    await withStore(site, 300, { onWrite: () => 'loseReply', onRead: () => 'lose' });
-    await withStore(site, 4_000, { onWrite: () => 'loseRequest', onRead: () => 'lose' });
-    await withStore(site, 300, watchBreakRule(chance(site.random, 50)));
-  },
+  election: STORE_FAULTS.election,
   async 'clock step forward'({ clock }) {
     clock.stepMs += STEP_MS;
   },

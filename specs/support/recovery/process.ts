@@ -10,6 +10,7 @@ export class Process {
   readonly #network: MemoryNetwork;
   readonly #held: (() => void)[] = [];
   #isFrozen = false;
+  #isKilled = false;
 
   constructor(network: MemoryNetwork, name: string, trace: Trace) {
     this.name = name;
@@ -41,14 +42,16 @@ export class Process {
 
   async freeze(ms: number): Promise<void> {
     const { clock } = this.#network;
+    if (this.#isFrozen) return;
     this.#isFrozen = true;
     await clock.sleep(ms);
-    for (; this.#held.length > 0; await clock.sleep(0)) this.#held.shift()!();
-    this.#isFrozen = false;
+    for (; this.#held.length > 0 && !this.#isKilled; await clock.sleep(0)) this.#held.shift()!();
+    this.#isFrozen = this.#isKilled;
   }
 
   kill(): void {
     this.#isFrozen = true;
+    this.#isKilled = true;
     this.#network.crash(this.name);
   }
 

@@ -85,7 +85,11 @@ export function kindsOf(world: World, release: number) {
 
 /** A value to store, unless the bug strikes here. */
 function run({ place, bug, broken }: World, here: Place, id: string): unknown {
-  if (place !== here || !broken.has(id)) return null;
+  return place === here && broken.has(id) ? outcomeOfBug(bug, id) : null;
+}
+
+/** Throws, or returns what code with this bug returns. */
+export function outcomeOfBug(bug: Bug, id: string): unknown {
   if (bug === 'throw') throw new TypeError(`no tariff for "${id}"`);
   return bug === 'hang' ? new Promise(() => {}) : bug === 'oversized' ? OVERSIZED : new WeakMap();
 }

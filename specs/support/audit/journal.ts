@@ -1,0 +1,161 @@
+// What users, their outside systems and a NATS tool have seen of one audit run. The auditor reads nothing else.
+import { chainOf, kindOf, type Plan, type Work } from './plan.ts';
+
+/** What a sender was told. `accepted` work is stored, but may not have run yet. */
+export type Answer = 'applied' | 'accepted' | 'declined' | 'cancelled' | 'unknown';
+
+/** One token on its way to one actor. */
+export interface Piece {
+  readonly work: Work;
+  /** The work that starts this one. */
+  readonly parent?: Work;
+  readonly startedAt: number;
+  answer?: Answer;
+  answeredAt?: number;
+  error?: any;
+  /** How long its client is prepared to wait. */
+  patienceMs?: number;
+  /** An actor's code has got its error, but may not have committed that. */
+  wasErrorSeen?: boolean;
+  wasDiscarded?: boolean;
+  /** The idempotency keys of its runs. Work that has one has begun. */
+  readonly keys: Set<string>;
+  /** The commits that have applied it. */
+  readonly commits: { life: Life; version: Version; before: Version | undefined }[];
+}
+
+/** The part of an actor's state that the auditor reads. */
+export interface State {
+  /** How often each token was applied. */
+  readonly applied: Record<string, number>;
+  /** What the actor was told about work that it has started. */
+  readonly answers: Record<string, Answer>;
+  readonly isOpen: boolean;
+  readonly schedule: string;
+  /** The runs of the schedule. */
+  readonly ticks: readonly (number | null)[];
+  readonly online: readonly string[];
+}
+
+export interface Version extends State {
+  readonly revision: number;
+  readonly at: number;
+  readonly phase: string;
+  readonly isLabelled: boolean;
+  readonly isDeleting: boolean;
+}
+
+/** An actor from its creation to its deletion. */
+export interface Life {
+  readonly id: string;
+  readonly uid: string;
+  readonly versions: Version[];
+  /** The text of its last record before its deletion began, and of those after that. */
+  lastRecords: string;
+  endedAt?: number;
+}
+
+export interface Operation {
+  readonly verb: string;
+  readonly token: string;
+  readonly actors: readonly string[];
+  readonly selector: string;
+  readonly startedAt: number;
+  endedAt?: number;
+  answer?: Answer;
+  /** Of a bulk operation. */
+  counts?: any;
+}
+
+export interface Read {
+  readonly name: string;
+  readonly id: string;
+  readonly startedAt: number;
+  readonly endedAt: number;
+  readonly tokens: readonly string[];
+}
+
+export class Journal {
+  readonly plan: Plan;
+  readonly now: () => number;
+  readonly pieces: Piece[] = [];
+  readonly lives: Life[] = [];
+  readonly operations: Operation[] = [];
+  readonly reads: Read[] = [];
+  /** The work of one kind that one replica was running whenever more of it started. */
+  readonly overlaps: Work[][] = [];
+  /** The times at which a fault or a deploy was under way. */
+  readonly disturbances: { from: number; to: number }[] = [];
+  /** What is left at the end. */
+  readonly rest = { letters: [] as any[], failures: [] as any[], projected: new Map<string, string[]>() };
+  /** For the report. */
+  readonly lines: string[] = [];
+  readonly #startedAt: number;
+
+  constructor(plan: Plan, now: () => number) {
+    this.plan = plan;
+    this.now = now;
+    this.#startedAt = now();
+  }
+
+  note(text: string): void {
+    this.lines.push(`${((this.now() - this.#startedAt) / 1_000).toFixed(3).padStart(9)} ${text}`);
+  }
+
+  /** Also adds the work that it will start. */
+  add(first: Work): Piece {
+    const chain = chainOf(first);
+    for (const [at, work] of chain.entries())
+      this.pieces.push({ work, parent: chain[at - 1], startedAt: this.now(), keys: new Set(), commits: [] });
+    return this.pieces.at(-chain.length)!;
+  }
+
+  find(token: string, id: string): Piece {
+    return this.pieces.find(({ work }) => work.token === token && work.to === id)!;
+  }
+
+  /** Takes an entry of the bucket, as `nats kv watch` prints it. */
+  stored(key: string, revision: number, at: number, text: string | undefined): void {
+    const id = /^(?:wallets|jobs)\w*\.default\.(\w+)$/.exec(key)?.[1];
+    if (!id && !key.startsWith('deadletters')) return;
+    const { object, actor } = JSON.parse(text || '{}');
+    const { metadata, status, spec } = object ?? {};
+    if (!id) return this.note(`  ${key.split('.').at(-1)}: ${spec ? letterText(spec) : 'deleted'}`);
+    let life = this.lives.find((one) => one.id === id && one.endedAt === undefined);
+    if (life && life.uid !== metadata?.uid) {
+      life.endedAt = at;
+      life = undefined;
+      this.note(`  ${id} is gone`);
+    }
+    if (!metadata) return;
+    life ??= this.lives[this.lives.push({ id, uid: metadata.uid, versions: [], lastRecords: '' }) - 1]!;
+    const isDeleting = metadata.deletionTimestamp !== undefined;
+    const isLabelled = metadata.labels?.audit === 'yes';
+    // A large value of the context is null if the status has it too.
+    const fields = Object.entries((kindOf(id) === 'Job' ? actor.context : actor.context.state) ?? {});
+    const state = { ...status.state, ...Object.fromEntries(fields.filter(([, value]) => value !== null)) };
+    const version: Version = { ...state, revision, at, phase: status.phase, isLabelled, isDeleting };
+    const before = life.versions.at(-1);
+    life.versions.push(version);
+    for (const [token, times] of Object.entries(version.applied))
+      for (let count = before?.applied[token] ?? 0; count < times; count += 1)
+        this.find(token, id).commits.push({ life, version, before });
+    life.lastRecords = isDeleting ? life.lastRecords + text : text!;
+    const conditions = (status.conditions ?? []).map(({ reason }: any) => reason);
+    const tokens = Object.keys(version.applied).slice(-8);
+    this.note(`  ${id} is ${[status.phase, ...conditions, ...(isDeleting ? ['deleting'] : [])]}: ${tokens}`);
+  }
+}
+
+export const tokenOf = (letter: object) => /token\\?":\\?"(t\d+)/.exec(JSON.stringify(letter))?.[1];
+
+const letterText = (spec: any) =>
+  `dead letter ${tokenOf(spec) ?? spec.type} ${spec.code} ${spec.final ?? ''} ${spec.message}`;
+
+/** What an error says about its request, by "One request, one outcome" in docs/guarantees.md. */
+export function answerOf(error: any): Answer {
+  if (error.applied || error.details?.applied || error.code === 'UNREACHABLE') return 'accepted';
+  return typeof error.code !== 'string' || ['TIMEOUT', 'INTERNAL', 'UNSURE'].includes(error.code)
+    ? 'unknown'
+    : 'declined';
+}

@@ -1,0 +1,176 @@
+// What both kinds do with a piece of work, and the outside world in which their bugs are switched on and off.
+import { z } from 'zod';
+import { defineLog } from '../../../library/actors/index.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { type Bug, outcomeOfBug } from '../repair/accounts.ts';
+import { CONCURRENCY, IDLE_MS } from './auditor.ts';
+import type { Coverage } from './coverage.ts';
+import type { KindName } from './features.ts';
+import { type Answer, answerOf, type Journal } from './journal.ts';
+import { isImmediate, kindOf, type Work } from './plan.ts';
+
+export const STREAM = 'WORK';
+export const WORK_SCHEMA = z.looseObject({ token: z.string() });
+/** Longer than a client waits by default. */
+const SLOW_MS = 70_000;
+
+export const eventOf = (work: Work) => ({ type: isImmediate(work) ? 'note' : 'run', input: work });
+export const subjectOf = ({ to }: Work) => `work.${kindOf(to)}.${to}`;
+/** What a reply means. A Job answers when it has started the work. */
+export const replyTo = (work: Work): Answer =>
+  kindOf(work.to) === 'Job' && !isImmediate(work) ? 'accepted' : 'applied';
+
+export interface Outside {
+  readonly journal: Journal;
+  readonly coverage: Coverage;
+  isFixed: boolean;
+}
+
+/** One release of the service in one process. */
+export class Program {
+  readonly outside: Outside;
+  readonly release: number;
+  readonly log = defineLog<string>();
+  readonly kinds = {} as Record<KindName, any>;
+  clock!: Clock;
+  /** Resolves when the process has started. */
+  app!: Promise<any>;
+  readonly #running = new Set<{ work: Work; signal: AbortSignal }>();
+
+  constructor(outside: Outside, release: number) {
+    this.outside = outside;
+    this.release = release;
+  }
+
+  has(option: string): boolean {
+    return this.outside.journal.plan.options.includes(option);
+  }
+
+  /** True if this release has made the change. */
+  hasChanged(option: string): boolean {
+    return this.release === 1 && this.has(option);
+  }
+
+  /** The upgrade renames this field. */
+  get #counter(): string {
+    return this.hasChanged('upgrade') ? 'totals' : 'counts';
+  }
+
+  get initial(): object {
+    const state = { applied: {}, answers: {}, isOpen: true, schedule: '', ticks: [], online: [], timer: '' };
+    return {
+      ...state,
+      [this.#counter]: { all: 0 },
+      ...(this.hasChanged('added field') && { added: { all: 0 } }),
+    };
+  }
+
+  get retryPolicy(): object | undefined {
+    return this.has('retry policy') ? { attempts: 2, timeoutMs: 4 * SLOW_MS } : undefined;
+  }
+
+  /** The options that both kinds have. `onState` makes an upgrade of records from one of states. */
+  optionsOf(kind: KindName, onState: (change: (state: any) => object) => unknown) {
+    const up = onState(({ counts, ...state }) => ({ ...state, totals: counts }));
+    const down = onState(({ totals, added: _, ...state }) => ({ ...state, counts: totals }));
+    const cron = ({ state, context }: any) => ((state ?? context).schedule ? '* * * * *' : undefined);
+    const when = <T>(option: string, value: T) => (this.has(option) ? value : undefined);
+    return {
+      kind,
+      log: this.log,
+      selectableFields: ['status.state.isOpen'],
+      subscribes: [{ stream: STREAM, subject: `work.${kind}.*`, actor: ({ tokens }: any) => tokens[2] }],
+      schedules: {
+        [this.hasChanged('renamed schedule') ? 'minutely' : 'tick']: { cron, event: { type: 'tick' } },
+      },
+      upgrades: this.hasChanged('upgrade') ? [{ up, down }] : [],
+      concurrency: when('concurrency', {
+        total: CONCURRENCY,
+        releaseWhileWaiting: this.has('releaseWhileWaiting'),
+      }),
+      // The audit's kills are not the fault of an invocation.
+      crashLimit: Infinity,
+      requestIds: when('requestIds', { retention: '24h' }),
+      limits: when('small mailbox', { mailbox: 4, idleMs: 50 }),
+      expireAfter: when('expireAfter', { idle: IDLE_MS }),
+      presence: when('presence', { joined: 'joined', left: 'left' }),
+    };
+  }
+
+  #bug(conduct: string, among: Bug[], id: string): unknown {
+    const bug = among.find((one) => conduct.startsWith(one));
+    return bug && !this.outside.isFixed ? outcomeOfBug(bug, id) : undefined;
+  }
+
+  met({ via, place, conduct, extra, next }: Work, id: string): void {
+    this.outside.coverage.met(id, [via, place, conduct, extra, next?.via]);
+  }
+
+  /** Changes the state. `answer` is that of the work that it has awaited. */
+  apply(state: any, work: Work, id: string, answer?: Answer): void {
+    const { token, conduct, extra, next } = work;
+    this.met(work, id);
+    state.note = this.#bug(conduct, ['throw', 'unstorable'], id);
+    state.applied[token] = (state.applied[token] ?? 0) + 1;
+    state[this.#counter].all += 1;
+    if (this.hasChanged('added field')) state.added.all += 1;
+    if (answer) state.answers[next!.token] = answer;
+    if (extra === 'open' || extra === 'close') state.isOpen = extra === 'open';
+    if (extra?.endsWith('schedule')) state.schedule = extra;
+  }
+
+  tick(state: any, id: string, dueAt?: number): void {
+    if (state.schedule === 'broken schedule') this.#bug('throw', ['throw'], id);
+    state.ticks.push(dueAt ?? null);
+  }
+
+  /** The part of the work that waits. Resolves to the answer of the work that it has awaited, if any. */
+  async perform(
+    work: Work,
+    { id, key, signal }: any,
+    ask?: () => Promise<unknown>,
+  ): Promise<Answer | undefined> {
+    const { journal } = this.outside;
+    const { conduct, next } = work;
+    const run = { work, signal };
+    this.met(work, id);
+    journal.note(`  ${id} runs ${work.token} in release ${this.release}`);
+    if (key) {
+      journal.find(work.token, id).keys.add(key);
+      this.#running.add(run);
+      const ofKind = [...this.#running].filter(
+        (one) => !one.signal.aborted && kindOf(one.work.to) === kindOf(id),
+      );
+      if (ofKind.length > 1) journal.overlaps.push(ofKind.map((one) => one.work));
+    }
+    try {
+      const asked = next?.via === "app's handle" ? this.#askThroughApp(next) : ask?.();
+      const answer = await asked?.then(
+        () => replyTo(next!),
+        (error) => this.#failed(next!, error, signal),
+      );
+      const isSlow = ['slow', 'throw late'].includes(conduct) && !this.outside.isFixed;
+      await this.clock.sleep(isSlow ? SLOW_MS : work.ms);
+      await this.#bug(conduct, ['throw', 'hang'], id);
+      return answer;
+    } finally {
+      this.#running.delete(run);
+    }
+  }
+
+  async #askThroughApp(work: Work): Promise<unknown> {
+    const app = await this.app;
+    return await app
+      .actor(this.kinds[kindOf(work.to)], work.to)
+      .ask(eventOf(work), { requestId: work.token });
+  }
+
+  #failed(work: Work, error: any, signal: AbortSignal): Answer {
+    const { journal } = this.outside;
+    journal.note(`  ${work.token} fails for its caller: ${error.code} ${error.message}`);
+    if (answerOf(error) === 'declined' && !signal.aborted)
+      journal.find(work.token, work.to).wasErrorSeen = true;
+    // An earlier run may have made the same request, about which such an error says nothing.
+    return work.via === "app's handle" ? 'unknown' : answerOf(error);
+  }
+}
