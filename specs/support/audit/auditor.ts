@@ -6,6 +6,7 @@ import { kindOf, type Work } from './plan.ts';
 export const CONCURRENCY = 1;
 export const IDLE_MS = 100_000;
 
+const MINUTE_MS = 60_000;
 const AWAITED = ['call', 'call with a key', 'askActor', 'effect asks', "app's handle"];
 const OWN_TIMERS = ['timer', 'raise'];
 const DELAYED = [...OWN_TIMERS, 'delayed send'];
@@ -43,7 +44,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   function answerTo({ work, parent, answer }: Piece): Answer {
     if (!parent) return answer ?? 'unknown';
     const sender = commitsOf(parent)[0]?.life;
-    const stored = sender && last(sender).answers[work.token];
+    const stored = livesOf(parent.to).map((life) => last(life).answers[work.token]).find(Boolean);
     return stored ?? (AWAITED.includes(work.via) ? 'unknown' : sender ? 'accepted' : 'declined');
   }
 
@@ -61,12 +62,13 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const stored = new RegExp(`token\\\\?":\\\\?"${work.token}\\b`);
     const wasStoredIn = (life?: Life) => life?.endedAt !== undefined && stored.test(life.lastRecords);
     const sender = parent && commitsOf(parent)[0]?.life;
-    if (OWN_TIMERS.includes(work.via) && sender?.endedAt !== undefined) return true;
+    if (parent?.to === work.to && sender?.endedAt !== undefined) return true;
     // Only a forced deletion drops an outbox, and only an erasure drops dead letters.
     const losesSends =
       DELAYED.includes(work.via) || operated(['forceDelete'], parent?.to, startedAt).length > 0;
     const isErased = [work.to, parent?.to].some((id) => operated(['erase'], id, startedAt).length > 0);
-    return livesOf(work.to).some(wasStoredIn) || (losesSends && wasStoredIn(sender)) || isErased;
+    const holders = work.conduct === 'refuse' && has('onRefused') ? [work.to, parent?.to ?? ''] : [work.to];
+    return holders.flatMap(livesOf).some(wasStoredIn) || (losesSends && wasStoredIn(sender)) || isErased;
   }
 
   const isListed = ({ work }: Piece) =>
@@ -74,7 +76,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       ({ spec }) =>
         tokenOf(spec) === work.token &&
         rest.failures.some(
-          ({ reason, samples }) => reason === spec.code && samples.some(({ id }: any) => id === work.to),
+          ({ reason, samples }) => [spec.code, spec.final].includes(reason) && samples.some(({ id }: any) => id === work.to),
         ),
     );
 
@@ -106,7 +108,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     if (patienceMs !== undefined) {
       must('every call ends', piece.answer, name);
       const isOwnError = ['STEP_FAILED', 'CONFLICT', 'UNREACHABLE', 'QUARANTINED'].includes(error?.code);
-      const hasReason = isOwnError || error?.code === 'NO_HOST' || hasEndedWithActor(piece);
+      // A replica that has started since cannot tell whether a lost copy was applied.
+      const isUnprovable = answer === 'unknown' && journal.starts.some(({ from, to }) => from <= answeredAt && to >= startedAt - 2_000);
+      const hasReason = isOwnError || isUnprovable || /no running service/.test(error?.message) || hasEndedWithActor(piece);
       if (error && !hasReason)
         must('a call gives up only at its timeout', answeredAt - startedAt >= patienceMs * 0.8, name);
     }
@@ -114,6 +118,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       const [set] = commitsOf(parent!);
       if (OWN_TIMERS.includes(work.via)) must('a timer ends with its actor', set?.life === commit.life, name);
       must('a timer is not early', commit.version.at >= startedAt + work.delayMs, name);
+      const setAt = commit.version.due[work.token]! - work.delayMs;
+      if (work.via === 'timer') must('a timer knows when it was due', setAt >= startedAt && setAt <= set!.version.at, name);
+    }
+    // The check of a release cannot see what the former one stores during the deploy, or what has failed.
+    const storedAt = work.via === 'timer' && work.conduct === 'succeed' && commitsOf(parent!)[0]?.version.at;
+    if (storedAt && !journal.disturbances.some(({ from, to }) => from <= storedAt && storedAt <= to)) {
+      const isDead = journal.letters.some((spec) => tokenOf(spec) === work.token && /method/.test(spec.message));
+      must('a release has the methods that stored work names', !isDead, name);
     }
   }
 
@@ -140,10 +152,16 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       .find((token) => !applied[token]);
     must('applied work lasts', !undone, `${undone} of ${id}`);
     must('a schedule ends with its actor', schedule || ticks.length === 0, id);
+    const times = new Set(ticks.filter((dueAt) => dueAt && dueAt % MINUTE_MS === 0));
+    must('each run of a schedule has its own due time', times.size === ticks.length, `${id}: ${ticks}`);
     if (endedAt === undefined) {
       must('a deletion ends', !isDeleting, id);
       must('followers that have gone are no members', online.length === 0, `${id}: ${online}`);
-      must('a schedule runs', !schedule || ticks.length > 0, id);
+      // Times that pass while a run waits make no further run. Times after its commit do.
+      const starts = [0, ...ticks].map((dueAt) => [dueAt, versions.find((one) => (dueAt ? one.ticks.includes(dueAt) : one.schedule))?.at]);
+      for (const [dueAt, at = Infinity] of starts)
+        if (at < journal.now() - 2 * MINUTE_MS)
+          must('a schedule drops no run', ticks.some((next) => next > dueAt! && next <= at + MINUTE_MS), `${id} after ${dueAt}: ${ticks}`);
       continue;
     }
     const before = versions.findLast((version) => !version.isDeleting) ?? versions[0]!;
@@ -168,7 +186,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const done = commits.filter(({ version }) => version.at <= endedAt!);
     must(
       'a bulk operation counts what it has applied',
-      counts.succeeded <= done.length && commits.length <= counts.succeeded + counts.failed,
+      counts.succeeded - (counts.unconfirmed ?? 0) <= done.length && commits.length <= counts.succeeded + counts.failed,
       name,
     );
     must(
@@ -177,7 +195,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       name,
     );
     // A commit can also have the work that made the actor match.
-    for (const { before, version } of counts.failed === 0 ? commits : [])
+    for (const { before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : [])
       must(
         'a bulk operation changes only what matches',
         before && [before, version].some(MATCHES[selector]!),
@@ -206,9 +224,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         must('a read has all acknowledged work', isRead, `${name}: ${nameOf(piece)}`);
     }
 
-  for (const running of has('concurrency') ? journal.overlaps : []) {
+  for (const { at, running } of has('concurrency') ? journal.overlaps : []) {
     const kind = kindOf(running[0]!.to);
-    const mayDeadlock = pieces.some(({ work }) => AWAITED.includes(work.via) && kindOf(work.to) === kind);
+    const mayDeadlock = pieces.some(({ work, startedAt }) => startedAt <= at && AWAITED.includes(work.via) && kindOf(work.to) === kind);
     const mayFree = mayDeadlock || has('releaseWhileWaiting');
     const holders = running.filter(({ next }) => !(mayFree && next && AWAITED.includes(next.via)));
     must('concurrency is a limit', holders.length <= CONCURRENCY, `${holders.map(({ token }) => token)}`);

@@ -104,6 +104,7 @@ const GROUPS = {
     onError: JOB,
     'outbox.failed': JOB,
     'edited machine': JOB,
+    onRefused: WALLET,
     'renamed method': WALLET,
     'mutation becomes handler': WALLET,
   },

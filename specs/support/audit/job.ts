@@ -117,7 +117,7 @@ export function jobOf(program: Program) {
       note: { actions: applying(({ event }) => event.input) },
       ring: { actions: applying(({ event }) => event.input) },
       run: { actions: troupe.defer() },
-      tick: { actions: changing((state, { self }) => program.tick(state, self.id)) },
+      tick: { actions: changing((state, { self, event }) => program.tick(state, self.id, event.dueAt)) },
       joined: { actions: changing(({ online }) => online.push(troupe.stepCaller())) },
       left: { actions: changing(({ online }, { event }) => online.splice(online.indexOf(event.caller), 1)) },
       ...(program.has('outbox.failed') && { 'outbox.failed': { actions: reported } }),
@@ -145,7 +145,7 @@ export function jobOf(program: Program) {
     };
   }
 
-  const common = program.optionsOf('Job', onContext);
+  const common = program.optionsOf('Job', ({ up, down }) => ({ up: onContext(up), down: onContext(down) }));
   const renaming = { up: { charging: 'billing' }, down: { billing: 'charging' } };
   const options = {
     ...common,

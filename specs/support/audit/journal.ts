@@ -32,8 +32,10 @@ export interface State {
   readonly answers: Record<string, Answer>;
   readonly isOpen: boolean;
   readonly schedule: string;
-  /** The runs of the schedule. */
-  readonly ticks: readonly (number | null)[];
+  /** When each run of the schedule was due. */
+  readonly ticks: readonly number[];
+  /** When the timer of each token was due. */
+  readonly due: Record<string, number>;
   readonly online: readonly string[];
 }
 
@@ -82,10 +84,14 @@ export class Journal {
   readonly lives: Life[] = [];
   readonly operations: Operation[] = [];
   readonly reads: Read[] = [];
+  /** The spec of every dead letter that was stored. */
+  readonly letters: any[] = [];
   /** The work of one kind that one replica was running whenever more of it started. */
-  readonly overlaps: Work[][] = [];
+  readonly overlaps: { at: number; running: Work[] }[] = [];
   /** The times at which a fault or a deploy was under way. */
   readonly disturbances: { from: number; to: number }[] = [];
+  /** The times at which a replica was starting. */
+  readonly starts: { from: number; to: number }[] = [];
   /** What is left at the end. */
   readonly rest = { letters: [] as any[], failures: [] as any[], projected: new Map<string, string[]>() };
   /** For the report. */
@@ -120,7 +126,11 @@ export class Journal {
     if (!id && !key.startsWith('deadletters')) return;
     const { object, actor } = JSON.parse(text || '{}');
     const { metadata, status, spec } = object ?? {};
-    if (!id) return this.note(`  ${key.split('.').at(-1)}: ${spec ? letterText(spec) : 'deleted'}`);
+    if (!id) {
+      this.note(`  ${key.split('.').at(-1)}: ${spec ? letterText(spec) : 'deleted'}`);
+      if (spec) this.letters.push(spec);
+      return;
+    }
     let life = this.lives.find((one) => one.id === id && one.endedAt === undefined);
     if (life && life.uid !== metadata?.uid) {
       life.endedAt = at;

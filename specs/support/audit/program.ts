@@ -24,6 +24,7 @@ export interface Outside {
   readonly journal: Journal;
   readonly coverage: Coverage;
   isFixed: boolean;
+  isEnding: boolean;
 }
 
 /** One release of the service in one process. */
@@ -57,7 +58,7 @@ export class Program {
   }
 
   get initial(): object {
-    const state = { applied: {}, answers: {}, isOpen: true, schedule: '', ticks: [], online: [], timer: '' };
+    const state = { applied: {}, answers: {}, isOpen: true, schedule: '', ticks: [], due: {}, online: [], timer: '' };
     return {
       ...state,
       [this.#counter]: { all: 0 },
@@ -69,10 +70,10 @@ export class Program {
     return this.has('retry policy') ? { attempts: 2, timeoutMs: 4 * SLOW_MS } : undefined;
   }
 
-  /** The options that both kinds have. `onState` makes an upgrade of records from one of states. */
-  optionsOf(kind: KindName, onState: (change: (state: any) => object) => unknown) {
-    const up = onState(({ counts, ...state }) => ({ ...state, totals: counts }));
-    const down = onState(({ totals, added: _, ...state }) => ({ ...state, counts: totals }));
+  /** The options that both kinds have. `upgradeOf` makes an upgrade of records from one of states. */
+  optionsOf(kind: KindName, upgradeOf: (change: Record<'up' | 'down', (state: any) => object>) => unknown) {
+    const up = ({ counts, ...state }: any) => ({ ...state, totals: counts });
+    const down = ({ totals, added: _, ...state }: any) => ({ ...state, counts: totals });
     const cron = ({ state, context }: any) => ((state ?? context).schedule ? '* * * * *' : undefined);
     const when = <T>(option: string, value: T) => (this.has(option) ? value : undefined);
     return {
@@ -83,7 +84,7 @@ export class Program {
       schedules: {
         [this.hasChanged('renamed schedule') ? 'minutely' : 'tick']: { cron, event: { type: 'tick' } },
       },
-      upgrades: this.hasChanged('upgrade') ? [{ up, down }] : [],
+      upgrades: this.hasChanged('upgrade') ? [upgradeOf({ up, down })] : [],
       concurrency: when('concurrency', {
         total: CONCURRENCY,
         releaseWhileWaiting: this.has('releaseWhileWaiting'),
@@ -119,9 +120,9 @@ export class Program {
     if (extra?.endsWith('schedule')) state.schedule = extra;
   }
 
-  tick(state: any, id: string, dueAt?: number): void {
+  tick(state: any, id: string, dueAt: number): void {
     if (state.schedule === 'broken schedule') this.#bug('throw', ['throw'], id);
-    state.ticks.push(dueAt ?? null);
+    state.ticks.push(dueAt);
   }
 
   /** The part of the work that waits. Resolves to the answer of the work that it has awaited, if any. */
@@ -141,7 +142,7 @@ export class Program {
       const ofKind = [...this.#running].filter(
         (one) => !one.signal.aborted && kindOf(one.work.to) === kindOf(id),
       );
-      if (ofKind.length > 1) journal.overlaps.push(ofKind.map((one) => one.work));
+      if (ofKind.length > 1) journal.overlaps.push({ at: journal.now(), running: ofKind.map((one) => one.work) });
     }
     try {
       const asked = next?.via === "app's handle" ? this.#askThroughApp(next) : ask?.();

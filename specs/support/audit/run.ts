@@ -62,9 +62,7 @@ export async function run(site: Site, journal: Journal, coverage: Coverage): Pro
   }
   await Promise.all(faults);
   await clock.sleep(site.restMs);
-  journal.note('the bugs are fixed');
-  service.isFixed = true;
-  service.isEnding = true;
+  await disturb(journal, () => service.fix());
   const violations = await settle(service);
   ended.abort();
   coverage.endRun();

@@ -118,6 +118,17 @@ export class Service implements Outside {
       }),
   };
 
+  /** Ends the bugs. Work that names a method of the other release needs a release with both names. */
+  async fix(): Promise<void> {
+    this.journal.note('the bugs are fixed');
+    this.isFixed = true;
+    this.isEnding = true;
+    for (const replica of this.web.program.has('renamed method') ? [...this.replicas] : []) {
+      await this.#addReplica();
+      await this.#stop(replica);
+    }
+  }
+
   #outdated(): Running | undefined {
     return this.replicas.find(({ program }) => program.release !== this.#release);
   }
@@ -156,7 +167,9 @@ export class Service implements Outside {
     for (let start = 1; ; start += 1) {
       const release = this.#release;
       try {
+        const from = this.journal.now();
         this.replicas.push(await this.#open(release, true));
+        this.journal.starts.push({ from, to: this.journal.now() });
         return this.journal.note(`a replica of release ${release} has started`);
       } catch (error: any) {
         this.journal.note(`release ${release} does not start: ${error.code} ${error.message}`);

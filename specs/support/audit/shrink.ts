@@ -22,7 +22,12 @@ export async function shrink(
   return best;
 }
 
-export function reportOf({ violations, journal: { plan, lines } }: Result): string {
+export function reportOf(result: Result): string {
+  const { plan } = result.journal;
+  return `${timelineOf(result)}\nReplay: ONLY="${partsOf(plan)}" npm run test:audit -- ${plan.seed}`;
+}
+
+export function timelineOf({ violations, journal: { lines } }: Result): string {
   // A line that only repeats an earlier one, as each round of repairs does, is shown three times.
   const seen = new Map<string, number>();
   const shown = lines.filter(
@@ -31,6 +36,5 @@ export function reportOf({ violations, journal: { plan, lines } }: Result): stri
   return [
     ...shown,
     ...violations.map(({ rule, detail }) => `Violated: ${rule}: ${detail}`),
-    `Replay: ONLY="${partsOf(plan)}" npm run test:audit -- ${plan.seed}`,
   ].join('\n');
 }

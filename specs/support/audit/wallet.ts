@@ -1,18 +1,11 @@
 // The audit's kind of handlers.
-import { defineHandlers } from '../../../library/actors/index.ts';
+import * as library from '../../../library/actors/index.ts';
 import { isImmediate, kindOf, type Work } from './plan.ts';
 import { eventOf, type Program, WORK_SCHEMA } from './program.ts';
 
-const onState = (change: (state: any) => object) => (record: any) => {
-  const { actor } = record;
-  return {
-    ...record,
-    actor: { ...actor, context: { ...actor.context, state: change(actor.context.state) } },
-  };
-};
-
 export function walletOf(program: Program) {
   const { coverage } = program.outside;
+  const troupe: any = coverage.watch('troupe/actors', { ...library });
   const ring = program.hasChanged('renamed method') ? 'chime' : 'ring';
 
   function pass(way: any, work: Work, options?: object) {
@@ -25,6 +18,7 @@ export function walletOf(program: Program) {
     const timers = coverage.watch('timers', scope.timers);
     const { next } = work;
     program.apply(state, work, id, answer);
+    if (work.via === 'timer') state.due[work.token] = scope.dueAt;
     log.append(work.token);
     if (work.extra === 'cancel timer' || next?.via === 'timer') {
       if (state.timer && !state.applied[state.timer]) state.answers[state.timer] = 'cancelled';
@@ -32,8 +26,10 @@ export function walletOf(program: Program) {
       if (state.timer) timers.set('next', next!.delayMs)[isImmediate(next!) ? ring : 'run'](next);
       else timers.cancel('next');
     }
-    if (next?.via === 'actor sends') pass(send, next);
-    if (next?.via === 'delayed send') pass(send, next, coverage.given('send', { delay: next.delayMs }));
+    if (next?.via === 'actor sends' || next?.via === 'delayed send') {
+      const delay = next.via === 'delayed send' ? next.delayMs : undefined;
+      pass(send, next, coverage.given('send', { delay, onRefused: program.has('onRefused') ? 'refused' : undefined }));
+    }
     if (work.conduct === 'refuse') refuse('refused on purpose');
     return work.token;
   }
@@ -50,7 +46,7 @@ export function walletOf(program: Program) {
 
   const isNoteAsync = program.hasChanged('mutation becomes handler');
   const options = {
-    ...program.optionsOf('Wallet', onState),
+    ...program.optionsOf('Wallet', troupe.upgradeState),
     state: program.initial,
     retry: program.retryPolicy,
     inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : undefined,
@@ -59,11 +55,16 @@ export function walletOf(program: Program) {
     mutations: {
       ...(!isNoteAsync && { note }),
       [ring]: note,
-      tick: ({ state, id }: any) => program.tick(state, id),
+      // The fixed release has both names.
+      ...(program.outside.isEnding && { ring: note, chime: note }),
+      refused({ state }: any, { input }: any) {
+        state.answers[(input.input ?? input).token] = 'declined';
+      },
+      tick: ({ state, id, dueAt }: any) => program.tick(state, id, dueAt),
       joined: (scope: any) => void scope.state.online.push(coverage.watch('scope', scope).caller),
       left: ({ state, caller }: any) => void state.online.splice(state.online.indexOf(caller), 1),
     },
     handlers: { run, ...(isNoteAsync && { note: async (scope: any, work: Work) => note(scope, work) }) },
   };
-  return defineHandlers(coverage.given('defineHandlers', options) as any);
+  return troupe.defineHandlers(coverage.given('defineHandlers', options));
 }
