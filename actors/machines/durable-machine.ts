@@ -354,6 +354,10 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     return this.deferrals?.asks.isEmpty === false || this.invocations?.isRunning === true;
   }
 
+  get hasFailedEffect(): boolean {
+    return this.failing?.hasFailed === true;
+  }
+
   waits(record: ActorRecord): InspectedWait[] {
     const { actor, host, definition, invocations } = this;
     const lanes = this.outbox?.laneStates ?? [];

@@ -143,6 +143,8 @@ export interface Decider {
 export interface RunningWork {
   /** True keeps the actor in memory. */
   readonly isRunning: boolean;
+  /** True if an effect of the current state has failed, so that the next owner must run it again. */
+  readonly hasFailedEffect?: boolean;
   /** True if the work is what this record needs. */
   matches(record: ActorRecord | undefined): boolean;
   /** Called at once with each record that is loaded or committed. */

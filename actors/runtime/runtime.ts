@@ -232,7 +232,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       movedOwners: (capable) => this.releases.owners(capable),
       onAcquire: (shard, finished) => this.ownership.begin(shard, finished),
       onHandover: (shard) => this.ownership.drain(shard),
-      isIdle: (shard) => this.catalog.isIdle(shard),
+      isIdle: (shard) => this.ownership.isFinished(shard),
       onResume: (shard, wasMissing) => this.ownership.resume(shard, wasMissing),
       onDrop: (shard) => this.ownership.end(shard),
     });

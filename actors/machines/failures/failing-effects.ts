@@ -51,6 +51,13 @@ export class FailingEffects {
     return [...this.streaks.values()].filter(isRunning).map(({ effect }) => effect.type);
   }
 
+  /** True if the latest run of an effect has failed, and its state is still active. */
+  get hasFailed(): boolean {
+    return [...this.streaks.values()].some(
+      ({ effect, signal, failure }) => !signal.aborted && failure?.effect === effect,
+    );
+  }
+
   failed(effect: Effect, error: unknown): void {
     const streak = this.streaks.get(effect.type);
     if (streak) streak.failure = { effect, error };

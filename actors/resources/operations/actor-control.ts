@@ -154,6 +154,10 @@ export class ActorControl implements RunningWork {
     return this.held.size > 0 || this.inner.isRunning;
   }
 
+  get hasFailedEffect(): boolean {
+    return this.inner.hasFailedEffect === true;
+  }
+
   matches(record: ActorRecord | undefined): boolean {
     return record?.actor.isPaused ? this.isPaused : !this.isPaused && this.inner.matches(record);
   }

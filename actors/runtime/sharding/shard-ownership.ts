@@ -34,6 +34,9 @@ export class ShardOwnership {
   private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
   private readonly drainedShards = new Set<number>();
+  /** For each scan, the actors that it has not woken yet. */
+  private readonly waking = new Set<ActorId[]>();
+  private isListenerWaking: ((shard: number) => boolean) | undefined;
   /** The actors that are being loaded for their work, each with the last record that was reported. */
   private readonly loading = new Map<string, ActorRecord | undefined>();
   private readonly acquiredRevisions = new Map<number, number>();
@@ -58,8 +61,17 @@ export class ShardOwnership {
     return this.acquiredRevisions.get(shardOf(id, this.options.limits.shards)) ?? 0;
   }
 
+  /** @internal True if every effect of the shard's actors has run, also those that an earlier owner has left. */
+  isFinished(shard: number): boolean {
+    const { catalog } = this.options;
+    const isWaking = this.acquired.has(shard) || this.waking.size > 0 || this.isListenerWaking?.(shard);
+    if (isWaking && !this.wasDrained(shard)) return false;
+    return [...catalog.inShard(shard)].every(({ idle, decider }) => idle && !decider.work?.hasFailedEffect);
+  }
+
   /** @internal Calls `listener` with this host's shards, and then with those whose actors must be found again. */
-  onShards(listener: (shards: ReadonlySet<number>) => void): void {
+  onShards(listener: (shards: ReadonlySet<number>) => void, isWaking: (shard: number) => boolean): void {
+    this.isListenerWaking = isWaking;
     this.shardListener = listener;
     listener(new Set(this.mailboxes.keys()));
   }
@@ -229,6 +241,9 @@ export class ShardOwnership {
       else if (release?.isOutdated(record()!)) void this.idleUpgrades.upgradeHeld(id, release);
       else catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }));
     }
-    if (unsettled.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
+    this.waking.delete(unsettled);
+    if (unsettled.length === 0) return;
+    this.waking.add(unsettled);
+    world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
   }
 }

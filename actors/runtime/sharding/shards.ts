@@ -35,7 +35,7 @@ export interface ShardsOptions {
   readonly onAcquire: (shard: number, finished: boolean) => void;
   /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
   readonly onHandover: (shard: number) => Promise<void>;
-  /** True if the shard has no queued messages or effects in flight. */
+  /** True if the shard has no queued messages, and no effects that its next owner must run. */
   readonly isIdle: (shard: number) => boolean;
   /** The shard's lease is confirmed. `wasMissing` if the store had lost it, so another host may have held it. */
   readonly onResume: (shard: number, wasMissing: boolean) => void;

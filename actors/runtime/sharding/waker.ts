@@ -50,6 +50,11 @@ export class Waker {
   private readonly due = new Set<string>();
   /** The shards whose headers have not been read yet, as `<plural> <shard>`. */
   private acquired = new Set<string>();
+  /** The shards whose headers are being read. */
+  private reading: ReadonlySet<string> | undefined;
+  /** The actors with unfinished work whose check has not succeeded yet. */
+  private readonly unchecked = new Set<string>();
+  private hasReadEntries = false;
   private pause = new AbortController();
   private checking = 0;
   private checkpoint = 0;
@@ -78,13 +83,17 @@ export class Waker {
   start(): void {
     const { world, index, stopped } = this.store;
     for (const host of this.hosts.values())
-      host.ownership.onShards((shards) => this.onAcquired(host, shards));
+      host.ownership.onShards(
+        (shards) => this.onAcquired(host, shards),
+        (shard) => this.isWaking(host, shard),
+      );
     const onError = (error: unknown) => {
       if (!hasCode(error, 'GONE', 'UNAVAILABLE', 'TIMEOUT'))
         world.trace.log('warn', 'cannot read the index of timers', { message: String(error) });
     };
     const policy = { clock: world.clock, delayMs: RETRY_DELAY, onError };
     const share = () => {
+      this.hasReadEntries = true;
       for (const plural of this.hosts.keys()) index.followed.set(`${WAKE_TERM} ${plural}`, this.entries);
     };
     void keepRunning(policy, stopped, () =>
@@ -109,6 +118,15 @@ export class Waker {
     return host?.ownership.serves(this.shardOf(key)) && !this.store.stopped.aborted ? host : undefined;
   }
 
+  /** True while the shard may have an actor with unfinished work that is not loaded. */
+  private isWaking({ shardGroup, catalog }: WakerHost, shard: number): boolean {
+    const name = `${shardGroup} ${shard}`;
+    if (!this.hasReadEntries || this.acquired.has(name) || this.reading?.has(name)) return true;
+    return [...this.unchecked].some(
+      (key) => pluralOf(key) === shardGroup && this.shardOf(key) === shard && !catalog.find(key)?.current,
+    );
+  }
+
   private onAcquired({ shardGroup }: WakerHost, shards: ReadonlySet<number>): void {
     for (const shard of shards) this.acquired.add(`${shardGroup} ${shard}`);
     this.pause.abort();
@@ -128,19 +146,23 @@ export class Waker {
     }
     this.entries.delete(key);
     this.entryTimers.forget(key);
+    this.unchecked.delete(key);
     // Another writer may have ended the work that is running here.
     if (this.ownerOf(key)?.catalog.find(key)?.settled === false) this.enqueue(key);
   }
 
   private schedule(timers: Timers, key: string, at: number, storedAt?: number): void {
     timers.forget(key);
-    if (this.ownerOf(key)) timers.set(key, { at }, 0, storedAt);
+    if (!this.ownerOf(key)) return void this.unchecked.delete(key);
+    timers.set(key, { at }, 0, storedAt);
+    if (at === 0) this.unchecked.add(key);
   }
 
   private async readUnindexed(): Promise<void> {
     const { index, stopped: signal } = this.store;
     const { acquired } = this;
     this.acquired = new Set();
+    this.reading = acquired;
     try {
       const checkpoint = await index.checkpoint();
       const isMoving = checkpoint > this.checkpoint;
@@ -157,6 +179,8 @@ export class Waker {
       if (hasCode(error, 'GONE')) this.readTo = 0;
       for (const shard of acquired) this.acquired.add(shard);
       throw error;
+    } finally {
+      this.reading = undefined;
     }
   }
 
@@ -169,6 +193,7 @@ export class Waker {
   private onEntryDue(key: string): void {
     this.entryTimers.forget(key);
     const isActive = this.ownerOf(key)?.catalog.find(key)?.current !== undefined;
+    if (isActive) this.unchecked.delete(key);
     if (isActive && !this.entries.get(key)?.checks) this.recheck(key);
     else this.enqueue(key);
   }
@@ -193,7 +218,8 @@ export class Waker {
       this.due.delete(key);
       const isDone = await this.check(key).catch((error: unknown) => hasCode(error, 'BAD_REQUEST'));
       const nowMs = this.store.world.clock.now();
-      if (!isDone) this.schedule(this.hintTimers, key, nowMs + RETRY_MS, nowMs);
+      if (isDone) this.unchecked.delete(key);
+      else this.schedule(this.hintTimers, key, nowMs + RETRY_MS, nowMs);
     }
     this.checking -= 1;
   }
