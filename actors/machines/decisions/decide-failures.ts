@@ -14,7 +14,7 @@ import {
 import { shortMessageOf } from '../effects/user-code.ts';
 import { policyOf } from '../invocations/retry.ts';
 import { workNameOf, workRefOf } from '../invocations/work.ts';
-import { isKernelTimer } from '../lifecycle/kernel-timers.ts';
+import { isExpiry, isKernelTimer } from '../lifecycle/kernel-timers.ts';
 import { RECALL } from '../record/stored-deferred.ts';
 import { compact, outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
 import { framesOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
@@ -63,12 +63,13 @@ function failureOf({ record, effects }: Commit, turn: DurableTurn): FailedMachin
 export function beforeFailure(before: ActorRecord, failed: ActorRecord, nowMs: number): BeforeFailure {
   const { machine, release, value } = before.actor;
   const { slots, calls } = outboxOf(before) ?? {};
-  const timers = Object.entries(localDeadlines(before.actor, nowMs)).filter(
-    ([id]) => !isKernelTimer(id) && id !== RECALL,
-  );
+  const deadlines = Object.entries(localDeadlines(before.actor, nowMs));
+  const timers = deadlines.filter(([id]) => !isKernelTimer(id) && id !== RECALL);
+  const schedules = deadlines.filter(([id]) => isKernelTimer(id) && !isExpiry(id));
   return {
     machine: { ...machine, restarts: undefined, lastReport: undefined, causes: undefined },
     remaining: Object.fromEntries(timers.map(([id, at]) => [id, Math.max(0, at - nowMs)])),
+    schedules: schedules.length > 0 ? Object.fromEntries(schedules) : undefined,
     release,
     slots,
     calls,

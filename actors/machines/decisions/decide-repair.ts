@@ -128,6 +128,7 @@ function restored(record: ActorRecord, saved: BeforeFailure, nowMs: number): Act
   const timers = { ...saved.machine.timers };
   const deadlines = {
     ...localDeadlines(record.actor, nowMs),
+    ...saved.schedules,
     ...(saved.hasMoved && { [EDITED]: 0 }),
   } as Record<string, number>;
   for (const [id, ms] of Object.entries(saved.remaining)) {

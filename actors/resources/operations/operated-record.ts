@@ -1,10 +1,10 @@
 // What pause, resume and edit do to a record. They need no machine, so any host of the cluster can apply them. Pure.
 
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { EDITED, IDLE, outboxOf, RUNNING, withCondition } from '../../machines/index.ts';
+import { EDITED, IDLE, outboxOf, RUNNING, showStored, withCondition } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
 type Context = ActorRecord['actor']['context'];
@@ -61,7 +61,8 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
     context: hasHandlers(record) ? withoutClearedFields(context, actor.context) : context,
     deadlines: { ...actor.deadlines, [EDITED]: revision },
   };
-  if (edit.state === undefined) return { object, actor: changed };
+  const shown = hasHandlers(record) ? withEditedState(record, context) : object;
+  if (edit.state === undefined) return { object: shown, actor: changed };
   const value = movedTo(actor.value, edit.state.split('.'));
   const machine = actor.machine && {
     ...actor.machine,
@@ -70,7 +71,17 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
     output: undefined,
   };
   const release = actor.release && { ...actor.release, state: undefined };
-  return { object, actor: { ...changed, value, machine, release } };
+  return { object: shown, actor: { ...changed, value, machine, release } };
+}
+
+/** The status of handlers is their state, so it can show an edit while no replica answers. */
+function withEditedState({ object, actor }: ActorRecord, { state }: Context): ActorRecord['object'] {
+  const before = actor.context.state as Context;
+  const changed = Object.entries(isPlainObject(state) ? state : {})
+    .filter(([field, value]) => !sameJson(before[field], value))
+    .map(([field, value]) => [field, orElse(value, () => showStored(value))]);
+  const shown = { ...(object.status!.state as object), ...Object.fromEntries(changed) };
+  return { ...object, status: { ...object.status, state: shown } };
 }
 
 /** A field of the state that `fields` does not name gets its initial value. */

@@ -345,6 +345,8 @@ export interface BeforeFailure extends Pick<StoredOutbox, 'slots' | 'calls'>, Pi
   readonly machine: StoredMachine;
   /** By deadline: the milliseconds that were left. */
   readonly remaining: Readonly<Record<string, number>>;
+  /** By deadline: when the next run of each schedule was due. */
+  readonly schedules?: Readonly<Record<string, number>>;
   /** The invocation that failed, if one did. */
   readonly ref?: Ref;
   /** The failing step has changed the state value, so `machine` has the children of another state. */
