@@ -8,7 +8,7 @@ import { timelineOf } from '../support/audit/shrink.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
-const { SEED = '10' } = process.env;
+const { SEED = '50' } = process.env;
 
 test.each(SEED.split(',').map(Number))(
   'every token has one end, which agrees with what its sender was told: seed %i',

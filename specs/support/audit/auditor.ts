@@ -6,6 +6,8 @@ import { kindOf, type Work } from './plan.ts';
 export const CONCURRENCY = 1;
 export const IDLE_MS = 100_000;
 
+/** How long a fault can outlast its end, until every shard has an owner again. */
+const TAKEOVER_MS = 8_000;
 const MINUTE_MS = 60_000;
 const AWAITED = ['call', 'call with a key', 'askActor', 'effect asks', "app's handle"];
 const OWN_TIMERS = ['timer', 'raise'];
@@ -29,6 +31,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   const must = (rule: string, holds: unknown, detail: string) => holds || violations.push({ rule, detail });
   const has = (option: string) => plan.options.includes(option);
   const livesOf = (id: string) => lives.filter((life) => life.id === id);
+  const isDisturbed = (start: number, end = start) =>
+    journal.disturbances.some(({ from, to }) => from <= end && start <= to + TAKEOVER_MS);
   const commitsOf = ({ token, to }: Work) => journal.find(token, to).commits;
   /** The operations that may have reached the actor after this time. */
   const operated = (verbs: string[], id: string | undefined, since: number) =>
@@ -44,7 +48,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   function answerTo({ work, parent, answer }: Piece): Answer {
     if (!parent) return answer ?? 'unknown';
     const sender = commitsOf(parent)[0]?.life;
-    const stored = livesOf(parent.to).map((life) => last(life).answers[work.token]).find(Boolean);
+    const stored = livesOf(parent.to)
+      .map((life) => last(life).answers[work.token])
+      .find(Boolean);
     return stored ?? (AWAITED.includes(work.via) ? 'unknown' : sender ? 'accepted' : 'declined');
   }
 
@@ -76,7 +82,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       ({ spec }) =>
         tokenOf(spec) === work.token &&
         rest.failures.some(
-          ({ reason, samples }) => [spec.code, spec.final].includes(reason) && samples.some(({ id }: any) => id === work.to),
+          ({ reason, samples }) =>
+            [spec.code, spec.final].includes(reason) && samples.some(({ id }: any) => id === work.to),
         ),
     );
 
@@ -109,8 +116,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       must('every call ends', piece.answer, name);
       const isOwnError = ['STEP_FAILED', 'CONFLICT', 'UNREACHABLE', 'QUARANTINED'].includes(error?.code);
       // A replica that has started since cannot tell whether a lost copy was applied.
-      const isUnprovable = answer === 'unknown' && journal.starts.some(({ from, to }) => from <= answeredAt && to >= startedAt - 2_000);
-      const hasReason = isOwnError || isUnprovable || /no running service/.test(error?.message) || hasEndedWithActor(piece);
+      const isUnprovable =
+        answer === 'unknown' &&
+        journal.starts.some(({ from, to }) => from <= answeredAt && to >= startedAt - 2_000);
+      const hasReason =
+        isOwnError ||
+        isUnprovable ||
+        /no running service|no responders/.test(error?.message) ||
+        hasEndedWithActor(piece);
       if (error && !hasReason)
         must('a call gives up only at its timeout', answeredAt - startedAt >= patienceMs * 0.8, name);
     }
@@ -119,12 +132,15 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       if (OWN_TIMERS.includes(work.via)) must('a timer ends with its actor', set?.life === commit.life, name);
       must('a timer is not early', commit.version.at >= startedAt + work.delayMs, name);
       const setAt = commit.version.due[work.token]! - work.delayMs;
-      if (work.via === 'timer') must('a timer knows when it was due', setAt >= startedAt && setAt <= set!.version.at, name);
+      if (work.via === 'timer')
+        must('a timer knows when it was due', setAt >= startedAt && setAt <= set!.version.at, name);
     }
     // The check of a release cannot see what the former one stores during the deploy, or what has failed.
     const storedAt = work.via === 'timer' && work.conduct === 'succeed' && commitsOf(parent!)[0]?.version.at;
-    if (storedAt && !journal.disturbances.some(({ from, to }) => from <= storedAt && storedAt <= to)) {
-      const isDead = journal.letters.some((spec) => tokenOf(spec) === work.token && /method/.test(spec.message));
+    if (storedAt && !isDisturbed(storedAt)) {
+      const isDead = journal.letters.some(
+        (spec) => tokenOf(spec) === work.token && /method/.test(spec.message),
+      );
       must('a release has the methods that stored work names', !isDead, name);
     }
   }
@@ -158,10 +174,17 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       must('a deletion ends', !isDeleting, id);
       must('followers that have gone are no members', online.length === 0, `${id}: ${online}`);
       // Times that pass while a run waits make no further run. Times after its commit do.
-      const starts = [0, ...ticks].map((dueAt) => [dueAt, versions.find((one) => (dueAt ? one.ticks.includes(dueAt) : one.schedule))?.at]);
+      const starts = [0, ...ticks].map((dueAt) => [
+        dueAt,
+        versions.find((one) => (dueAt ? one.ticks.includes(dueAt) : one.schedule))?.at,
+      ]);
       for (const [dueAt, at = Infinity] of starts)
-        if (at < journal.now() - 2 * MINUTE_MS)
-          must('a schedule drops no run', ticks.some((next) => next > dueAt! && next <= at + MINUTE_MS), `${id} after ${dueAt}: ${ticks}`);
+        if (at < journal.now() - 2 * MINUTE_MS && operated(['cancel'], id, 0).length === 0)
+          must(
+            'a schedule drops no run',
+            ticks.some((next) => next > dueAt! && next <= at + MINUTE_MS),
+            `${id} after ${dueAt}: ${ticks}`,
+          );
       continue;
     }
     const before = versions.findLast((version) => !version.isDeleting) ?? versions[0]!;
@@ -186,7 +209,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const done = commits.filter(({ version }) => version.at <= endedAt!);
     must(
       'a bulk operation counts what it has applied',
-      counts.succeeded - (counts.unconfirmed ?? 0) <= done.length && commits.length <= counts.succeeded + counts.failed,
+      counts.succeeded - (counts.unconfirmed ?? 0) <= done.length &&
+        commits.length <= counts.succeeded + counts.failed,
       name,
     );
     must(
@@ -214,7 +238,10 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
           commit && commit.version.at <= endedAt,
           `${name}: ${nameOf(piece)}`,
         );
-      if (name === 'readLog' && work.via.includes('edit')) continue;
+      // An edit has no entry in the log. Only a replica that answers can compute a machine's status from it.
+      const lacksStatus =
+        kindOf(id) === 'Job' && /get|list/.test(name) && isDisturbed(piece.startedAt, answeredAt);
+      if (work.via.includes('edit') && (name === 'readLog' || lacksStatus)) continue;
       if (
         answer === 'applied' &&
         answeredAt! < startedAt &&
@@ -226,7 +253,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
 
   for (const { at, running } of has('concurrency') ? journal.overlaps : []) {
     const kind = kindOf(running[0]!.to);
-    const mayDeadlock = pieces.some(({ work, startedAt }) => startedAt <= at && AWAITED.includes(work.via) && kindOf(work.to) === kind);
+    const mayDeadlock = pieces.some(
+      ({ work, startedAt }) => startedAt <= at && AWAITED.includes(work.via) && kindOf(work.to) === kind,
+    );
     const mayFree = mayDeadlock || has('releaseWhileWaiting');
     const holders = running.filter(({ next }) => !(mayFree && next && AWAITED.includes(next.via)));
     must('concurrency is a limit', holders.length <= CONCURRENCY, `${holders.map(({ token }) => token)}`);

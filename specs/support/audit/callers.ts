@@ -36,7 +36,7 @@ async function untilDone(service: Service, work: Work, options = {}, from = serv
   return replyTo(work);
 }
 
-function leaving({ site }: Service, { delayMs }: Work): AbortSignal {
+export function leaving({ site }: Service, { delayMs }: Work): AbortSignal {
   const controller = new AbortController();
   site.clock.after(delayMs, () => controller.abort());
   return controller.signal;

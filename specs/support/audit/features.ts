@@ -1,4 +1,6 @@
 // What an audit run can draw. A new way to call, change or repair an actor is added here, and to the file of its group.
+import type { Cell } from '../call-contract/matrix.ts';
+
 export type KindName = 'Wallet' | 'Job';
 
 interface Traits {
@@ -12,6 +14,8 @@ interface Traits {
   readonly isVirtual?: true;
   /** A link to the actor itself. */
   readonly isOwn?: true;
+  /** The callers of the call contract that use the same code. */
+  readonly callers?: readonly Cell['caller'][];
 }
 
 const WALLET = { kind: 'Wallet' } as const;
@@ -24,17 +28,17 @@ const plain = (...names: string[]) => Object.fromEntries(names.map((name) => [na
 const GROUPS = {
   /** See callers.ts. */
   callers: {
-    ask: { isBasic: true },
-    ...plain('send', 'until', 'from a replica', 'new client', 'dying client', 'short wait', 'aborted wait'),
-    ...plain(
-      'repeated request ID',
-      'NATS',
-      'HTTP',
-      'closed HTTP request',
-      'page asks',
-      'page sends',
-      'stream',
-    ),
+    ask: { isBasic: true, callers: ['library', 'web tier'] },
+    send: {},
+    until: { callers: ['methods'] },
+    'from a replica': { callers: ['own replica', 'another replica'] },
+    ...plain('new client', 'dying client', 'short wait', 'aborted wait', 'repeated request ID'),
+    NATS: { callers: ['NATS'] },
+    HTTP: { callers: ['HTTP', 'HTTP of a web tier'] },
+    'closed HTTP request': {},
+    'page asks': { callers: ['remoteActor', 'methods of a page'] },
+    'page sends': {},
+    stream: { callers: ['stream'] },
   },
   /** Where the actor runs the work. See wallet.ts and job.ts. */
   places: {
@@ -58,13 +62,13 @@ const GROUPS = {
   },
   /** How the work starts further work. */
   links: {
-    call: { places: ['handler'], ...WALLET },
+    call: { callers: ["handler's call"], places: ['handler'], ...WALLET },
     'call with a key': { places: ['handler'], ...WALLET },
-    'actor sends': {},
+    'actor sends': { callers: ["handler's send"] },
     'delayed send': {},
     timer: { ...WALLET, isOwn: true },
     raise: { ...JOB, isOwn: true },
-    askActor: { places: ['asking'], ...JOB },
+    askActor: { callers: ['askActor'], places: ['asking'], ...JOB },
     'effect asks': { places: ['effect'], ...JOB },
     "app's handle": { places: ['handler', ...PROMISES] },
     publish: JOB,
@@ -99,6 +103,7 @@ const GROUPS = {
   options: {
     ...plain('concurrency', 'releaseWhileWaiting', 'retry policy', 'requestIds', 'small mailbox', 'schemas'),
     ...plain('presence', 'projection', 'drain', 'added field', 'upgrade', 'renamed schedule', 'idle records'),
+    admission: {},
     expireAfter: VIRTUAL,
     jitter: VIRTUAL,
     onError: JOB,

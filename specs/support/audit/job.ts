@@ -135,13 +135,19 @@ export function jobOf(program: Program) {
   async function perform({ work }: any, given: any) {
     const scope = coverage.watch('effect', given);
     const { next } = work;
-    const verb = work.ms === 50 ? 'send' : 'ask';
-    // Nothing ends a cycle of effects, so they wait only for what needs no turn.
-    const isAsked = next?.via === 'effect asks' && kindOf(next.to) === 'Job' && eventOf(next).type === 'note';
-    const ask = isAsked ? () => scope[verb](kindFor(next), next.to, eventOf(next)) : undefined;
+    const verb = work.ms <= 50 && next?.to.startsWith('j') ? 'send' : 'ask';
+    // Nothing else ends a cycle of effects.
+    const timeout = () => program.clock.sleep(20_000).then(() => Promise.reject({ code: 'TIMEOUT' }));
+    const ask = () => Promise.race([scope[verb](kindFor(next), next.to, eventOf(next)), timeout()]);
     return {
       type: 'performed',
-      output: { answer: await program.perform(work, { id: scope.id, signal: scope.signal }, ask) },
+      output: {
+        answer: await program.perform(
+          work,
+          { id: scope.id, signal: scope.signal },
+          next?.via === 'effect asks' ? ask : undefined,
+        ),
+      },
     };
   }
 

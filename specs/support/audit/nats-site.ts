@@ -28,8 +28,8 @@ export async function natsSite(url: string, journal: Journal): Promise<Site & As
     return {
       clock,
       async open(kinds, replica) {
-        const options = { nats: await relay.open([url]), kinds, name, logger };
-        app = await (replica ? serve({ ...options, ...replica }) : connectApp(options));
+        const options = { nats: await relay.open([url]), kinds, logger };
+        app = await (replica ? serve({ ...options, ...replica, name }) : connectApp(options));
         return app;
       },
       async freeze(ms) {

@@ -1,5 +1,5 @@
 // What the audit's operator does while clients act, and at the end.
-import { operating, recordAnswer } from './callers.ts';
+import { leaving, operating, recordAnswer } from './callers.ts';
 import { type Answer, answerOf, type Operation, tokenOf } from './journal.ts';
 import { kindOf, type Step, type Work } from './plan.ts';
 import { eventOf } from './program.ts';
@@ -69,17 +69,14 @@ function setOf(service: Service, id: string, selector: object) {
   return coverage.watch('actors', web.app.actors(service.kindFor(id), coverage.given('selector', selector)));
 }
 
-function onMany(
-  service: Service,
-  { work: { token, to, ms }, selector }: Step,
-  verb: string,
-  ...body: object[]
-) {
+function onMany(service: Service, { work, selector }: Step, verb: string, ...body: object[]) {
+  const { token, to, ms } = work;
   const actors = peersOf(service, to);
   for (const id of actors) service.coverage.met(id, [selector]);
   const options = service.coverage.given('bulk', {
     name: `${verb.toLowerCase()}-${token}`,
     rate: ms > 50 ? 1 : undefined,
+    signal: ms === 300 && verb !== 'resume' ? leaving(service, work) : undefined,
   });
   return operate(service, { verb, token, actors, selector }, () =>
     setOf(service, to, SELECTORS[selector]!)[verb](...body, options),
@@ -114,7 +111,12 @@ export const OPERATIONS: Record<string, Act> = {
     await service.site.clock.sleep(work.delayMs / 2);
     await service.actor(work.to).resume();
   },
-  label(service, { work: { to, ms } }) {
+  async label(service, { work: { to, ms } }) {
+    if (ms >= 300) {
+      const resource = resourceOf(service, service.kindFor(to));
+      const object = await resource.get(to);
+      return resource.replace({ ...object, metadata: { ...object.metadata, labels: { audit: 'yes' } } });
+    }
     if (ms >= 50) return service.actor(to).apply({}, { labels: { audit: 'yes' } });
     return service.actor(to).patch({ metadata: { labels: { audit: null } } });
   },
@@ -159,13 +161,15 @@ export const OPERATIONS: Record<string, Act> = {
 
 /** Resumes the actors, and retries what `failures` lists. So work that is not listed stays undone. */
 export async function repair(service: Service): Promise<void> {
-  const { journal, web } = service;
+  const { journal, site, web } = service;
   const noted = (error: any) => journal.note(`the repair fails: ${operating(error).code} ${error.message}`);
   for (const { id } of journal.lives.filter(({ endedAt }) => endedAt === undefined))
     await restart(service, id).catch(noted);
   for (const { kind, cause, samples, message } of await web.app.failures()) {
     journal.note(`retry of ${kind}: ${message}`);
-    if (journal.plan.seed % 2) await setOf(service, kind, { cause }).retry().catch(noted);
+    const letter = site.random.next() < 0.3 && (await letterFor(service, samples[0]?.id));
+    if (letter) await web.app.redeliver(letter.metadata.name).catch(noted);
+    if (site.random.next() < 0.5) await setOf(service, kind, { cause }).retry().catch(noted);
     else for (const { id } of samples) await service.actor(id).retry().catch(noted);
   }
 }

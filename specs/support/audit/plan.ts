@@ -42,8 +42,9 @@ export const kindOf = (id: string): KindName => (id.startsWith('w') ? 'Wallet' :
 export const chainOf = (work?: Work): Work[] => (work ? [work, ...chainOf(work.next)] : []);
 export const isImmediate = ({ place }: Work) => place === 'one step';
 
-/** Every tenth seed has all features on two actors, so that a few seeds make every pair meet. */
-const isFull = (seed: number) => seed % 10 === 0;
+/** Its multiples have all features on two actors, so that a few seeds make every pair meet. */
+export const FULL_SEED = 50;
+const isFull = (seed: number) => seed % FULL_SEED === 0;
 /** Each group's share of the steps. */
 const MIX: Group[] = [
   ...Array(11).fill('callers'),
@@ -72,7 +73,10 @@ export function planOf(seed: number, isRealTime = false): Plan {
   const workOf = (to: string, via: string, depth = 0): Work => {
     const token = `t${++tokens}`;
     const place = via === 'raise' ? 'one step' : draw('places', to).name;
-    const link = depth < 2 && random.next() < 0.45 ? draw('links', to, place) : undefined;
+    // A link that only this place has would otherwise be rare.
+    const special = chosen.filter(({ group, places }) => group === 'links' && `${places}` === place);
+    const drawn = (random.next() < 0.4 && pick(random, special)) || draw('links', to, place);
+    const link = depth < 2 && random.next() < 0.5 ? drawn : undefined;
     return {
       token,
       to,
@@ -87,7 +91,7 @@ export function planOf(seed: number, isRealTime = false): Plan {
   };
   const steps: Step[] = [];
   const length = isRealTime ? 120 : isFull(seed) ? 400 : pick(random, [20, 50, 100]);
-  const pace = isRealTime ? 0 : pick(random, [0, 1, 3]);
+  const pace = isRealTime || isFull(seed) ? 0 : pick(random, [0, 1, 3]);
   for (let atMs = 0; steps.length < length; atMs += gapOf(random, pace / length)) {
     const to = pick(random, actors);
     const { name } = draw(pick(random, MIX), to) ?? draw('callers', to);

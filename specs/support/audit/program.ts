@@ -58,7 +58,16 @@ export class Program {
   }
 
   get initial(): object {
-    const state = { applied: {}, answers: {}, isOpen: true, schedule: '', ticks: [], due: {}, online: [], timer: '' };
+    const state = {
+      applied: {},
+      answers: {},
+      isOpen: true,
+      schedule: '',
+      ticks: [],
+      due: {},
+      online: [],
+      timer: '',
+    };
     return {
       ...state,
       [this.#counter]: { all: 0 },
@@ -92,6 +101,10 @@ export class Program {
       // The audit's kills are not the fault of an invocation.
       crashLimit: Infinity,
       requestIds: when('requestIds', { retention: '24h' }),
+      admission: when('admission', {
+        operations: ['CREATE', 'UPDATE', 'DELETE'],
+        validate: () => this.clock.sleep(20),
+      }),
       limits: when('small mailbox', { mailbox: 4, idleMs: 50 }),
       expireAfter: when('expireAfter', { idle: IDLE_MS }),
       presence: when('presence', { joined: 'joined', left: 'left' }),
@@ -142,7 +155,8 @@ export class Program {
       const ofKind = [...this.#running].filter(
         (one) => !one.signal.aborted && kindOf(one.work.to) === kindOf(id),
       );
-      if (ofKind.length > 1) journal.overlaps.push({ at: journal.now(), running: ofKind.map((one) => one.work) });
+      if (ofKind.length > 1)
+        journal.overlaps.push({ at: journal.now(), running: ofKind.map((one) => one.work) });
     }
     try {
       const asked = next?.via === "app's handle" ? this.#askThroughApp(next) : ask?.();
@@ -169,7 +183,8 @@ export class Program {
   #failed(work: Work, error: any, signal: AbortSignal): Answer {
     const { journal } = this.outside;
     journal.note(`  ${work.token} fails for its caller: ${error.code} ${error.message}`);
-    if (answerOf(error) === 'declined' && !signal.aborted)
+    // An effect counts as waiting for as long as its call is stored.
+    if (work.via === 'effect asks' || (answerOf(error) === 'declined' && !signal.aborted))
       journal.find(work.token, work.to).wasErrorSeen = true;
     // An earlier run may have made the same request, about which such an error says nothing.
     return work.via === "app's handle" ? 'unknown' : answerOf(error);

@@ -28,7 +28,11 @@ export function walletOf(program: Program) {
     }
     if (next?.via === 'actor sends' || next?.via === 'delayed send') {
       const delay = next.via === 'delayed send' ? next.delayMs : undefined;
-      pass(send, next, coverage.given('send', { delay, onRefused: program.has('onRefused') ? 'refused' : undefined }));
+      pass(
+        send,
+        next,
+        coverage.given('send', { delay, onRefused: program.has('onRefused') ? 'refused' : undefined }),
+      );
     }
     if (work.conduct === 'refuse') refuse('refused on purpose');
     return work.token;

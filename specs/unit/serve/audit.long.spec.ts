@@ -2,26 +2,37 @@
 // what is drawn. `npm run test:audit -- 1 1000` runs more seeds.
 import { Coverage } from '../../support/audit/coverage.ts';
 import { EXCUSES } from '../../support/audit/excuses.ts';
-import { partsOf, planOf, withOnly } from '../../support/audit/plan.ts';
+import { FEATURES } from '../../support/audit/features.ts';
+import { FULL_SEED, partsOf, planOf, withOnly } from '../../support/audit/plan.ts';
 import { Program } from '../../support/audit/program.ts';
 import { runInMemory } from '../../support/audit/run.ts';
 import { reportOf, shrink } from '../../support/audit/shrink.ts';
+import { AXES } from '../../support/call-contract/matrix.ts';
 
-const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 30, 40, 50, 60];
 const coverage = new Coverage();
 
-test.each(SEEDS)('every token has one end, which agrees with what its sender was told: seed %i', async (seed) => {
+async function expectClean(seed: number) {
   const result = await runInMemory(planOf(seed), coverage);
   expect(result.violations.length > 0 ? reportOf(await shrink(result)) : '').toBe('');
-});
+}
 
-test('these seeds draw every public member that is not excused', () => {
-  const unused = [...coverage.surface].filter((member) => !coverage.used.has(member));
-  expect(unused.sort()).toEqual(Object.values(EXCUSES).flat().sort());
-});
+test.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])(
+  'every token has one end, which agrees with what its sender was told: seed %i',
+  (seed) => expectClean(seed),
+);
 
-test('in these seeds, every pair of features meets on one actor', () => {
+test('every pair of features meets on one actor, and every public member is drawn or excused', async () => {
+  const excused = Object.values(EXCUSES).flat();
+  const unused = () => [...coverage.surface].filter((member) => !coverage.used.has(member));
+  const isCovered = () => coverage.unmetPairs.length === 0 && unused().length <= excused.length;
+  for (let count = 1; count <= 20 && !isCovered(); count += 1) await expectClean(count * FULL_SEED);
   expect(coverage.unmetPairs).toEqual([]);
+  expect(unused().sort()).toEqual(excused.sort());
+});
+
+test('every caller of the call contract is drawn, except the CLI, which uses the library', () => {
+  const drawn = FEATURES.flatMap(({ callers = [] }) => callers);
+  expect([...drawn, 'CLI'].sort()).toEqual([...AXES.caller].sort());
 });
 
 test('a failing seed shrinks to its cause, and replays', async () => {

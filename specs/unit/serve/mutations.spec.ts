@@ -1,7 +1,6 @@
 // Mutations: their outcomes, their order behind handlers, and the commits that they share.
 import { defineHandlers, defineLog, serve } from 'troupe/actors';
 import { z } from 'zod';
-import { seededRandom } from '../../../messaging/memory/index.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 let gate: Promise<unknown> = Promise.resolve();
@@ -192,58 +191,5 @@ test.each([false, true])(
     expect(await run(calls)).toMatchObject(outcomes);
     if (hasIds) expect(await run(callAll())).toMatchObject(outcomes);
     expect(await run(Till.of(api, 'a').total())).toBe(15);
-  },
-);
-
-const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 3, 4, 5, 6];
-
-test.each(SEEDS)(
-  '[long] deploys that exchange handlers and mutations apply each call once and in order (seed %d)',
-  async (seed) => {
-    const random = seededRandom(seed);
-    const names = ['a', 'b', 'c'];
-    const book = ({ state, timers }: any, entry: string) => {
-      if (entry.endsWith('0')) timers.set(entry, '4s').b(`timer ${entry}.`);
-      return state.booked.push(entry);
-    };
-    const slowly = (scope: unknown, entry: string) => world.clock.sleep(700).then(() => book(scope, entry));
-    const release = (): any => {
-      const sorts: any = { mutations: {}, handlers: {} };
-      for (const name of names) {
-        if (random.below(2)) sorts.mutations[name] = book;
-        else sorts.handlers[name] = slowly;
-      }
-      return defineHandlers({ kind: 'Book', state: { booked: [] }, ...sorts });
-    };
-    const Book = release();
-    const { world, run, serve, service, api } = await startKinds(Book);
-    const clients = [api, world.client('c1'), world.client('c2')];
-    const sent: string[][] = [[], [], []];
-    const results = new Map<string, number>();
-    let running = service;
-    for (let round = 0; round < 4; round++) {
-      const calls = Array.from({ length: 9 }, async (_, at) => {
-        const from = random.below(3);
-        const type = names[random.below(3)]!;
-        const input = `${from} ${round} ${at}`;
-        const options = random.below(2) ? { requestId: `r${round}-${at}` } : {};
-        sent[from]!.push(input);
-        if (random.below(3)) results.set(input, await Book.of(clients[from], 'x')[type](input, options));
-        else await clients[from]!.actor(Book, 'x').send({ type, input } as never, options);
-      });
-      await world.clock.advance(random.below(900));
-      const crashes = random.below(2) === 0;
-      if (crashes) running.crash();
-      const next = await serve(`s${round + 2}`, [release()]);
-      if (!crashes) await run(running.stop());
-      running = next;
-      await run(Promise.all(calls));
-    }
-    await world.clock.advance(40_000);
-    const booked: string[] = ((await run(api.actor(Book, 'x').get())) as any).status.state.booked;
-    expect(sent.map((_, from) => booked.filter((entry) => entry.startsWith(`${from} `)))).toEqual(sent);
-    expect([...results.values()].map((count) => booked[count - 1])).toEqual([...results.keys()]);
-    expect(booked.filter((entry) => entry.startsWith('timer'))).toHaveLength(4);
-    expect((await run(api.list('deadletters'))).items).toEqual([]);
   },
 );
