@@ -5,6 +5,7 @@ import { withinAccount } from '../messaging/account-needs.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { onCodes } from '../messaging/retry.ts';
 import { isUnanswered, whileProgressing } from '../messaging/start-up.ts';
+import type { Family } from '../messaging/telemetry/metrics.ts';
 import { KINDS } from '../schemas/built-in-kinds.ts';
 import { DEVICE_KINDS } from '../schemas/device-resources.ts';
 import { hasCode } from '../schemas/errors.ts';
@@ -82,6 +83,7 @@ import { POOL_KEY, poolConfig, poolTextIn } from './service/load-balancer/config
 import { NetworkPolicy } from './service/network-policy/actor.ts';
 import { serviceCidrDefinitions } from './service/service-cidr.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
+import { snapshotFamilies } from './volume/claim/snapshot-metrics.ts';
 import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
 import { CSI_DEFINITIONS } from './volume/csi-objects.ts';
 import { PersistentVolume } from './volume/persistent-volume/actor.ts';
@@ -291,7 +293,7 @@ async function start(options: StartHostOptions): Promise<RunningHost> {
     throw error;
   }
   kernel.stopped.addEventListener('abort', kinds.crash);
-  serveHostMetrics([kernel, ...kinds.hosts], kernel.name, () => consumerFamilies(kernel));
+  serveHostMetrics([kernel, ...kinds.hosts], kernel.name, () => objectFamilies(kernel));
   const stop = () =>
     Promise.all([kinds.stop(), hosting.drain()])
       .then(() => {})
@@ -343,4 +345,9 @@ async function createInitialObjects(
     wanted,
     is,
   });
+}
+
+/** The metrics that describe single objects. */
+function objectFamilies(host: Host): Family[] {
+  return [...consumerFamilies(host), ...snapshotFamilies(host)];
 }

@@ -34,6 +34,7 @@ import { serviceRequests, serviceRules } from './service-rules.ts';
 import { simCheck } from './sim-check.ts';
 import { simNats } from './sim-nats.ts';
 import { simIdle, simKernel, simSample } from './simulation.ts';
+import { snapshotPause } from './snapshot-pause.ts';
 import { soak } from './soak.ts';
 import { streamWrites } from './stream-writes.ts';
 import { telemetryCost } from './telemetry.ts';
@@ -64,6 +65,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'claims-found': claimsBoundToExisting,
   'config-change': configChange,
   'volume-writes': volumeWrites,
+  'snapshot-pause': snapshotPause,
   'node-full': nodeFull,
   'probe-load': probeLoad,
   'logs-follow': logsFollow,

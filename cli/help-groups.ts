@@ -20,7 +20,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'events',
     'facts',
   ],
-  'Node Maintenance Commands': ['cordon', 'uncordon', 'drain', 'taint'],
+  'Node Maintenance Commands': ['cordon', 'uncordon', 'drain', 'taint', 'volume'],
   'Multi-Machine Commands': ['member', 'nats', 'token', 'credential', 'host', 'node'],
   'Testing Commands': ['demo', 'sim', 'lab'],
 };

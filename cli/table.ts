@@ -114,6 +114,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/image.ts'),
   },
   {
+    name: 'volume',
+    summary: 'Restore the claims of lost nodes from their snapshots',
+    load: () => import('./commands/volume.ts'),
+  },
+  {
     name: 'taint',
     summary: 'Update the taints on one or more nodes',
     load: () => import('./commands/taint.ts'),

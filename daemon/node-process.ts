@@ -310,7 +310,7 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     prober: runtime.prober,
     files: await openFiles(realNodePaths(directory).files),
     volumes,
-    storage: new MemoryStorage(volumes, { recreatesVolumes: true }),
+    storage: new MemoryStorage(volumes, { recreatesVolumes: true, now: Date.now }),
     shards,
     recordEvent,
     limits,

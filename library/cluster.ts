@@ -5,6 +5,7 @@ import type { AuditLog } from '../actors/access/audit/log.ts';
 import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { type RunningHost, startHost } from '../actors/host.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
+import { shareRepositories } from '../actors/node/drivers/storage/memory-snapshots.ts';
 import type { View } from '../actors/runtime/index.ts';
 import { type Client, type ClientOptions, clientOf } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
@@ -318,6 +319,7 @@ async function startSimulatedNodes(
         taints,
         capacity: capacityOf(layout),
       });
+      shareRepositories(nodes[index].machine.volumes.tree, nodes);
     };
     const stop = (): Promise<void> => nodes[index]!.agent.stop({ leavePods: true });
     const killContainers = (): void => nodes[index]!.machine.runtime.losePower();

@@ -107,7 +107,7 @@ export function simulatedDrivers(
     runtime,
     files,
     volumes,
-    storage: new MemoryStorage(volumes),
+    storage: new MemoryStorage(volumes, { now: () => world.clock.now() }),
     prober: runtime.prober,
     names,
     requests: memoryRequests(world.clock, (request) => simulatedResponse(runtime.prober, request)),

@@ -11,6 +11,8 @@ const PACKAGES = {
   traefik: 'traefik=3',
   // Debian's build has no Kubernetes service discovery.
   prometheus: 'prometheus=2',
+  // Debian's build cannot serve S3.
+  rclone: 'rclone=1',
   etcd: 'etcd=3',
   'node-20': 'nodejs=20',
   'node-22': 'nodejs=22',

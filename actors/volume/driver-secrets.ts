@@ -4,6 +4,7 @@
 
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { CONTENT_SECRET } from '../../schemas/volume/restic.ts';
 import {
   SECRET_REF_FIELDS,
   type SecretReference,
@@ -16,7 +17,6 @@ type StringMap = Readonly<Record<string, string>>;
 
 const PREFIX = 'csi.storage.k8s.io/';
 const DELETION = 'volume.kubernetes.io/provisioner-deletion-secret';
-const SNAPSHOT_DELETION = 'snapshot.storage.kubernetes.io/deletion-secret';
 
 /** Returns the Secret for provisioning and deleting volumes. Errors: INVALID. */
 export function provisionerSecret(parameters: StringMap, claim: KubeObject): SecretReference | undefined {
@@ -110,11 +110,11 @@ export function deletionSecret(volume: KubeObject): SecretReference | undefined 
 
 /** Returns the annotations that name the Secret for deleting a snapshot. */
 export function snapshotSecretAnnotations(secret: SecretReference | undefined): Record<string, string> {
-  return annotationsFor(SNAPSHOT_DELETION, secret);
+  return annotationsFor(CONTENT_SECRET, secret);
 }
 
 export function secretOfContent(content: KubeObject): SecretReference | undefined {
-  return annotatedSecret(SNAPSHOT_DELETION, content);
+  return annotatedSecret(CONTENT_SECRET, content);
 }
 
 function annotationsFor(key: string, secret: SecretReference | undefined): Record<string, string> {

@@ -68,6 +68,8 @@ interface PackageRow {
   readonly service?: string;
   /** Only specs and benchmarks need it. */
   readonly development?: boolean;
+  /** Pods run without it, so its absence is only a warning. */
+  readonly optional?: boolean;
 }
 
 /** Reads the list of packages that the setup script installs. */
@@ -102,8 +104,12 @@ async function packageChecks(probe: ComputerProbe): Promise<Check[]> {
   const found: string[] = [];
   for (const row of packageTable())
     if ((await lackingPrograms(probe, row)).length === 0) found.push(row.name);
-  const checks = (await missingPackages(probe)).map(({ name, why: reason, lacking }) =>
-    missing(name, `${lacking.join(', ')} not found; it ${reason}`, `apt-get install ${name}`),
+  const checks = (await missingPackages(probe)).map(({ name, why: reason, lacking, optional }) =>
+    (optional ? warning : missing)(
+      name,
+      `${lacking.join(', ')} not found; it ${reason}`,
+      `apt-get install ${name}`,
+    ),
   );
   return [ok('packages', found.join(' ')), ...checks];
 }

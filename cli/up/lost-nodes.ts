@@ -11,6 +11,7 @@ import {
 } from '../../daemon/store/lost-credentials.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
 import { nodeKind } from '../../schemas/node.ts';
+import { isLocalPathVolume } from '../../schemas/volume/local-path.ts';
 import { rotationAdvice } from '../access/rotation-advice.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Session } from '../session.ts';
@@ -72,9 +73,9 @@ export async function offerToRemoveNodes(
   if (revoked.length > 0) summary.push(`revoked the credentials ${credentialNames(revoked).join(' ')}`);
   if (hasKeys && revoked.some(({ signs }) => signs))
     summary.push(...rotationAdvice('A removed member or host', where));
+  const usual = defaultStateDirectory(session.io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER, session.io.env);
+  const location = paths.directory === usual ? '' : ` --context-file ${shellWord(paths.context)}`;
   if (kept.length > 0) {
-    const usual = defaultStateDirectory(session.io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER, session.io.env);
-    const location = paths.directory === usual ? '' : ` --context-file ${shellWord(paths.context)}`;
     summary.push(
       `${intro}. If their machines are gone, remove them once the cluster runs:`,
       `  troupe delete node ${names(kept)}${location}`,
@@ -86,8 +87,20 @@ export async function offerToRemoveNodes(
       'Once the cluster runs, revoke the credentials of the machines that are gone:',
       `  troupe credential revoke ${credentials}${where}`,
     );
+  if (hasLocalVolumes(backup))
+    summary.push(
+      'The backup has no data of volumes. Once the cluster runs, restore that from their snapshots:',
+      `  troupe volume restore${location}`,
+    );
   const left = { ...backup, records: records.filter(({ key }) => !keys.has(key)) };
   return { backup: withoutCredentials(left, revoked, session.clock.now()), summary };
+}
+
+function hasLocalVolumes({ records }: Backup): boolean {
+  return records.some((stored) => {
+    const volume = stored.key.startsWith('persistentvolumes.') && recordOf(stored)?.object;
+    return volume && isLocalPathVolume(volume);
+  });
 }
 
 async function isConfirmed(session: Session, question: string): Promise<boolean> {

@@ -52,7 +52,9 @@ export interface Cause {
 /** Undefined if all pods of the workload exist and are ready or have finished. */
 export function causeOf({ snapshot }: Run, workload: Workload): Cause | undefined {
   const stored = snapshot.objects.find((object) => labelOf(object) === workload.label);
-  const root = stored && diagnose(stored, indexObjects([...snapshot.objects, ...snapshot.events])).at(-1);
+  // Without PersistentVolumes, a node that the scenario has stopped is not diagnosed as a volume to restore.
+  const objects = snapshot.objects.filter(({ kind }) => kind !== 'PersistentVolume');
+  const root = stored && diagnose(stored, indexObjects([...objects, ...snapshot.events])).at(-1);
   if (!root) return undefined;
   const message = root.message.replace(/\.$/, '');
   if (root.kind === 'PersistentVolumeClaim')

@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { thawPods } from '../../actors/node/drivers/runtime/freezer.ts';
 import {
   commandLine,
   processPolling,
@@ -11,6 +12,7 @@ import {
   systemPath,
   withDescendants,
 } from '../../actors/node/drivers/runtime/processes.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
@@ -108,7 +110,11 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
   // The kernel kills these when the init exits. The init itself can linger until a stopped nsenter reaps its child.
   const [, ...descendants] = processesOf(directory);
   for (const pid of markedProcesses(directory)) signalProcess(pid, 'SIGKILL');
-  const isOff = () => markedProcesses(directory).length === 0 && !descendants.some(isRunning);
+  const isOff = async () => {
+    // A pod that is paused for a snapshot exits only once it is thawed.
+    await thawPods(nodeResourceNames(directory).cgroupRoot);
+    return markedProcesses(directory).length === 0 && !descendants.some(isRunning);
+  };
   if (await poll(processPolling(clock, EXIT_TIMEOUT_MS), undefined, isOff)) return;
   throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }

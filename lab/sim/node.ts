@@ -12,6 +12,7 @@ import {
 } from '../../actors/node/drivers/simulated/runtime.ts';
 import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { shareRepositories } from '../../actors/node/drivers/storage/memory-snapshots.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Levels } from '../../actors/node/ports/computer.ts';
 import type { Storage } from '../../actors/node/ports/storage.ts';
@@ -83,7 +84,8 @@ export class SimNode extends Member {
     this.clock = clock;
     this.#cluster = cluster;
     this.#agent = agent;
-    this.#storage = options.wrapStorage?.(new MemoryStorage(this.volumes), clock);
+    this.#storage = options.wrapStorage?.(new MemoryStorage(this.volumes, { now: () => clock.now() }), clock);
+    shareRepositories(this.volumes.tree, cluster);
     this.#eventRecorder = options.eventRecorder;
     this.packetRules = new MemoryPacketRules({
       clock,

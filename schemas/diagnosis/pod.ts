@@ -1,6 +1,8 @@
 // Why a pod is not ready: its scheduling, its node, its volumes, or one of its containers. Pure.
 import type { Container } from '../pod/container.ts';
 import type { Pod } from '../pod/kind.ts';
+import { claimNameOf } from '../pod/volume-claims.ts';
+import type { VolumeClaim } from '../volume/claim.ts';
 import {
   type ClusterObjects,
   conditionOf,
@@ -13,6 +15,7 @@ import {
   type Rule,
   waiting,
 } from './cause.ts';
+import { lostVolume } from './lost-volume.ts';
 
 type ContainerStatus = NonNullable<NonNullable<Pod['status']>['containerStatuses']>[number];
 
@@ -27,7 +30,10 @@ export const podRule: Rule<Pod> = (pod, objects) => {
   const { nodeName } = pod.spec!;
   const node = nodeName ? lookUp('Node', '', nodeName, objects).object : undefined;
   if (node && phase !== 'Failed' && !conditionOf(node, 'Ready'))
-    return { ...failure('NodeNotReady', `its node ${nodeName} is not ready`), suspects: [node] };
+    return {
+      ...failure('NodeNotReady', `its node ${nodeName} is not ready`),
+      suspects: [...lostClaimsOf(pod, objects), node],
+    };
   if (pod.metadata.deletionTimestamp) {
     const disruption = conditionOf(pod, 'DisruptionTarget');
     return disruption && failure(disruption.reason ?? 'Evicted', disruption.message);
@@ -37,17 +43,26 @@ export const podRule: Rule<Pod> = (pod, objects) => {
   return containerProblem(pod, objects) ?? setupProblem(pod, objects) ?? readinessProblem(pod);
 };
 
+function claimsOf(pod: Pod, objects: ClusterObjects): VolumeClaim[] {
+  const { namespace = '' } = pod.metadata;
+  return (pod.spec!.volumes ?? []).flatMap((volume) => {
+    const claim = claimNameOf(pod, volume);
+    return claim ? (lookUp('PersistentVolumeClaim', namespace, claim, objects).object ?? []) : [];
+  });
+}
+
+function lostClaimsOf(pod: Pod, objects: ClusterObjects): VolumeClaim[] {
+  return claimsOf(pod, objects).filter((claim) => lostVolume(claim, objects));
+}
+
 function schedulingProblem(pod: Pod, objects: ClusterObjects): Finding {
-  const { namespace = '', name, generateName } = pod.metadata;
+  const { name, generateName } = pod.metadata;
   const condition = conditionOf(pod, 'PodScheduled', 'False');
   if (condition?.reason !== 'Unschedulable') {
     const { schedulerName } = pod.spec!;
     return waiting(condition?.reason ?? 'Pending', condition?.message ?? `it waits for ${schedulerName}`);
   }
-  const claims = (pod.spec!.volumes ?? []).flatMap((volume) => {
-    const claim = volume.ephemeral ? `${name}-${volume.name}` : volume.persistentVolumeClaim?.claimName;
-    return claim ? (lookUp('PersistentVolumeClaim', namespace, claim, objects).object ?? []) : [];
-  });
+  const claims = claimsOf(pod, objects);
   const preempted = newestEvent(pod, objects, ({ reason, involvedObject }) => {
     const victim = involvedObject?.name ?? '';
     return reason === 'Preempted' && (victim === name || (!!generateName && victim.startsWith(generateName)));
@@ -125,7 +140,7 @@ function problemOf(pod: Pod, container: Container, status: ContainerStatus, obje
 }
 
 /** A problem that keeps all containers from being created. */
-function setupProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
+function setupProblem(pod: Pod, objects: ClusterObjects): Finding | undefined {
   const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
   if ([...initContainerStatuses, ...containerStatuses].some(({ state }) => !state?.waiting)) return undefined;
   for (const [index, { secret, configMap }] of (pod.spec!.volumes ?? []).entries()) {
@@ -135,7 +150,7 @@ function setupProblem(pod: Pod, objects: ClusterObjects): Problem | undefined {
       return failure('FailedMount', `${kind} "${name}" does not exist`, `spec.volumes[${index}]`);
   }
   const event = eventAbout(pod, SETUP_EVENTS, objects);
-  return event && failure(event.reason!, event.message);
+  return event && { ...failure(event.reason!, event.message), suspects: lostClaimsOf(pod, objects) };
 }
 
 function readinessProblem(pod: Pod): Finding {

@@ -19,6 +19,7 @@ import {
   type Rule,
   waiting,
 } from './cause.ts';
+import { lostVolume } from './lost-volume.ts';
 import { podRule } from './pod.ts';
 import type { Peer } from './policies.ts';
 import {
@@ -215,12 +216,18 @@ const ingress: Rule<Kinds['ingresses']> = (object, objects) => {
 
 const claim: Rule<Kinds['persistentvolumeclaims']> = (object, objects) => {
   const [phase, name] = [object.status?.phase, object.spec?.storageClassName];
-  if (phase === 'Bound') return undefined;
+  const lost = phase === 'Pending' ? undefined : lostVolume(object, objects);
+  if (lost || phase === 'Bound') return lost;
   if (phase === 'Lost') return failure('ClaimLost', 'its volume no longer exists');
   if (name && lookUp('StorageClass', '', name, objects).isMissing)
     return failure('StorageClassNotFound', `StorageClass "${name}" does not exist`, 'spec.storageClassName');
   const event = eventAbout(object, ['ProvisioningFailed', 'FailedBinding', 'VolumeMismatch'], objects);
   return event ? failure(event.reason!, event.message) : waiting('Pending', 'it is not bound yet');
+};
+
+const snapshot: Rule<Kinds['volumesnapshots']> = ({ status }) => {
+  if (status?.error) return failure('SnapshotFailed', status.error.message);
+  return status?.readyToUse ? undefined : waiting('NotReady', 'it is not ready to use yet');
 };
 
 const node: Rule<KubeObject> = (object) => {
@@ -287,6 +294,7 @@ const RULES: Readonly<Record<string, Rule<never>>> = {
   Service: service,
   Ingress: ingress,
   PersistentVolumeClaim: claim,
+  VolumeSnapshot: snapshot,
   Node: node,
   PodDisruptionBudget: budget,
   Namespace: namespace,

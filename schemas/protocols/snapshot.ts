@@ -3,7 +3,7 @@
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
-const secrets = meta(t.record(t.string, t.string), 'Credentials for the CSI driver. Never stored.');
+const secrets = meta(t.record(t.string, t.string), 'Credentials for the driver. Never stored.');
 
 /** `snapshot`: creates a snapshot of a volume, or reports the status of an existing snapshot. */
 export const TakeSnapshot = t.intersection(
@@ -17,7 +17,13 @@ export const TakeSnapshot = t.intersection(
       ]),
       parameters: meta(t.record(t.string, t.string), 'The parameters of the VolumeSnapshotClass.'),
     }),
-    t.partial({ secrets }),
+    t.partial({
+      secrets,
+      claim: meta(
+        t.type({ namespace: t.string, name: t.string, uid: t.string }),
+        'The claim of a local-path volume.',
+      ),
+    }),
   ],
   'TakeSnapshot',
 );
@@ -35,6 +41,7 @@ export const SnapshotAnswer = t.union(
       t.partial({
         sizeBytes: meta(t.number, 'Minimum size of a restored volume.'),
         takenAt: meta(t.number, 'Epoch milliseconds.'),
+        pausedMs: meta(t.number, 'How long the pods that write to the volume were paused.'),
       }),
     ]),
     t.type({ done: t.literal(false) }),

@@ -124,11 +124,25 @@ export const ExpandAnswer = t.intersection(
 export type ExpandAnswer = t.TypeOf<typeof ExpandAnswer>;
 
 /** `measure`: reports the usage of a volume that a pod on this node has mounted. */
-export const Measure = t.type({ name: t.string }, 'Measure');
+export const Measure = t.intersection(
+  [
+    t.type({ name: t.string }),
+    t.partial({
+      isLocalPath: meta(t.boolean, 'It is a local-path volume of this node.'),
+    }),
+  ],
+  'Measure',
+);
 export type Measure = t.TypeOf<typeof Measure>;
 
 /** `usedBytes` is absent when the usage is unknown. */
-export const MeasureAnswer = t.partial({ usedBytes: t.number }, 'MeasureAnswer');
+export const MeasureAnswer = t.partial(
+  {
+    usedBytes: t.number,
+    isMissing: meta(t.boolean, 'The node no longer has the data of its local-path volume.'),
+  },
+  'MeasureAnswer',
+);
 export type MeasureAnswer = t.TypeOf<typeof MeasureAnswer>;
 
 /** Sent by an agent before it stages the volume for a pod, and again when it finds the volume after a restart. */

@@ -17,6 +17,8 @@ import { checkLabelSelector } from '../selector.ts';
 import { list, map, struct } from '../shape.ts';
 import { checkAccessModes, checkSize } from './access-modes.ts';
 import { type ClaimSpec, claimSpec } from './claim-spec.ts';
+import { RESTORE_FROM } from './local-path.ts';
+import { checkSnapshotSchedule } from './snapshot-schedule.ts';
 
 const condition = struct(
   'PersistentVolumeClaimCondition',
@@ -65,7 +67,10 @@ export const claimKind: Kind<'persistentvolumeclaims', VolumeClaim> = {
     mirrorSource(claim.spec);
     return claim;
   },
-  rules: ({ spec = {} }: VolumeClaim, findings) => checkClaimSpec(spec, 'spec', findings),
+  rules: (claim: VolumeClaim, findings) => {
+    checkClaimSpec(claim.spec ?? {}, 'spec', findings);
+    checkSnapshotSchedule(claim, findings);
+  },
   prepareUpdate: keepOmitted(['storageClassName']),
   updateRules: checkClaimUpdate,
 };
@@ -110,6 +115,11 @@ function checkClaimUpdate(before: VolumeClaim, after: VolumeClaim, findings: Fin
   const [oldSpec, newSpec] = [before.spec ?? {}, after.spec ?? {}];
   const [former = '0', size = '0'] = [oldSpec, newSpec].map(({ resources }) => resources?.requests?.storage);
   const isBound = before.status?.phase === 'Bound';
+  if (isBound && after.metadata.annotations?.[RESTORE_FROM] && !before.metadata.annotations?.[RESTORE_FROM])
+    findings.forbidden(
+      `metadata.annotations[${RESTORE_FROM}]`,
+      'the claim is bound: if its node is lost, run "troupe volume restore"',
+    );
   const changes = describeChanges(oldSpec, withoutAllowed(oldSpec, newSpec, isBound ? former : size), 'spec');
   if (changes.length > 0) {
     const exceptions = 'except resources.requests and volumeAttributesClassName for bound claims';

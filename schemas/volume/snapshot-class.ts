@@ -1,4 +1,4 @@
-// The kind VolumeSnapshotClass, snapshot.storage.k8s.io/v1: how snapshots of a CSI driver's volumes are taken.
+// The kind VolumeSnapshotClass, snapshot.storage.k8s.io/v1: how snapshots of a driver's volumes are taken.
 import { age, name } from '../columns/column.ts';
 import { SNAPSHOT_CLASS_COLUMNS } from '../columns/snapshots.ts';
 import type { Kind } from '../kind.ts';
@@ -38,7 +38,7 @@ export const snapshotClassKind: Kind<'volumesnapshotclasses', SnapshotClass> = {
           choice('Delete', 'Retain'),
           'Whether a snapshot is deleted with its VolumeSnapshot.',
         ),
-        driver: meta(text, 'The CSI driver that creates the snapshots.'),
+        driver: meta(text, 'The CSI driver that creates the snapshots, or `troupe.dev/local-path`.'),
       },
       { parameters: meta(map(anyText), 'Parameters passed to the driver.') },
     ),

@@ -7,6 +7,7 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
 import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import type { VolumeSource } from '../../schemas/protocols/volume.ts';
+import { PASSWORD } from '../support/restic.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 import { type Side, sides } from '../support/storage-sides.ts';
 
@@ -165,7 +166,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     [
       LOCAL_PATH,
       { from: { volumeHandle: 'other' } },
-      'dataSource: troupe.dev/local-path provisions only empty volumes',
+      'dataSource: troupe.dev/local-path cannot clone a volume',
     ],
     [
       LOCAL_PATH,
@@ -211,6 +212,40 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await storage.unstage(volume);
     expect(await side.read(`${base}/made/file`)).toBe('kept');
   });
+
+  test('takes a snapshot once, finds it by its claim, restores it and deletes it', async () => {
+    const { storage } = side;
+    const file = `${(await provision(LOCAL_PATH)).source.local!.path}/file`;
+    const repository = await side.createRepository();
+    const base = {
+      name: 's',
+      driver: LOCAL_PATH,
+      secrets: PASSWORD,
+      parameters: { repository, secret: 'a/b' },
+    };
+    const take = {
+      ...base,
+      source: { volumeHandle: 'pvc-1' },
+      claim: { namespace: 'a', name: 'b', uid: 'u' },
+    };
+    await expect(storage.snapshot({ ...take, secrets: {} })).rejects.toThrow('lacks RESTIC_PASSWORD');
+    await expect(storage.snapshot({ ...take, secrets: { ...PASSWORD, HOME: '/' } })).rejects.toThrow(
+      'unknown key HOME',
+    );
+    await side.write(file, 'saved');
+    const taken: any = await storage.snapshot(take);
+    await side.write(file, 'later');
+    expect(await storage.snapshot(take)).toEqual(taken);
+    const byClaim = { ...base, source: { snapshotHandle: `${repository}#claim=a/b` } };
+    expect(await storage.snapshot(byClaim)).toEqual(taken);
+    const restore = { name: 'pvc-2', from: { snapshotHandle: taken.handle }, secrets: PASSWORD };
+    const copy = await provision(LOCAL_PATH, restore);
+    for (let twice = 0; twice < 2; twice += 1) await storage.unsnapshot({ ...base, handle: taken.handle });
+    expect(await provision(LOCAL_PATH, restore)).toEqual(copy);
+    expect(await side.read(`${copy.source.local!.path}/file`)).toBe('saved');
+    await expect(provision(LOCAL_PATH, { ...restore, name: 'pvc-3' })).rejects.toThrow('has no snapshot');
+    expect(['pvc-2', 'pvc-3'].map((one) => storage.isMissing!(one))).toEqual([false, true]);
+  }, 120_000);
 
   test('rejects snapshot calls for an unregistered CSI driver', async () => {
     const driver = 'none.example.com';

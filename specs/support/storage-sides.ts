@@ -11,6 +11,7 @@ import type { Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { loopDevicesUnder } from './loop-devices.ts';
+import { restic } from './restic.ts';
 
 export interface Side {
   readonly storage: Storage;
@@ -22,6 +23,8 @@ export interface Side {
   describePath(path: string): Promise<string | undefined>;
   /** Lists the mounts and loop devices that are in use. */
   resourcesInUse(): Promise<readonly string[]>;
+  /** Resolves to the path of a new restic repository. */
+  createRepository(): Promise<string>;
   close(): Promise<void>;
 }
 
@@ -40,6 +43,7 @@ export const sides: Record<string, () => Promise<Side>> = {
         return node && 'device';
       },
       resourcesInUse: async () => volumes.tree.mountPoints(),
+      createRepository: async () => '/repository',
       close: async () => {},
     };
   },
@@ -69,6 +73,7 @@ export const sides: Record<string, () => Promise<Side>> = {
         return `directory ${(found.mode & 0o7777).toString(8)} ${found.gid}`;
       },
       resourcesInUse,
+      createRepository: () => restic(join(root, 'repository'), ['init']).then(() => join(root, 'repository')),
       async close() {
         storage.close();
         expect(await resourcesInUse()).toEqual([]);

@@ -244,6 +244,7 @@ const SPEC_PROGRAMS = [
   'specs/support/outcomes/counter-main.ts',
   'specs/support/outcomes/lab-main.ts',
   'specs/support/storage-process.ts',
+  'specs/support/freezing-process.ts',
 ];
 
 const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [

@@ -54,6 +54,15 @@ export interface Cgroups {
    * Processes and threads in the cgroup and its descendants. Undefined if it does not exist or they are not counted.
    */
   processesOf(group: string): Promise<number | undefined>;
+  /**
+   * Runs `work` while the processes of these cgroups are frozen. After `maxMs` they continue, even if this process has
+   * crashed; `thawed` is then aborted, and the result is false. Absent on a computer without real processes.
+   */
+  whileFrozen?(
+    groups: readonly string[],
+    maxMs: number,
+    work: (thawed: AbortSignal) => Promise<void>,
+  ): Promise<boolean>;
   /** Removes the cgroup and its descendants unless processes remain. Does nothing if it does not exist. */
   remove(group: string): Promise<void>;
 }

@@ -13,7 +13,10 @@ const MULTI_NODE_MODES = ['ReadOnlyMany', 'ReadWriteMany'];
 /** Throws INVALID if the provisioner does not support the request. */
 export function checkProvisionRequest(request: Provision): void {
   const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = request;
-  if (request.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
+  if (request.from && provisioner !== LOCAL_PATH)
+    throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
+  if (request.from && 'volumeHandle' in request.from)
+    throw invalid(`dataSource: ${provisioner} cannot clone a volume`);
   const known = PARAMETERS[provisioner] ?? [];
   const unknownParameter = Object.keys(parameters).find((name) => !known.includes(name));
   if (unknownParameter !== undefined)

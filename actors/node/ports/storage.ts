@@ -13,10 +13,11 @@ import type {
 } from '../../../schemas/protocols/volume.ts';
 import type { CsiDriverSpec } from '../../../schemas/volume/csi-driver.ts';
 import type { CsiNodeDriver } from '../../../schemas/volume/csi-node.ts';
+import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import type { References } from './references.ts';
 
-/** The provisioner of directories on the node's disk. */
-export const LOCAL_PATH = 'troupe.dev/local-path';
+export { LOCAL_PATH };
+
 /** The provisioner of fixed-size image files, with or without a file system. */
 export const LOOP = 'troupe.dev/loop';
 
@@ -71,6 +72,12 @@ export interface VolumeStats {
 }
 
 /**
+ * Runs `work` while the pods that write to a volume are paused, and resolves to the milliseconds of the pause. After
+ * `maxMs` the pods continue, `resumed` is aborted, and the call rejects.
+ */
+export type PausePods = (maxMs: number, work: (resumed: AbortSignal) => Promise<void>) => Promise<number>;
+
+/**
  * All operations are idempotent. `path` is a path of the `Volumes` port, where containers find the directory or device.
  * Errors: VolumeProblem, with a message for users. Any other error is a failure of the computer.
  */
@@ -99,9 +106,11 @@ export interface Storage {
    * mount of the volume in one of those pods.
    */
   expand(request: Expand, path?: string): Promise<ExpandAnswer>;
-  /** Creates a snapshot or returns its status. Only CSI drivers support snapshots. */
-  snapshot(request: TakeSnapshot): Promise<SnapshotAnswer>;
+  /** Creates a snapshot or returns its status. Without `pausePods`, no pod is paused. */
+  snapshot(request: TakeSnapshot, pausePods?: PausePods): Promise<SnapshotAnswer>;
   unsnapshot(request: RemoveSnapshot): Promise<void>;
+  /** True if the computer has no data of the local-path volume with this name. Default: false. */
+  isMissing?(name: string): boolean;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: NodeVolume): string | undefined;
   /** True if the volume must be attached through a VolumeAttachment. Default: false. */

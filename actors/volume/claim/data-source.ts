@@ -5,6 +5,9 @@ import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
 import type { ContentSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
+import type { SecretReference } from '../../../schemas/volume/secret-references.ts';
+import { secretOfContent } from '../driver-secrets.ts';
 import { isBeingDeleted } from '../finalizers.ts';
 import { managingNodeOf } from '../snapshot/object.ts';
 import type { StorageNode, StorageTable } from '../table.ts';
@@ -13,6 +16,8 @@ import { claimDataSource, dataSourceKey } from './data-source-key.ts';
 export interface DataSource {
   /** Absent for an empty volume. */
   readonly from?: ContentSource;
+  /** The Secret of the snapshot's repository. */
+  readonly secret?: SecretReference;
   /** Whether the source is accessible from a node. */
   readonly isAccessibleFrom: (node: StorageNode) => boolean;
 }
@@ -31,8 +36,10 @@ export function resolveDataSource(
   if (namespace && namespace !== claim.metadata.namespace) {
     return `claim dataSource ${namespace}/${name} is in another namespace, which is not supported`;
   }
+  if (provisioner === LOCAL_PATH && kind !== 'VolumeSnapshot')
+    return `${provisioner} cannot clone a claim: take a VolumeSnapshot, and use that as the dataSource`;
   // CSI driver names are plain domain names, so this provisioner is not a CSI driver.
-  if (provisioner.includes('/'))
+  if (provisioner.includes('/') && provisioner !== LOCAL_PATH)
     return `${provisioner} provisions only empty volumes, but the claim has a dataSource`;
   const query = { key, name, provisioner, table, sizeBytes: sizeOf(claim) };
   const found = kind === 'VolumeSnapshot' ? snapshotSource(query) : claimSource(query, claim);
@@ -71,6 +78,8 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: SourceQuer
     const less = `${sizeBytes} is less than the size ${neededBytes}`;
     return `requested volume size ${less} for the source snapshot ${name}`;
   }
+  if (provisioner === LOCAL_PATH)
+    return { from: { snapshotHandle }, secret: secretOfContent(content!), isAccessibleFrom: () => true };
   const manager = managingNodeOf(content!);
   return {
     from: { snapshotHandle },

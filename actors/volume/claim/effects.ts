@@ -12,6 +12,7 @@ import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { storageTableOf } from '../table.ts';
 import { expand } from './expand.ts';
 import { provision } from './provision.ts';
+import { syncSnapshots } from './snapshot-schedule.ts';
 
 const volumeId = (name: string): ActorId<'persistentvolumes'> => ({
   plural: 'persistentvolumes',
@@ -65,4 +66,4 @@ const note: PerformEffect<VolumeClaim> = async (details: EventDetails, scope) =>
   return undefined;
 };
 
-export const claimEffects = { bind, provision, expand, checkUses, note };
+export const claimEffects = { bind, provision, expand, checkUses, syncSnapshots, note };

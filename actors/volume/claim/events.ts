@@ -30,6 +30,10 @@ export const ProvisionPlan = t.intersection(
     t.partial({
       mountOptions: t.array(t.string),
       from: meta(ContentSource, 'The source of the initial data.'),
+      sourceSecret: meta(
+        t.partial({ namespace: t.string, name: t.string }),
+        'The Secret for reading `from`.',
+      ),
       isPodNode: meta(t.boolean, 'A pod that uses the claim is on that node.'),
       topology: meta(
         t.string,
@@ -152,6 +156,12 @@ export const ClaimRemounted = t.type(
 /** No pod uses the claim. */
 export const ClaimUnused = t.type({ type: t.literal('claim.unused') }, 'ClaimUnused');
 
+/** The claim has lost its volume, and is to get a new one from this VolumeSnapshot. */
+export const ClaimRestore = t.type({ type: t.literal('claim.restore'), snapshot: t.string }, 'ClaimRestore');
+
+/** A scheduled snapshot is due, or an old one has expired. */
+export const ClaimSnapshotsDue = t.type({ type: t.literal('claim.snapshotsDue') }, 'ClaimSnapshotsDue');
+
 export const ClaimEvent = t.union([
   ClaimMatch,
   ClaimProvision,
@@ -171,6 +181,8 @@ export const ClaimEvent = t.union([
   ClaimCheckUsage,
   ClaimUnused,
   ClaimRemounted,
+  ClaimRestore,
+  ClaimSnapshotsDue,
 ]);
 
 /** The kernel adds `at`, in epoch milliseconds, to every event. */

@@ -45,6 +45,18 @@ const LOST = {
 /** The volume was recreated without a claim reference, so the claim binds it again. */
 const REBIND = { target: 'binding', actions: 'selectVolume' } as const;
 
+const RESTORE = {
+  target: 'pending',
+  actions: [
+    recordEvent(
+      'Normal',
+      'Restoring',
+      ({ snapshot }: { snapshot: string }) => `Restoring from snapshot ${snapshot}`,
+    ),
+    'startRestore',
+  ],
+} as const;
+
 export const claimMachine = claimSetup.createMachine({
   id: 'persistentvolumeclaim',
   context: { object: { metadata: {} } as KubeObject, attempts: 0, retries: 0 },
@@ -55,6 +67,7 @@ export const claimMachine = claimSetup.createMachine({
     'object.statusChanged': { actions: 'storeAttributesClass' },
     'object.created': { actions: 'protect' },
     'object.deleted': '.terminating',
+    'claim.snapshotsDue': { actions: 'syncSnapshots' },
   },
   states: {
     pending: {
@@ -81,6 +94,7 @@ export const claimMachine = claimSetup.createMachine({
           actions: [{ type: 'note', params: ({ event }) => event.pendingReason }, 'storePendingReason'],
         },
         'claim.classed': { actions: 'assignClass' },
+        'claim.restore': RESTORE,
       },
     },
     // Only the volume decides the binding, since another claim may have requested it first.
@@ -153,6 +167,7 @@ export const claimMachine = claimSetup.createMachine({
     backingOff: {
       always: { guard: 'isTerminating', target: 'terminating' },
       after: { later: 'pending' },
+      on: { 'claim.restore': RESTORE },
     },
     bound: {
       tags: 'settled',
@@ -212,7 +227,7 @@ export const claimMachine = claimSetup.createMachine({
         },
       },
     },
-    lost: { tags: 'settled', on: { 'claim.match': REBIND } },
+    lost: { tags: 'settled', on: { 'claim.match': REBIND, 'claim.restore': RESTORE } },
     terminating: {
       tags: 'settled',
       entry: 'checkUses',

@@ -1,12 +1,13 @@
 // The `measure` verb of claims: asks a node where the volume is attached for its current usage. The result is for
-// display and is not stored.
+// display and is not stored. The node of a local-path volume also reports if it no longer has the data.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { isLocalPathVolume, LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import { nodeEpoch } from '../../access/node-authorizer/node-epoch.ts';
 import type { KindVerb } from '../../resources/index.ts';
-import { storageTableOf } from '../table.ts';
+import { type StorageTable, storageTableOf } from '../table.ts';
 
 /** Timeout for the node's reply. It is short, since a user is waiting. */
 const MEASURE_TIMEOUT_MS = 5_000;
@@ -17,9 +18,20 @@ export const measureClaim: KindVerb = async (id, _body, { view, router }): Promi
   const claim: VolumeClaim | undefined = view.get(keyOf(id))?.record.object;
   if (!claim) throw notFound(id);
   const { volumeName: name = '' } = claim.spec!;
-  const [attachment] = Object.values(storageTableOf(view).volume(name)?.attachments ?? {});
-  if (!attachment) return {};
-  const { node } = attachment;
+  const table = storageTableOf(view);
+  const [attachment] = Object.values(table.volume(name)?.attachments ?? {});
+  const home = homeNode(name, table);
+  const node = attachment?.node ?? home;
+  if (node === undefined) return {};
   const sender = { from: 'api', withinMs: MEASURE_TIMEOUT_MS, epoch: nodeEpoch(view, node) };
-  return (await router.askNode(node, 'measure', { name }, sender)) as MeasureAnswer;
+  const body = { name, ...(node === home && { isLocalPath: true }) };
+  const answer = router.askNode(node, 'measure', body, sender) as Promise<MeasureAnswer>;
+  // A volume that is not attached has no usage, whether or not its node answers.
+  return attachment ? answer : answer.catch(() => ({}));
 };
+
+function homeNode(name: string, table: StorageTable): string | undefined {
+  const volume = table.volume(name)?.object;
+  if (!volume || !isLocalPathVolume(volume)) return undefined;
+  return table.selectProvisioner(LOCAL_PATH, '', volume.spec?.nodeAffinity?.required);
+}

@@ -10,6 +10,7 @@ import { sameJson } from '../../../schemas/json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
+import { RELEASED_FOR_RESTORE, REPLACED_VOLUME, RESTORE_FROM } from '../../../schemas/volume/local-path.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
 import type { Unstamped } from '../../resources/index.ts';
@@ -39,6 +40,8 @@ export function nextClaimEvent(
   table: StorageTable,
   offers: VolumeOffers = new VolumeOffers(),
 ): NextEvent | undefined {
+  const snapshot = claim.object.metadata.annotations?.[RESTORE_FROM];
+  if (snapshot && isRestorable(claim)) return { type: 'claim.restore', snapshot };
   switch (claim.state) {
     case 'pending': {
       const next = forPending(claim, table, offers);
@@ -55,6 +58,12 @@ export function nextClaimEvent(
     default:
       return undefined;
   }
+}
+
+/** A claim whose restore has not succeeded yet can be given another snapshot. */
+function isRestorable({ state, object }: CachedClaim): boolean {
+  const isRestoring = object.metadata.annotations?.[REPLACED_VOLUME] !== undefined;
+  return state === 'lost' || (isRestoring && (state === 'pending' || state === 'backingOff'));
 }
 
 function pendingEvent({ pendingReason }: CachedClaim, next: PendingReason): NextEvent | undefined {
@@ -152,7 +161,7 @@ function planProvisioning(
     const message = `failed to provision volume with StorageClass "${metadata.name}": ${source}`;
     return wait('Warning', 'ProvisioningFailed', message);
   }
-  const { from } = source;
+  const { from, secret: sourceSecret } = source;
   const isAllowed = (node: StorageNode) =>
     (!chosen || node.name === chosen.name) &&
     isInAllowedTopology(storageClass, node) &&
@@ -185,6 +194,7 @@ function planProvisioning(
     ...(isPodNode && { isPodNode }),
     ...(topology !== undefined && { topology }),
     ...(from && { from }),
+    ...(sourceSecret && { sourceSecret }),
   };
   const provisionPlan: ProvisionPlan = {
     node,
@@ -228,6 +238,8 @@ function forBound(claim: CachedClaim, table: StorageTable): NextEvent | undefine
   if (!isLost && volume?.spec?.claimRef?.uid === object.metadata.uid) return undefined;
   if (volume && isRecreatedVolume(volume, claim)) return match(volume);
   if (isLost) return undefined;
+  if (volume?.spec?.claimRef?.uid === RELEASED_FOR_RESTORE)
+    return { type: 'claim.lost', message: 'The volume was released, so that the claim can be restored' };
   const message = volume
     ? 'Two claims are bound to the same volume, this one is bound incorrectly'
     : 'Bound claim has lost its PersistentVolume. Any data on the volume is lost!';

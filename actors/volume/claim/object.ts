@@ -1,11 +1,14 @@
 // Updates a claim's spec and Kubernetes annotations during binding and provisioning, and builds the PersistentVolume
 // for a provisioned claim. Pure.
 
+import { sha256 } from '../../../messaging/system/digest.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { REPLACED_VOLUME, RESTORE_FROM } from '../../../schemas/volume/local-path.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
+import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
 import { csiSecretRefs, deletionAnnotations, provisionerSecret } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { SELECTED_NODE } from '../pod-claims.ts';
@@ -65,9 +68,25 @@ export function withoutSelectedNode(claim: VolumeClaim): KubeObject {
   return { ...claim, metadata: { ...claim.metadata, annotations } };
 }
 
+/** Unbinds the claim, and makes the snapshot its data source, so that it cannot get an empty volume. */
+export function withRestoreSource(claim: VolumeClaim, snapshot: string): KubeObject {
+  const { volumeName, ...spec } = claim.spec!;
+  const annotations = { ...claim.metadata.annotations };
+  for (const key of [RESTORE_FROM, SELECTED_NODE, BIND_COMPLETED, BOUND_BY_CONTROLLER])
+    delete annotations[key];
+  if (volumeName) annotations[REPLACED_VOLUME] = volumeName;
+  const dataSource = { apiGroup: SNAPSHOT_GROUP, kind: 'VolumeSnapshot', name: snapshot };
+  return {
+    ...claim,
+    metadata: { ...claim.metadata, annotations },
+    spec: { ...spec, dataSource, dataSourceRef: { ...dataSource } },
+  };
+}
+
 /** Returns the name of a claim's provisioned volume. It is deterministic, so the volume is created only once. */
 export function volumeNameFor({ metadata }: KubeObject): string {
-  return `pvc-${metadata.uid}`;
+  const replaced = metadata.annotations?.[REPLACED_VOLUME];
+  return `pvc-${metadata.uid}${replaced ? `-${sha256(replaced).slice(0, 8)}` : ''}`;
 }
 
 /** Builds the PersistentVolume for a provisioned volume. `labels` are the labels of the node that provisioned it. */

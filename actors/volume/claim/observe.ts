@@ -1,7 +1,7 @@
 // Watches for a PersistentVolumeClaim, and the offers that keep the claims of one host from racing for a volume.
 
 import type { AnyEventObject } from 'xstate';
-import { idOfKey } from '../../../messaging/identity.ts';
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { nodeKind } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
@@ -17,6 +17,7 @@ import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.t
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
 import { dataSourceKey } from './data-source-key.ts';
 import { nextClaimEvent } from './next-event.ts';
+import { activeSchedule, observeSchedule } from './snapshot-schedule.ts';
 import { VolumeOffers } from './volume-matching.ts';
 
 /** Offers each free volume to one claim of this host at a time. */
@@ -96,8 +97,13 @@ const FALLBACK_DELAY_MS = 3_000;
 
 const { observe } = reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key));
 
+const hasSchedule = (key: string, view: View) =>
+  activeSchedule(storageTableOf(view).claim(key)) !== undefined;
+
 export const claimReconciliation = {
   observe(scope: ObserveScope): AnyEventObject | undefined {
+    const key = keyOf(scope.self);
+    if (hasSchedule(key, scope.view) && !matching.of(scope.view).next(key)) return observeSchedule(scope);
     const event = observe!(scope);
     const assigned = event?.type === 'claim.classed' && storageTableOf(scope.view).storageClass(event.name);
     if (!assigned || !isFallbackClass(assigned)) return event;
@@ -106,7 +112,8 @@ export const claimReconciliation = {
     scope.requeueIn(FALLBACK_DELAY_MS - ageMs);
     return undefined;
   },
-  needsReconcile: ({ key }: ViewEntry, view: View) => matching.of(view).next(key) !== undefined,
+  needsReconcile: ({ key }: ViewEntry, view: View) =>
+    matching.of(view).next(key) !== undefined || hasSchedule(key, view),
   watches: [
     matching,
     tableWatch(volumeKind, claimsFor),

@@ -104,7 +104,7 @@ function failOver(
 
 /** Builds the provisioning request, including the data of the Secret that the class names. */
 async function buildProvisionRequest(
-  { provisioner, parameters, mountOptions, from }: ProvisionPlan,
+  { provisioner, parameters, mountOptions, from, sourceSecret }: ProvisionPlan,
   scope: EffectScope<VolumeClaim>,
 ): Promise<Provision> {
   const { object } = scope;
@@ -112,7 +112,7 @@ async function buildProvisionRequest(
   const sizeBytes = bytesOf(resources?.requests?.storage ?? '0');
   // Validates the references to the Secrets for later operations too, so that nothing is provisioned if one is invalid.
   csiSecretRefs(parameters, object);
-  const secrets = await readDriverSecrets(provisionerSecret(parameters, object), scope);
+  const secrets = await readDriverSecrets(sourceSecret ?? provisionerSecret(parameters, object), scope);
   const request = {
     name: volumeNameFor(object),
     provisioner,

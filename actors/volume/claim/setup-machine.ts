@@ -21,6 +21,7 @@ import {
   withDelegation,
   withoutSelectedNode,
   withProvisioner,
+  withRestoreSource,
 } from './object.ts';
 import { type ResizerStatus, resizerStatusOf } from './resizer.ts';
 
@@ -70,6 +71,7 @@ export const claimSetup = setup({
     provision: effect<{ provisionPlan: ProvisionPlan; retries: number; isFirst: boolean }>(),
     expand: effect<{ volume: string; resizeStatus?: string }>(),
     checkUses: effect(),
+    syncSnapshots: effect(),
     note: effect<EventDetails>(),
     announce: effect<{ fact: string; volume: string }>(),
     protect: assign({ object: ({ context }) => withProtection(CLAIM_PROTECTION, context.object) }),
@@ -158,6 +160,13 @@ export const claimSetup = setup({
       expansionError: ({ event }) => eventOf(event, 'claim.unexpanded').message,
     }),
     markLost: assign({ isLost: true }),
+    startRestore: assign(({ context, event }) => ({
+      object: withRestoreSource(context.object, eventOf(event, 'claim.restore').snapshot),
+      boundVolume: undefined,
+      isLost: undefined,
+      failedOn: undefined,
+      attempts: 0,
+    })),
     clearSelection: assign({ selectedVolume: undefined, provisionPlan: undefined }),
     recordFailure: assign(({ context: { object, provisionPlan, failedOn = [], attempts } }) => ({
       object: withoutSelectedNode(object),

@@ -3,10 +3,12 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import { PROVISIONED_BY } from '../../../schemas/volume/local-path.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 
+export { PROVISIONED_BY };
+
 export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
-export const PROVISIONED_BY = 'pv.kubernetes.io/provisioned-by';
 const NODE_EXPANSION_BYTES = 'troupe.dev/node-expansion-bytes';
 
 export const volumeSpecOf = ({ spec }: PersistentVolume): VolumeSpec => spec ?? {};

@@ -5,8 +5,9 @@
 // `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { SnapshotAnswer } from '../../../schemas/protocols/snapshot.ts';
+import { SnapshotAnswer, type TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
+import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
 import { objectBucket, readPlainRecord } from '../../runtime/index.ts';
@@ -24,7 +25,23 @@ const WARN_AFTER_RETRIES = 2;
 function pickSnapshotter({ object, view, uid }: EffectScope<SnapshotContent>): string | undefined {
   const manager = managingNodeOf(object);
   const isAllowed = ({ name }: { name: string }) => manager === undefined || name === manager;
-  return storageTableOf(view).selectProvisioner(contentSpecOf(object).driver, uid, undefined, isAllowed);
+  const { driver, source } = contentSpecOf(object);
+  const table = storageTableOf(view);
+  if (driver !== LOCAL_PATH) return table.selectProvisioner(driver, uid, undefined, isAllowed);
+  // Any node can reach a snapshot that is in its repository. After an error, another may get the request.
+  const seed = `${uid}${object.status?.error?.time ?? ''}`;
+  const isStored = (source.snapshotHandle ?? object.status?.snapshotHandle) !== undefined;
+  const preferred = table.selectProvisioner(driver, seed, undefined, isAllowed);
+  return preferred ?? (isStored ? table.selectProvisioner(driver, seed) : undefined);
+}
+
+/** The claim with which the snapshot of a local-path volume is tagged. */
+function claimOf({ object, view }: EffectScope<SnapshotContent>): TakeSnapshot['claim'] {
+  const { driver, source } = contentSpecOf(object);
+  if (driver !== LOCAL_PATH) return undefined;
+  const volume = storageTableOf(view).volume(source.volumeHandle ?? '')?.object;
+  const { namespace, name, uid } = volume?.spec?.claimRef ?? {};
+  return namespace && name && uid ? { namespace, name, uid } : undefined;
 }
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
@@ -34,12 +51,16 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
   const { driver, source } = contentSpecOf(object);
   if (hasSidecars(driver, storageTableOf(scope.view))) return { type: 'content.delegated' };
   const target = pickSnapshotter(scope);
-  // On a retry the failure is not final, since an earlier request may have created the snapshot.
+  // On a retry the failure is not final, since an earlier request may have created the snapshot. But the node of a
+  // local-path volume may never return, and the content could then not be deleted.
   const failed = (message: string) => ({
-    type: retries === 0 ? 'content.refused' : 'content.stuck',
+    type: retries === 0 || driver === LOCAL_PATH ? 'content.refused' : 'content.stuck',
     message,
   });
   if (target === undefined) return failed(noDriverMessage({ driver }));
+  const claim = claimOf(scope);
+  // A node that returns must not store its old data as the claim's newest snapshot.
+  if (claim?.uid === RELEASED_FOR_RESTORE) return failed('the claim was restored to another volume');
   let secrets: object;
   try {
     secrets = await readDriverSecrets(secretOfContent(object), scope);
@@ -52,6 +73,7 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
       driver,
       source,
       parameters: snapshotParametersOf(object),
+      ...(claim && { claim }),
       ...secrets,
     };
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;

@@ -21,7 +21,7 @@ export type ContentClaimAnswer = t.TypeOf<typeof ContentClaimAnswer>;
 export const ContentTaken = t.intersection(
   [
     t.type({ type: t.literal('content.taken'), handle: t.string, isReady: t.boolean }),
-    t.partial({ sizeBytes: t.number, takenAt: t.number }),
+    t.partial({ sizeBytes: t.number, takenAt: t.number, pausedMs: t.number }),
   ],
   'ContentTaken',
 );

@@ -18,6 +18,7 @@ import {
   releaseProtection,
   withProtection,
 } from '../finalizers.ts';
+import { withPause } from '../snapshot/object.ts';
 import type { ContentEvent } from './events.ts';
 import { reportedBySidecar, withDeletionRequest } from './sidecar.ts';
 
@@ -95,9 +96,9 @@ export const contentMachine = setup({
         return { ...object, spec: { ...object.spec!, volumeSnapshotRef } };
       },
     }),
-    storeDriverStatus: assign(({ event }) => {
-      const { type: _type, at: _at, ...driverStatus } = eventOf(event, 'content.taken');
-      return { driverStatus, error: undefined, attempts: 0 };
+    storeDriverStatus: assign(({ context, event }) => {
+      const { type: _type, at: _at, pausedMs, ...driverStatus } = eventOf(event, 'content.taken');
+      return { object: withPause(context.object, pausedMs), driverStatus, error: undefined, attempts: 0 };
     }),
     recordError: assign({
       error: ({ event }) => ({

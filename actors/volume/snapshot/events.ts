@@ -27,6 +27,7 @@ export const ObservedContent = t.partial(
     readyToUse: t.boolean,
     creationTime: meta(t.number, 'Epoch milliseconds.'),
     restoreSize: meta(t.number, 'Bytes.'),
+    pausedMs: t.number,
     error: t.type({ message: t.string, time: t.string }),
   },
   'ObservedContent',

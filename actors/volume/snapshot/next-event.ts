@@ -7,7 +7,8 @@
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
-import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
+import { isLocalPathVolume, LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
+import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { Unstamped } from '../../resources/index.ts';
 import type { PendingReason } from '../claim/events.ts';
@@ -57,29 +58,32 @@ function forPending(snapshot: CachedSnapshot, table: StorageTable): NextEvent | 
     wait('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
   const volume = sourceVolumeOf(claimKey(namespace, claimName), claimName!, table);
   if (typeof volume === 'string') return cannot(volume);
-  const { csi, volumeMode = 'Filesystem', nodeAffinity } = volume;
-  if (!csi) return cannot(`snapshotting non-CSI volumes is not supported, snapshot:${namespace}/${name}`);
-  if (className === undefined) return assignDefaultClass(csi.driver, table);
+  const { csi, volumeMode = 'Filesystem', nodeAffinity } = volume.spec!;
+  const backing = isLocalPathVolume(volume)
+    ? { driver: LOCAL_PATH, volumeHandle: volume.metadata.name }
+    : csi;
+  if (!backing) return cannot(`snapshotting non-CSI volumes is not supported, snapshot:${namespace}/${name}`);
+  if (className === undefined) return assignDefaultClass(backing.driver, table);
   const found = table.snapshots.snapshotClass(className);
   if (!found) {
     const why = `volumesnapshotclass.snapshot.storage.k8s.io "${className}" not found`;
     return wait('GetSnapshotClassFailed', `Failed to get snapshot class with error ${why}`);
   }
   const { driver, deletionPolicy, parameters = {} } = found;
-  if (driver !== csi.driver) {
+  if (driver !== backing.driver) {
     return cannot(
-      `VolumeSnapshotClass ${className} is for driver ${driver}, but the volume uses ${csi.driver}`,
+      `VolumeSnapshotClass ${className} is for driver ${driver}, but the volume uses ${backing.driver}`,
     );
   }
   const required = hasSidecars(driver, table) ? undefined : nodeAffinity?.required;
   const node = required && table.selectProvisioner(driver, '', required);
   if (required && !node) return cannot(`no ready node with access to the volume runs ${driver}`);
-  const { volumeHandle } = csi;
+  const { volumeHandle } = backing;
   const plan = { driver, volumeHandle, volumeMode, className, deletionPolicy, parameters };
   return takeEvent(snapshot, { ...plan, ...(node && { node }) }, cannot);
 }
 
-/** Validates the class's Secret reference before the snapshot is started. */
+/** Validates the class's parameters before the snapshot is started. */
 function takeEvent(
   { object }: CachedSnapshot,
   plan: SnapshotPlan,
@@ -95,12 +99,12 @@ function takeEvent(
 }
 
 /** Returns the claim's volume, or a message that explains why no snapshot of it can be taken. */
-function sourceVolumeOf(key: string, name: string, table: StorageTable): VolumeSpec | string {
+function sourceVolumeOf(key: string, name: string, table: StorageTable): PersistentVolume | string {
   const claim = table.claim(key)?.object;
   if (!claim)
     return `failed to retrieve PVC ${name} from the lister: persistentvolumeclaim "${name}" not found`;
   if (isBeingDeleted(claim)) return `cannot take a snapshot of PVC ${name}: it is being deleted`;
-  const volume = table.volume(claim.spec?.volumeName ?? '')?.object.spec;
+  const volume = table.volume(claim.spec?.volumeName ?? '')?.object;
   if (claim.status?.phase === 'Bound' && volume) return volume;
   return `the PVC ${name} is not yet bound to a PV, will not attempt to take a snapshot`;
 }

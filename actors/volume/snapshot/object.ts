@@ -1,6 +1,8 @@
 // Builds the VolumeSnapshotContent for a snapshot, with Kubernetes' names, labels and annotations, and reads a
 // content's status. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
+import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
+import { resticParameters } from '../../../schemas/volume/restic.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { snapshotSecretAnnotations, snapshotterSecret } from '../driver-secrets.ts';
@@ -11,6 +13,8 @@ const PREFIX = 'snapcontent-';
 const MANAGED_BY = 'snapshot.storage.kubernetes.io/managed-by';
 /** The content annotation that holds the class's parameters as JSON, since the class may be deleted later. */
 const PARAMETERS = 'troupe.dev/snapshot-parameters';
+/** The content annotation that says how long the volume's pods were paused. */
+const PAUSED_MS = 'troupe.dev/paused-ms';
 
 /** The name is deterministic, so a snapshot is taken only once. */
 export function contentNameFor({ metadata }: KubeObject): string {
@@ -23,12 +27,15 @@ export function driverNameFor({ metadata }: KubeObject): string {
   return `snapshot-${name.startsWith(PREFIX) ? name.slice(PREFIX.length) : uid}`;
 }
 
-/** Errors: INVALID if the class has an invalid Secret reference. */
+/** Errors: INVALID if the class has invalid parameters. */
 export function buildSnapshotContent(snapshot: KubeObject, plan: SnapshotPlan): SnapshotContent {
   const { name, namespace, uid } = snapshot.metadata;
   const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = plan;
   const contentName = contentNameFor(snapshot);
-  const secret = snapshotterSecret(parameters, snapshot, contentName);
+  const secret =
+    driver === LOCAL_PATH
+      ? resticParameters(parameters).secret
+      : snapshotterSecret(parameters, snapshot, contentName);
   const annotations = { [PARAMETERS]: JSON.stringify(parameters), ...snapshotSecretAnnotations(secret) };
   return {
     apiVersion: SNAPSHOT_API,
@@ -50,17 +57,28 @@ export function snapshotParametersOf({ metadata }: KubeObject): Record<string, s
   return text === undefined ? {} : JSON.parse(text);
 }
 
-/** Returns the only node with access to the snapshot, or undefined if every node that runs its driver has access. */
+/**
+ * Returns the only node with access to the snapshot, or undefined if every node that runs its driver has access. For
+ * a local-path volume, it is the node that takes the snapshot, which every node can then read.
+ */
 export function managingNodeOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[MANAGED_BY];
 }
 
-export function observedContentOf({ status = {} }: SnapshotContent): ObservedContent {
+export function withPause(content: SnapshotContent, pausedMs: number | undefined): SnapshotContent {
+  if (pausedMs === undefined) return content;
+  const annotations = { ...content.metadata.annotations, [PAUSED_MS]: String(pausedMs) };
+  return { ...content, metadata: { ...content.metadata, annotations } };
+}
+
+export function observedContentOf({ metadata, spec, status = {} }: SnapshotContent): ObservedContent {
+  const pausedMs = spec?.source.volumeHandle ? Number(metadata.annotations?.[PAUSED_MS]) : 0;
   const { readyToUse = false, creationTime, restoreSize, error } = status;
   return {
     readyToUse,
     ...(creationTime !== undefined && { creationTime: Math.floor(creationTime / 1e6) }),
     ...(restoreSize !== undefined && { restoreSize }),
+    ...(Number.isSafeInteger(pausedMs) && pausedMs > 0 && { pausedMs }),
     ...(error && { error: { message: error.message ?? '', time: error.time ?? '' } }),
   };
 }

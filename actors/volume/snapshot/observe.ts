@@ -1,11 +1,12 @@
 // Watches and reconciliation for VolumeSnapshots and VolumeSnapshotContents.
 import { idOfKey } from '../../../messaging/identity.ts';
+import { nodeKind } from '../../../schemas/node.ts';
 import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
 import { snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
 import { type SnapshotContent, snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
 import { dataSourceKey } from '../claim/data-source-key.ts';
-import { reconcileBy, tableWatch } from '../reconcile.ts';
+import { nodeSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { nextContentEvent, nextSnapshotEvent } from './next-event.ts';
 import { snapshotKeyOf } from './table.ts';
 
@@ -19,6 +20,7 @@ export const snapshotReconciliation = {
       [snapshotKeyOf(content), ...snapshots.snapshotsNamingContent(content.metadata.name)].map(idOfKey),
     ),
     tableWatch(snapshotClassKind, (_class, { snapshots }) => [...snapshots.allPending()].map(idOfKey)),
+    tableWatch(nodeKind, (_node, { snapshots }) => snapshots.allPending().map(idOfKey), nodeSummary),
     tableWatch(claimKind, (claim: VolumeClaim, { snapshots }, key) => {
       const source = dataSourceKey(claim);
       return [

@@ -23,6 +23,9 @@ export function statusChangeEvents(
   if (now.creationTime && !before?.creationTime) {
     add('Normal', 'SnapshotCreated', `Snapshot ${name} was successfully created by the CSI driver.`);
   }
+  if (now.pausedMs && !before?.pausedMs) {
+    add('Normal', 'PodsPaused', `The pods that write to the volume were paused for ${now.pausedMs} ms.`);
+  }
   if (now.readyToUse && !before?.readyToUse) {
     add('Normal', 'SnapshotReady', `Snapshot ${name} is ready to use.`);
   }

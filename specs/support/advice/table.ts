@@ -81,12 +81,18 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'lab/machines/',
   ],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
+  '`specs/unit/volume/local-snapshots.spec.ts` runs it.': [
+    'cli/commands/volume.ts',
+    'schemas/diagnosis/lost-volume.ts',
+    'schemas/volume/claim.ts',
+  ],
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',
     'cli/demo/demo.ts',
     'daemon/image-delivery.ts: image import',
   ],
   'It depends on whether this computer has systemd, root or programs.': [
+    'actors/node/drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'cli/commands/systemd-unit.ts: up --detach',
     'cli/doctor/computer-checks.ts',
     'cli/members/invite.ts: up --systemd',

@@ -78,7 +78,7 @@ test.each([
   [{ selector: { matchLabels: { a: 'b' } } }, 'claim Selector is not supported'],
   [
     { dataSource: { kind: 'PersistentVolumeClaim', name: 'other' } },
-    'troupe.dev/local-path provisions only empty volumes, but the claim has a dataSource',
+    'troupe.dev/local-path cannot clone a claim: take a VolumeSnapshot, and use that as the dataSource',
   ],
 ])('does not provision an unsupported claim: %j', async (extraSpec, why) => {
   await world.create(storageClass('fast'));

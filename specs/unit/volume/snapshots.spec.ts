@@ -316,14 +316,14 @@ test.each<[string, string, object, string]>([
   expect(agent.storage.volumes.size).toBe(1);
 });
 
-test('reports that non-CSI provisioners support neither clones nor snapshots', async () => {
-  await world.storageNode('n2', 'troupe.dev/local-path');
-  await world.create(storageClass('local'));
+test('reports that the loop provisioner supports neither clones nor snapshots', async () => {
+  await world.storageNode('n2', 'troupe.dev/loop');
+  await world.create(storageClass('local', { provisioner: 'troupe.dev/loop' }));
   await world.create(
     claim('copy', '2Gi', { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'local' }),
   );
   expect((await world.eventsOf('copy')).at(-1)).toMatch(
-    /"local": troupe.dev\/local-path provisions only empty volumes, but the claim has a dataSource$/,
+    /"local": troupe.dev\/loop provisions only empty volumes, but the claim has a dataSource$/,
   );
   await world.create(claim('plain', '2Gi', { storageClassName: 'local' }));
   await world.create(snapshot('snap', 'plain'));

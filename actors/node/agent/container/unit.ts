@@ -174,7 +174,10 @@ export class ContainerUnit {
   private createProbes(): Probes {
     const { node, spec, scope, settings } = this.options;
     return new Probes({
-      targetOf: (containerId) => ({ node, container: spec, containerId, address: scope().address }),
+      targetOf: (containerId) => {
+        const { pod, address } = scope();
+        return { node, podUid: pod.metadata.uid!, container: spec, containerId, address };
+      },
       recordEvent: (...args) => scope().recordEvent(...args),
       onVerdict: (probe, ok) => {
         const own = probe === 'readiness' ? undefined : spec[`${probe}Probe`]?.terminationGracePeriodSeconds;

@@ -101,15 +101,22 @@ export class Probes {
   }
 
   private async perform(
-    { type, params }: Effect,
+    effect: Effect,
     name: ProbeName,
     probe: Probe,
     target: ProbeTarget,
   ): Promise<AnyEventObject | undefined> {
+    const { type, params } = effect;
     const { recordEvent, onVerdict } = this.options;
     const title = `${TITLES[name]} probe`;
     if (type === 'ask') {
+      const { pauses } = target.node.storage;
+      const pausesBefore = pauses.count;
+      const resumption = pauses.resumptionOf(target.podUid);
+      if (resumption) await resumption;
       const { warning, ...result } = await runProbe(target, probe);
+      // A pod that was paused for a snapshot meanwhile could not answer.
+      if (pauses.count !== pausesBefore) return this.perform(effect, name, probe, target);
       if (warning) recordEvent('Warning', 'ProbeWarning', `${title} warning: ${warning}`);
       return result;
     }

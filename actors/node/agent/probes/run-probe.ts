@@ -11,6 +11,7 @@ import type { ProbeEvent } from './machine.ts';
 /** The container to probe. */
 export interface ProbeTarget {
   readonly node: NodeScope;
+  readonly podUid: string;
   readonly container: Container;
   readonly containerId: string;
   /** The pod's IP, or the node's IP if the pod uses the host network. */

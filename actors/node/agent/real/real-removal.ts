@@ -10,7 +10,8 @@ import { removeCgroup } from '../../drivers/runtime/cgroups.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd-config.ts';
 import { removeContainerd, reviveContainerd } from '../../drivers/runtime/containerd-removal.ts';
 import { connectCri } from '../../drivers/runtime/cri.ts';
-import { systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
+import { thawPods } from '../../drivers/runtime/freezer.ts';
+import { slicePath, systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { detachLinkedImages, provisionedVolumes } from '../../drivers/storage/real-locations.ts';
@@ -103,6 +104,11 @@ export function persistentVolumes(directory: string): string[] {
   return provisionedVolumes(realNodePaths(directory).persistent);
 }
 
+/** Ends the pause of a snapshot whose agent and guard were both killed, under either cgroup driver. */
+export async function resumePausedPods(cgroupRoot: string): Promise<void> {
+  for (const parent of [cgroupRoot, slicePath(cgroupRoot)]) await thawPods(parent);
+}
+
 /** Terminates the running containers, and resolves to the checkpoints of their pods. A failure is only logged. */
 export async function terminateRealPods(options: RemovalOptions): Promise<PodCheckpoint[]> {
   const { directory, criSocket, nodeIp, clock, log } = options;
@@ -110,6 +116,7 @@ export async function terminateRealPods(options: RemovalOptions): Promise<PodChe
   const own = containerdPaths(containerd);
   let runtime: Runtime | undefined;
   try {
+    await resumePausedPods(options.cgroupRoot);
     if (criSocket === undefined && !(await reviveContainerd(own, options))) return [];
     runtime = connectCri({ socket: criSocket ?? own.socket, clock });
     const checkpoints = existsSync(files) ? (await readCheckpoints(await openFiles(files))).checkpoints : [];

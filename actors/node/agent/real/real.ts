@@ -50,7 +50,7 @@ import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
 import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
-import { type RealNodeLocation, realNodePaths } from './real-removal.ts';
+import { type RealNodeLocation, realNodePaths, resumePausedPods } from './real-removal.ts';
 import { computerDns } from './real-resolver.ts';
 import { type RegistryOptions, superviseContainerd } from './supervised-containerd.ts';
 
@@ -116,6 +116,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     options;
   const { clock } = world;
   const paths = realNodePaths(directory);
+  await resumePausedPods(cgroupRoot);
   // Must precede containerd, whose mount namespace is copied from the mounts that exist when it starts.
   const disk = await openDisk(options);
   const { signal } = shutdown;

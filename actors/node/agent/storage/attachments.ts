@@ -28,6 +28,7 @@ import {
   writeVolumeCheckpoint,
 } from './checkpoint.ts';
 import { VolumeOperations } from './operations.ts';
+import { PodPauses } from './pod-pauses.ts';
 
 type Granted = Extract<AttachAnswer, { granted: true }>;
 
@@ -58,6 +59,7 @@ const ATTACHER_POLLS = 20;
 export class AttachRefused extends VolumeProblem {}
 
 export class Attachments {
+  readonly pauses = new PodPauses();
   private readonly options: AttachmentsOptions;
   private readonly volumes = new Map<string, VolumeCheckpoint>();
   private readonly steps: VolumeOperations;
@@ -96,6 +98,14 @@ export class Attachments {
   /** Pods that use the volume. */
   usersOf(name: string): readonly VolumeUseRecord[] {
     return (this.volumes.get(name)?.uses ?? []).filter(({ isOver }) => !isOver);
+  }
+
+  /** Calls `work` with the UIDs of the pods that can write to the volume. No other pod gets the volume meanwhile. */
+  withWriters<T>(name: string, work: (pods: readonly string[]) => Promise<T>): Promise<T> {
+    return this.steps.serialize(name, () => {
+      const writers = this.usersOf(name).filter(({ isGranted, isReadOnly }) => isGranted && !isReadOnly);
+      return work([...new Set(writers.map(({ uid }) => uid))]);
+    });
   }
 
   /** Measures the volume's usage through one of its mounts. */

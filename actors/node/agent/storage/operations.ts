@@ -12,7 +12,7 @@ interface PendingStep {
 export class VolumeOperations {
   private readonly clock: Clock;
   private readonly timeoutMs: number;
-  private readonly queues = new Map<string, Promise<void>>();
+  private readonly queues = new Map<string, Promise<unknown>>();
   private readonly pending = new Map<string, PendingStep>();
 
   constructor(clock: Clock, timeoutMs: number) {
@@ -21,7 +21,7 @@ export class VolumeOperations {
   }
 
   /** Runs `work` after all earlier work on this volume. */
-  serialize(volume: string, work: () => Promise<void>): Promise<void> {
+  serialize<T>(volume: string, work: () => Promise<T>): Promise<T> {
     const done = (this.queues.get(volume) ?? Promise.resolve()).then(work);
     const settled = done.catch(() => {});
     this.queues.set(volume, settled);

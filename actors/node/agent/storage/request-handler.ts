@@ -1,7 +1,7 @@
 // Handles requests to provision, expand, snapshot and delete volumes on this computer. A slow operation continues in
 // the background and is reported as in progress; a repeated request gets its result. A volume that a pod uses is never
 // deleted. An operation counts as slow after `storageReplyMs`, and at most `maxStorageOperations` run concurrently.
-import type { Clock, Timer } from '../../../../messaging/ports.ts';
+import type { Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import {
@@ -12,24 +12,20 @@ import {
   readUnprovision,
   readUnsnapshot,
 } from '../api/events.ts';
-import type { AgentLimits } from '../limits.ts';
-import type { Attachments } from './attachments.ts';
-
-export interface StorageHandlerOptions {
-  readonly storage: Attachments;
-  readonly clock: Clock;
-  readonly limits: Pick<AgentLimits, 'storageReplyMs' | 'maxStorageOperations'>;
-}
+import type { NodeScope } from '../scope.ts';
+import { SnapshotTaker } from './snapshot-taker.ts';
 
 const IN_PROGRESS = { done: false };
 
 export class StorageRequestHandler {
-  private readonly options: StorageHandlerOptions;
+  private readonly node: NodeScope;
+  private readonly snapshots: SnapshotTaker;
   /** Operations whose result has not been returned yet, by verb and name. */
   private readonly operations = new Map<string, Promise<object>>();
 
-  constructor(options: StorageHandlerOptions) {
-    this.options = options;
+  constructor(node: NodeScope) {
+    this.node = node;
+    this.snapshots = new SnapshotTaker(node);
   }
 
   /**
@@ -37,7 +33,7 @@ export class StorageRequestHandler {
    * and the storage driver's errors.
    */
   handle(verb: string, body: unknown): Promise<object> | undefined {
-    const { storage } = this.options;
+    const { storage } = this.node;
     const { driver } = storage;
     switch (verb) {
       case 'provision': {
@@ -61,7 +57,7 @@ export class StorageRequestHandler {
       }
       case 'snapshot': {
         const request = readSnapshot(body);
-        return this.runOperation(`snapshot ${request.name}`, () => driver.snapshot(request));
+        return this.runOperation(`snapshot ${request.name}`, () => this.snapshots.take(request));
       }
       case 'unsnapshot': {
         const request = readUnsnapshot(body);
@@ -70,15 +66,19 @@ export class StorageRequestHandler {
           return { done: true };
         });
       }
-      case 'measure':
-        return storage.measure(readMeasure(body).name);
+      case 'measure': {
+        const { name, isLocalPath } = readMeasure(body);
+        return isLocalPath && driver.isMissing?.(name)
+          ? Promise.resolve({ isMissing: true })
+          : storage.measure(name);
+      }
       default:
         return undefined;
     }
   }
 
   private async runOperation(key: string, work: () => Promise<object>): Promise<object> {
-    const { clock, limits } = this.options;
+    const { clock, limits } = this.node;
     const before = this.operations.get(key);
     if (!before && this.operations.size >= limits.maxStorageOperations) {
       throw new TroupeError(

@@ -7,6 +7,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import type { CgroupLimits, Cgroups } from '../../ports/computer.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, isCgroupV2, removeCgroup } from './cgroups.ts';
+import { whileFrozen } from './freezer.ts';
 
 export const PERIOD_MICROS = 100_000;
 const CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
@@ -32,6 +33,7 @@ export function podCgroups(root = CGROUP_ROOT): Cgroups {
       const folder = isCgroupV2(root) ? path.join(root, groupName) : path.join(root, 'pids', groupName);
       return numberOf(await get(path.join(folder, 'pids.current')));
     },
+    whileFrozen: (groups, maxMs, work) => whileFrozen(groups, maxMs, work, root),
     remove: (group) => removeCgroup(group),
   };
 }

@@ -8,6 +8,7 @@ import type { Runtime } from '../../ports/runtime.ts';
 import type { SandboxConfig } from '../../ports/runtime-types.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 import { cgroupFolders } from './cgroups.ts';
+import { whileFrozen } from './freezer.ts';
 import { cpuWeightOf, PERIOD_MICROS, podCgroups } from './pod-cgroups.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
 
@@ -43,6 +44,7 @@ export function systemdCgroups(): Cgroups {
     bound: (group, bounds) => startSlice(path.basename(slicePath(group)), bounds),
     boundsOf: (group) => files.boundsOf(slicePath(group)),
     processesOf: (group) => files.processesOf(slicePath(group)),
+    whileFrozen: (groups, maxMs, work) => whileFrozen(groups.map(slicePath), maxMs, work),
     async remove(group) {
       const slice = slicePath(group);
       // Stopping a slice would kill what still runs in it.

@@ -3,6 +3,7 @@
 // has no CSI drivers, so `follow` (watch the drivers), `nameFor` (CSI node ID) and `takeFrom` (force-detach) do
 // nothing.
 
+import { pauseNothing } from '../../ports/snapshot-rules.ts';
 import type { NodeVolume, Storage, VolumeStats, VolumeUse } from '../../ports/storage.ts';
 import { BUILT_IN_TOPOLOGY_KEYS, LOCAL_PATH, LOOP } from '../../ports/storage.ts';
 import {
@@ -15,6 +16,7 @@ import { directoryMode } from '../../ports/volume-ownership.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
 import type { MemoryVolumes } from '../volumes/memory.ts';
+import { MemorySnapshots } from './memory-snapshots.ts';
 
 const ROOT = '/memory/persistent';
 
@@ -24,10 +26,15 @@ export class MemoryStorage implements Storage {
   readonly topologyKeys = BUILT_IN_TOPOLOGY_KEYS;
   private readonly volumes: MemoryVolumes;
   private readonly recreatesVolumes: boolean;
+  private readonly snapshots: MemorySnapshots;
 
-  /** With `recreatesVolumes`, a volume that an earlier process provisioned is created again, empty, when it is used. */
-  constructor(volumes: MemoryVolumes, { recreatesVolumes = false } = {}) {
+  /**
+   * With `recreatesVolumes`, a volume that an earlier process provisioned is created again, empty, when it is used.
+   * `now` gives snapshots their time.
+   */
+  constructor(volumes: MemoryVolumes, { recreatesVolumes = false, now = (): number => 0 } = {}) {
     this.volumes = volumes;
+    this.snapshots = new MemorySnapshots(volumes.tree, now);
     this.recreatesVolumes = recreatesVolumes;
   }
 
@@ -43,6 +50,8 @@ export class MemoryStorage implements Storage {
     checkProvisionRequest(request);
     const path = pathOf(request);
     const isSized = provisioner === LOOP;
+    if (!this.tree.lstat(path) && request.from && 'snapshotHandle' in request.from)
+      this.snapshots.restore(request.from.snapshotHandle, request.secrets, path);
     if (!this.tree.lstat(path)) {
       const directory = { kind: 'directory', mode: isSized ? 0o755 : 0o777, group: 0 } as const;
       const limitBytes = isSized ? sizeBytes : undefined;
@@ -67,12 +76,24 @@ export class MemoryStorage implements Storage {
     return { done: true as const, capacityBytes: request.sizeBytes };
   }
 
-  async snapshot({ driver }: { driver: string }): Promise<never> {
-    throw unknownDriver(driver);
+  async snapshot(request: Parameters<Storage['snapshot']>[0], pausePods = pauseNothing) {
+    const { driver, source, secrets } = request;
+    if (driver !== LOCAL_PATH) throw unknownDriver(driver);
+    if ('snapshotHandle' in source) return this.snapshots.describe(source.snapshotHandle, secrets);
+    return this.snapshots.take(
+      request,
+      pathOf({ name: source.volumeHandle, provisioner: driver }),
+      pausePods,
+    );
   }
 
-  async unsnapshot({ driver }: { driver: string }): Promise<never> {
-    throw unknownDriver(driver);
+  async unsnapshot({ driver, handle }: Parameters<Storage['unsnapshot']>[0]): Promise<void> {
+    if (driver !== LOCAL_PATH) throw unknownDriver(driver);
+    this.snapshots.remove(handle);
+  }
+
+  isMissing(name: string): boolean {
+    return !this.recreatesVolumes && !this.tree.lstat(pathOf({ name, provisioner: LOCAL_PATH }));
   }
 
   nameFor(): string | undefined {

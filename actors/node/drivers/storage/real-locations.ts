@@ -14,6 +14,7 @@ export const FOLDERS = ['local-path', 'loop'];
 /** Volumes are writable for every user, so the folders above them are private. */
 export const PRIVATE_MODE = 0o700;
 const OWN_PREFIX = 'troupe-';
+const WORK_PREFIX = '.work-';
 
 /** The node's own folder in the directory of `--volume-directory`, which other nodes and clusters may share. */
 export function dataFolder(
@@ -86,6 +87,20 @@ export function provisionedVolumes(directory: string): string[] {
 /** The path to which a volume is renamed while it is deleted. */
 export const trashOf = (path: string): string => join(dirname(path), `.gone-${basename(path)}`);
 
+/** The temporary folder of a snapshot or restore of the volume, on the same disk. */
+export const workOf = (path: string): string => join(dirname(path), `${WORK_PREFIX}${basename(path)}`);
+
+/** restic's cache. Its leading dot keeps it from counting as a volume. */
+export const cacheOf = (directory: string): string => join(directory, 'local-path', '.restic-cache');
+
+/** Deletes the temporary folders that a crash has left. */
+export async function removeWorkFolders(directory: string): Promise<void> {
+  for (const entry of entriesIn(directory, ['local-path'])) {
+    const folder = basename(entry).startsWith(WORK_PREFIX) ? entry : workOf(dataOf(entry));
+    if (existsSync(folder)) await removeUnmounted(folder);
+  }
+}
+
 /** Detaches the loop devices of the images that are outside the directory. */
 export async function detachLinkedImages(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['loop']))
@@ -105,7 +120,7 @@ export async function eraseLinkedVolumes(directory: string, folder: string | und
     const path = dataOf(entry);
     if (path === entry) continue;
     if (basename(dirname(path)) === 'loop') await releaseImage(path);
-    for (const one of [path, trashOf(path)]) await removeUnmounted(one);
+    for (const one of [path, trashOf(path), workOf(path)]) await removeUnmounted(one);
     await rm(entry);
     folders.add(dirname(dirname(path)));
   }

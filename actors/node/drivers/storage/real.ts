@@ -17,8 +17,10 @@ import type {
   Unprovision,
 } from '../../../../schemas/protocols/volume.ts';
 import type { References } from '../../ports/references.ts';
+import { pauseNothing } from '../../ports/snapshot-rules.ts';
 import {
   BUILT_IN_TOPOLOGY_KEYS,
+  LOCAL_PATH,
   LOOP,
   type NodeVolume,
   type Storage,
@@ -45,9 +47,11 @@ import {
   FOLDERS,
   PRIVATE_MODE,
   placeVolume,
+  removeWorkFolders,
   trashOf,
 } from './real-locations.ts';
 import { limitDirectory, projectQuotaMount } from './real-quota.ts';
+import { ResticSnapshots } from './real-snapshots/snapshots.ts';
 
 const STAGED = 'staged';
 /** Writable for any container user. */
@@ -70,6 +74,9 @@ export interface RealStorageOptions {
 export async function openStorage(options: RealStorageOptions): Promise<Storage> {
   const { directory } = options;
   for (const folder of FOLDERS) await mkdir(join(directory, folder), { recursive: true, mode: PRIVATE_MODE });
+  await removeWorkFolders(directory).catch((error: unknown) => {
+    options.trace.log('warn', 'cannot delete the temporary copy of a volume', { error: String(error) });
+  });
   const storage = new RealStorage(options);
   await storage.open();
   return storage;
@@ -83,6 +90,7 @@ class RealStorage implements Storage {
   private readonly volumes: Volumes;
   private readonly drivers: CsiDrivers;
   private readonly csi: CsiVolumes;
+  private readonly snapshots: ResticSnapshots;
   private readonly secrets = new DriverSecrets();
   /** For each folder with local-path volumes: the mount point of its disk, if that supports project quotas. */
   private readonly quotaMounts = new Map<string, Promise<string | undefined>>();
@@ -92,6 +100,7 @@ class RealStorage implements Storage {
     this.directory = directory;
     this.folder = folder;
     this.volumes = volumes;
+    this.snapshots = new ResticSnapshots(directory, clock);
     const onChange = () => {
       for (const changed of this.listeners) changed();
     };
@@ -146,9 +155,20 @@ class RealStorage implements Storage {
       await createDiskImage(path, sizeBytes, fsType);
       return { ...result, source: { local: { path, ...(fsType && { fsType }) } } };
     }
-    await mkdir(path, { recursive: true });
-    await chmod(path, WORLD_WRITABLE_MODE);
-    await this.limit(path, sizeBytes);
+    if (request.from && 'snapshotHandle' in request.from) {
+      const limit = (empty: string) => this.limit(empty, sizeBytes, dirname(path));
+      await this.snapshots
+        .restore(request.from.snapshotHandle, request.secrets, path, limit)
+        .catch(async (error: unknown) => {
+          // The claim may move to another node, so no link to `--volume-directory` must stay.
+          if (!existsSync(path)) await rm(entry, { force: true });
+          throw error;
+        });
+    } else {
+      await mkdir(path, { recursive: true });
+      await chmod(path, WORLD_WRITABLE_MODE);
+      await this.limit(path, sizeBytes);
+    }
     return { ...result, source: { local: { path } } };
   }
 
@@ -183,12 +203,18 @@ class RealStorage implements Storage {
     return { done: true, capacityBytes: sizeBytes };
   }
 
-  async snapshot(request: TakeSnapshot): Promise<SnapshotAnswer> {
+  async snapshot(request: TakeSnapshot, pausePods = pauseNothing): Promise<SnapshotAnswer> {
+    if (request.driver === LOCAL_PATH) return this.snapshots.take(request, pausePods);
     return takeSnapshot(this.drivers.byName(request.driver), request);
   }
 
   async unsnapshot(request: RemoveSnapshot): Promise<void> {
+    if (request.driver === LOCAL_PATH) return this.snapshots.remove(request);
     await removeSnapshot(this.drivers.byName(request.driver), request);
+  }
+
+  isMissing(name: string): boolean {
+    return !existsSync(entryOf(this.directory, { name, provisioner: LOCAL_PATH }));
   }
 
   nameFor({ source, driverSettings }: NodeVolume): string | undefined {
@@ -281,10 +307,10 @@ class RealStorage implements Storage {
 
   close(): void {
     this.drivers.close();
+    this.snapshots.close();
   }
 
-  private async limit(path: string, sizeBytes: number): Promise<void> {
-    const folder = dirname(path);
+  private async limit(path: string, sizeBytes: number, folder = dirname(path)): Promise<void> {
     if (!this.quotaMounts.has(folder)) this.quotaMounts.set(folder, projectQuotaMount(folder));
     const mountPoint = await this.quotaMounts.get(folder);
     if (mountPoint !== undefined) await limitDirectory(mountPoint, path, sizeBytes);

@@ -1,0 +1,146 @@
+// Runs restic on one repository. Passwords reach it in its environment, and keys in deleted files that the agent holds
+// open, so no command line has them, and a crash leaves none behind.
+import { randomUUID } from 'node:crypto';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
+import type { Clock } from '../../../../../messaging/ports.ts';
+import { poll } from '../../../../../messaging/retry.ts';
+import { timestamp } from '../../../../../schemas/time.ts';
+import { backendOf, isTag } from '../../../../../schemas/volume/restic.ts';
+import { checkRepositorySecret, SECRET_FILES, type StoredSnapshot } from '../../../ports/snapshot-rules.ts';
+import { VolumeProblem } from '../../../ports/volumes.ts';
+import type { ProgramResult } from '../../runtime/programs.ts';
+import { outputOf, runTool, type ToolOptions } from './tool.ts';
+
+const LIST_TIMEOUT_MS = 120_000;
+/** Deleting a snapshot needs the repository for itself, so it waits for other nodes, and they wait for it. */
+const LOCK_WAIT = { delayMs: 5_000, withinMs: 120_000 };
+const LOCKED = /repository is already locked/;
+const NO_REPOSITORY = /Is there a repository at the following location\?\s+.*/;
+const INCOMPLETE = 3;
+const NOT_FOUND = 127;
+const INHERITED = /^((https?|no)_proxy|SSL_CERT_(FILE|DIR)|TMPDIR)$/i;
+/** restic can exit before it has passed on the errors of ssh, so ssh writes them to a file. */
+const SSH_LOG = 'ssh-log';
+const SSH_OPTIONS = [
+  'BatchMode=yes',
+  'IdentitiesOnly=yes',
+  'StrictHostKeyChecking=yes',
+  'UpdateHostKeys=no',
+  'ConnectTimeout=20',
+  'ServerAliveInterval=20',
+];
+
+export interface ResticOptions {
+  readonly repository: string;
+  readonly secrets: Readonly<Record<string, string>>;
+  readonly cacheDirectory: string;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+type RunOptions = Pick<ToolOptions, 'cwd' | 'timeoutMs'>;
+
+/** Errors of every method: VolumeProblem with restic's reason. */
+export class Restic {
+  private readonly options: ResticOptions;
+
+  constructor(options: ResticOptions) {
+    checkRepositorySecret(options.repository, options.secrets);
+    this.options = options;
+  }
+
+  /** Returns the snapshot with this ID, or the newest with this tag. */
+  async find(selector: string): Promise<StoredSnapshot | undefined> {
+    const args = ['snapshots', '--no-lock', '--json', ...(isTag(selector) ? ['--tag'] : []), selector];
+    const result = await this.run(args, { timeoutMs: LIST_TIMEOUT_MS });
+    const text = outputOf(`reading the repository ${this.options.repository}`, result);
+    const listed: { id: string; time: string; tags?: string[] }[] = JSON.parse(text) ?? [];
+    return listed
+      .map(({ id, time, tags = [] }) => ({ id, tags, takenAt: Date.parse(time) }))
+      .sort((left, right) => right.takenAt - left.takenAt)[0];
+  }
+
+  /** Stores the folder `name` of `cwd` as `/name`. */
+  async backUp(cwd: string, name: string, { tags, takenAt }: Omit<StoredSnapshot, 'id'>): Promise<void> {
+    const time = timestamp(takenAt).replace('T', ' ').replace('Z', '');
+    // The files are copies, so their inodes and ctimes cannot show that they are unchanged.
+    const args = ['backup', '--force', '--json', '--time', time, '--tag', tags.join(), name];
+    const result = await this.runWithLock(args, { cwd });
+    const id = /"snapshot_id":"(\w+)"/.exec(result.stdout)?.[1];
+    if (result.exitCode === INCOMPLETE && id) await this.forget(id);
+    outputOf('restic backup', result);
+  }
+
+  async restore(id: string, target: string): Promise<void> {
+    const args = ['restore', id, '--target', target];
+    const result = await this.run(args);
+    // A lost node may have left the lock. restic verifies what it reads, so a concurrent prune can only fail this.
+    outputOf('restic restore', isLocked(result) ? await this.run([...args, '--no-lock']) : result);
+  }
+
+  /** Deletes the snapshot, and the data that only it uses. */
+  async forget(id: string): Promise<void> {
+    outputOf('restic forget', await this.runWithLock(['forget', '--prune', id]));
+  }
+
+  private async runWithLock(args: readonly string[], options?: RunOptions): Promise<ProgramResult> {
+    const { clock, signal } = this.options;
+    let result = await this.run(args, options);
+    if (!isLocked(result)) return result;
+    await poll({ clock, ...LOCK_WAIT }, signal, async () => {
+      // This removes only the locks of processes that have ended.
+      await this.run(['unlock'], { timeoutMs: LIST_TIMEOUT_MS });
+      result = await this.run(args, options);
+      return !isLocked(result);
+    });
+    return result;
+  }
+
+  private async run(args: readonly string[], options?: RunOptions): Promise<ProgramResult> {
+    const { repository, secrets, cacheDirectory, signal } = this.options;
+    const inherited = Object.entries(process.env).filter(([name]) => INHERITED.test(name));
+    const variables = Object.entries(secrets)
+      .filter(([key]) => !SECRET_FILES.includes(key))
+      // As restic does with a password file, from which the Secret may have been created.
+      .map(([key, value]) => [key, value.trim()]);
+    const env = Object.fromEntries([...inherited, ...variables]);
+    const files = new Map<string, FileHandle>();
+    try {
+      const flags = ['--quiet', '--repo', repository, '--cache-dir', cacheDirectory, '--cleanup-cache'];
+      const command = ['nice', 'restic', ...flags, ...(await this.backendFlags(files)), ...args];
+      const result = await runTool(command, { ...options, env, signal });
+      if (result.exitCode === NOT_FOUND)
+        throw new VolumeProblem('restic is not installed on this node: run "troupe doctor --fix" there');
+      const sshCause = (await files.get(SSH_LOG)?.readFile('utf8'))?.trim().split('\n').at(-1) ?? '';
+      const cause = result.stderr.replace(NO_REPOSITORY, '(a new repository needs "restic init")');
+      return { ...result, stderr: `${sshCause} ${cause}` };
+    } finally {
+      await Promise.all([...files.values()].map((file) => file.close()));
+    }
+  }
+
+  /** Adds the files that the flags name to `files`. */
+  private async backendFlags(files: Map<string, FileHandle>): Promise<string[]> {
+    const { repository, secrets } = this.options;
+    const pathOf = async (key: string) => {
+      const path = `/dev/shm/troupe-${randomUUID()}`;
+      const file = await open(path, 'wx+', 0o600);
+      files.set(key, file);
+      await unlink(path);
+      if (secrets[key]) await file.writeFile(`${secrets[key].trim()}\n`);
+      return `/proc/${process.pid}/fd/${file.fd}`;
+    };
+    const backend = backendOf(repository);
+    if (backend.type !== 'sftp') return secrets['ca.crt'] ? ['--cacert', await pathOf('ca.crt')] : [];
+    const settings = [
+      ...SSH_OPTIONS,
+      `IdentityFile=${await pathOf('ssh-privatekey')}`,
+      `UserKnownHostsFile=${await pathOf('known_hosts')}`,
+    ].map((setting) => `-o ${setting}`);
+    const { user, host, port } = backend;
+    const ssh = `ssh -F none -E ${await pathOf(SSH_LOG)} ${settings.join(' ')} -p ${port} -l ${user}`;
+    return ['--option', `sftp.command=${ssh} -s ${host} sftp`];
+  }
+}
+
+const isLocked = ({ exitCode, stderr }: ProgramResult) => exitCode !== 0 && LOCKED.test(stderr);

@@ -1,0 +1,73 @@
+// Runs the long programs of a snapshot. They end with the agent, so a new agent never works beside its predecessor's.
+import { spawn } from 'node:child_process';
+import { VolumeProblem } from '../../../ports/volumes.ts';
+import { systemPath } from '../../runtime/processes.ts';
+import type { ProgramResult } from '../../runtime/programs.ts';
+
+const DEFAULT_TIMEOUT_MS = 24 * 3_600_000;
+/** After SIGINT, restic has this long to remove its lock. */
+const KILL_AFTER_MS = 10_000;
+/** The list of about a million files. */
+const MAX_OUTPUT_BYTES = 128 * 2 ** 20;
+const MAX_ERROR_LENGTH = 16_384;
+const MAX_CAUSE_LENGTH = 600;
+const KILLED = 137;
+
+export interface ToolOptions {
+  readonly signal: AbortSignal;
+  readonly cwd?: string;
+  /** The program inherits only PATH from the agent. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly input?: string;
+  readonly timeoutMs?: number;
+}
+
+/** `input` and `stdout` have one character for each byte, since a file name need not be UTF-8. Never rejects. */
+export function runTool(command: readonly string[], options: ToolOptions): Promise<ProgramResult> {
+  const { signal, cwd, env, input = '', timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+  if (signal.aborted) return Promise.resolve({ exitCode: KILLED, stdout: '', stderr: 'it was cancelled' });
+  return new Promise((resolve) => {
+    const child = spawn('setpriv', ['--pdeathsig', 'INT', ...command], {
+      cwd,
+      env: { ...env, PATH: systemPath(), LC_ALL: 'C', TZ: 'UTC' },
+    });
+    let stdout = '';
+    let stderr = '';
+    let stopReason: string | undefined;
+    let timer = setTimeout(() => stop(`it did not finish within ${timeoutMs / 1_000} s`), timeoutMs);
+    const stop = (reason: string) => {
+      if (stopReason !== undefined) return;
+      stopReason = reason;
+      clearTimeout(timer);
+      child.kill('SIGINT');
+      timer = setTimeout(() => child.kill('SIGKILL'), KILL_AFTER_MS);
+    };
+    const cancel = () => stop('it was cancelled');
+    signal.addEventListener('abort', cancel);
+    child.stdout.setEncoding('latin1').on('data', (text: string) => {
+      if (stdout.length < MAX_OUTPUT_BYTES) stdout += text;
+      else stop('the volume has too many files');
+    });
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      stderr = (stderr + text).slice(-MAX_ERROR_LENGTH);
+    });
+    child.stdin.on('error', () => {}).end(input, 'latin1');
+    child.once('error', (error) => stop(error.message));
+    child.once('close', (code) => {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', cancel);
+      if (stopReason === undefined) resolve({ exitCode: code ?? KILLED, stdout, stderr });
+      else resolve({ exitCode: KILLED, stdout: '', stderr: `${stopReason}\n${stderr}` });
+    });
+  });
+}
+
+/** Returns the output of a program that succeeded. Errors: VolumeProblem with the start of its error text. */
+export function outputOf(action: string, { exitCode, stdout, stderr }: ProgramResult): string {
+  if (exitCode === 0) return stdout;
+  const cause = stderr
+    .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+    .trim()
+    .slice(0, MAX_CAUSE_LENGTH);
+  throw new VolumeProblem(`${action} failed: ${cause || `exit code ${exitCode}`}`);
+}

@@ -1,0 +1,10 @@
+// Freezes a cgroup, and sends itself a signal meanwhile. Its arguments end with: ROOT GROUP MAX_MS SIGNAL.
+import { whileFrozen } from '../../actors/node/drivers/runtime/freezer.ts';
+
+const [root, group, maxMs, signal] = process.argv.slice(-4);
+void whileFrozen(
+  [group!],
+  Number(maxMs),
+  () => new Promise(() => process.stdout.write('frozen', () => process.kill(process.pid, signal))),
+  root,
+);
