@@ -27,6 +27,12 @@ export const CORRECTED = [
       'a repeated requestId gets the first result, or an error if that is no longer kept',
     reason: 'It expects a result to be lost within the retention of its request ID.',
   },
+  ...['undefined', '{"attempts":3}'].map((retry) => ({
+    name:
+      `0.6.0 specs/unit/serve/handler-refusals.spec.ts: with retry ${retry} ` +
+      "a client's and an actor's refused send become dead letters, and are not reported",
+    reason: 'It expects failures to omit a refusal that no sender has got.',
+  })),
   ...['behind a leaf node', 'connected directly'].map((link) => ({
     name:
       `0.4.0 specs/unit/node/edge-outage.long.spec.ts: a node ${link} ` +
