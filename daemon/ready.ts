@@ -12,7 +12,7 @@ import type { Node } from '../schemas/node.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
 import { holdAdvice, readHold } from './members/hold.ts';
-import { isReplicated } from './members/list.ts';
+import { describeJoin, isReplicated, ownEntry, readMembership } from './members/list.ts';
 import { directoryFlag } from './printed-command.ts';
 import { isLocalAgentReady } from './ready-marker.ts';
 import type { Progress } from './reporting.ts';
@@ -70,6 +70,7 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
         if (node && isReady(node) && isLocalAgentReady(paths)) return node;
         waiting = node === undefined ? 'the API' : node === null ? `node ${plan.node}` : readiness(node);
         if (plan.apiOnly && node !== undefined) return undefined;
+        waiting = pendingJoin(paths) ?? waiting;
         step.update(`waiting for ${waiting}`);
       }
       await clock.sleep(POLL_MS, signal);
@@ -88,6 +89,12 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
     'TIMEOUT',
     `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${hint}${damage}${logTails(paths)}`,
   );
+}
+
+/** A member starts its host and agent only after it has joined. */
+function pendingJoin(paths: StateDirectory): string | undefined {
+  const membership = readMembership(paths.nats);
+  return membership && describeJoin(ownEntry(membership));
 }
 
 async function tryConnect(

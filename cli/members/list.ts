@@ -8,7 +8,7 @@ import {
   verifiedHealth,
 } from '../../daemon/members/health.ts';
 import { holdAdvice, NO_GOOD_COPY, readHold } from '../../daemon/members/hold.ts';
-import { type Membership, quorumOf, serverUrls } from '../../daemon/members/list.ts';
+import { describeJoin, type Membership, quorumOf, serverUrls } from '../../daemon/members/list.ts';
 import { connectAdmin, readList } from '../../daemon/members/list-store.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
@@ -94,12 +94,18 @@ export async function list(
     session.print(alignTabs([header, ...rows].join('\n'), { minWidth: 0, padding: 3 }));
     for (const { member, description } of damaged) session.warn(`Member "${member}": ${description}.`);
     if (hold) session.warn(`${holdAdvice(hold)} See ${local.paths.log('up')}.`);
-    if (membership.list.restoring) session.warn('The hosts are stopped until "troupe restore" has finished.');
+    warnOfOperations(session, membership);
     session.warn(summaryOf(health));
     for (const stream of atRisk) session.warn(describeRisk(stream));
     warnOfUnrecorded(session, local, membership.list);
   }
   return members.every(({ status }) => status === 'Healthy') ? 0 : 1;
+}
+
+function warnOfOperations(session: Session, { list: { members, restoring } }: Membership): void {
+  const join = describeJoin(members.find(({ joining }) => joining));
+  if (join) session.warn(`Waiting for ${join}.`);
+  if (restoring) session.warn('The hosts are stopped until "troupe restore" has finished.');
 }
 
 /** This computer's copy is out of date while its supervisor is stopped. */

@@ -35,6 +35,7 @@ import { takeDown } from '../take-down.ts';
 import {
   type ClusterMember,
   checkCanJoin,
+  describeJoin,
   JOIN_FAILED,
   type MemberList,
   ownEntry,
@@ -101,8 +102,11 @@ export async function joinAsMember(
       // The reply to an earlier attempt was lost.
       if (ownEntry({ self: self.server, list: stored.list })) return stored.list;
       const other = stored.list.members.find(({ joining }) => joining);
-      if (other) step.update(`waiting for member "${other.name}" to finish joining`);
-      if (other) throw new TroupeError('CONFLICT', `member "${other.name}" is still joining`);
+      if (other) {
+        step.update(`waiting for ${describeJoin(other)}`);
+        const cause = other.joinDelay ? `: ${other.joinDelay}` : '';
+        throw new TroupeError('CONFLICT', `member "${other.name}" is still joining${cause}`);
+      }
       checkCanJoin(stored.list, self);
       options.check(stored.list);
       self = await withUnreservedRoutePort(self, stored.list.members);

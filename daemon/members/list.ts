@@ -20,6 +20,8 @@ export interface ClusterMember {
   readonly routePort: number;
   /** Set until the streams are replicated for it. One member joins at a time. */
   readonly joining?: true;
+  /** Why another member cannot finish the join yet. It applies only while `joining` is set. */
+  readonly joinDelay?: string;
 }
 
 export interface RemovedMember extends Pick<ClusterMember, 'name' | 'server' | 'address'> {
@@ -58,6 +60,7 @@ export interface Membership {
 
 const MAX_MEMBERS = 7;
 const MAX_REMOVED = 20;
+const MAX_DELAY_LENGTH = 500;
 export const MAX_REPLICAS = 3;
 
 export const membershipPath = (nats: string): string => join(nats, 'members.json');
@@ -134,7 +137,19 @@ export function checkCanJoin(
 }
 
 export function withJoinFinished(list: MemberList): MemberList {
-  return { ...list, members: list.members.map(({ joining: _joining, ...member }) => member) };
+  const members = list.members.map(({ joining: _joining, joinDelay: _joinDelay, ...member }) => member);
+  return { ...list, members };
+}
+
+export function withJoinDelay(list: MemberList, cause: string): MemberList {
+  const joinDelay = cause.replace(/\p{Cc}+/gu, ' ').slice(0, MAX_DELAY_LENGTH);
+  return { ...list, members: list.members.map((one) => (one.joining ? { ...one, joinDelay } : one)) };
+}
+
+/** `member "m3" to finish joining`, with the cause of its delay. Undefined unless the member is joining. */
+export function describeJoin(member: ClusterMember | undefined): string | undefined {
+  if (!member?.joining) return undefined;
+  return `member "${member.name}" to finish joining${member.joinDelay ? `: ${member.joinDelay}` : ''}`;
 }
 
 export function withRemoved(list: MemberList, servers: readonly string[], reason: string): MemberList {

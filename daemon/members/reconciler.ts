@@ -17,6 +17,7 @@ import {
   ownRemoval,
   replicasFor,
   urlOf,
+  withJoinDelay,
   withJoinFinished,
   withRemoved,
   writeMembership,
@@ -31,6 +32,8 @@ const UNREACHABLE_MS = 45_000;
 const PEER_CHECK_MS = 30_000;
 /** How often a member that cannot read the list asks the others whether it was removed. */
 const REMOVAL_CHECK_MS = 10_000;
+/** The cause of a delayed join is written after this time, and at most this often. */
+const DELAY_REPORT_MS = 5_000;
 
 export class MemberReconciler implements AsyncDisposable {
   readonly #store: PrivateStore;
@@ -38,6 +41,7 @@ export class MemberReconciler implements AsyncDisposable {
   #unreachable: { readonly server: string; readonly since: number } | undefined;
   #peersChecked = { revision: 0, atMs: 0 };
   #removalCheckAtMs: number | undefined;
+  #delay: { readonly server: string; readonly atMs: number; readonly reported?: string } | undefined;
 
   constructor(store: PrivateStore) {
     this.#store = store;
@@ -62,6 +66,29 @@ export class MemberReconciler implements AsyncDisposable {
 
   /** Does one round. Resolves to a growth if the standalone store must be replicated now. */
   async reconcile(membership: Membership): Promise<Growth | undefined> {
+    try {
+      return await this.#reconcile(membership);
+    } catch (error) {
+      // The next round repeats a report that fails.
+      await this.#reportDelay(membership, error as Error).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** The joining member reads the cause in the list. A member writes only when its own cause changes. */
+  async #reportDelay(membership: Membership, { message }: Error): Promise<void> {
+    const { list, revision } = membership;
+    const { server } = list.members.find((member) => member.joining) ?? {};
+    if (server === undefined) return;
+    const atMs = this.#store.clock.monotonic();
+    if (this.#delay?.server !== server) this.#delay = { server, atMs };
+    if (message === this.#delay.reported || atMs - this.#delay.atMs < DELAY_REPORT_MS) return;
+    const delayed = { list: withJoinDelay(list, message), revision };
+    await writeList(await this.#connect(membership), this.#store.cluster, delayed);
+    this.#delay = { server, atMs, reported: message };
+  }
+
+  async #reconcile(membership: Membership): Promise<Growth | undefined> {
     const { list, revision, replicated } = membership;
     // Until the first member has finished growing, the list that a joining member reads may be discarded.
     if (ownEntry(membership)?.joining) return undefined;
@@ -106,8 +133,8 @@ export class MemberReconciler implements AsyncDisposable {
   }
 
   /**
-   * Only the other members have the list after a cancelled join, when this member's server has no quorum, and after a
-   * removal that has revoked this member's credential.
+   * Only the other members have the list during a delayed or cancelled join, when this member's server has no quorum,
+   * and after a removal that has revoked this member's credential.
    */
   async #readList(membership: Membership): Promise<StoredList | undefined> {
     try {
@@ -119,8 +146,11 @@ export class MemberReconciler implements AsyncDisposable {
       this.#removalCheckAtMs ??= now + REMOVAL_CHECK_MS;
       if (!ownEntry(membership)?.joining && now < this.#removalCheckAtMs) throw error;
       this.#removalCheckAtMs = undefined;
-      const removal = await findRemoval(this.#store, membership);
-      if (removal) return removal;
+      const lists = await listsOfOthers(this.#store, membership);
+      const isDelayed = (other: Membership) =>
+        other.revision > membership.revision && ownEntry(other)?.joining && ownEntry(other)?.joinDelay;
+      const found = lists.find(ownRemoval) ?? lists.find(isDelayed);
+      if (found) return found;
       throw error;
     }
   }
@@ -160,12 +190,12 @@ export class MemberReconciler implements AsyncDisposable {
 
 /** Saves the list if this member was removed while it was down. Its server must then not start. */
 export async function learnOfRemoval(store: PrivateStore, membership: Membership): Promise<void> {
-  const found = await findRemoval(store, membership);
+  const found = (await listsOfOthers(store, membership)).find(ownRemoval);
   if (found) await writeMembership(store.directory, found);
 }
 
-/** Asks each other member for a list from which this one was removed. A removal revokes the stored credentials. */
-async function findRemoval(store: PrivateStore, membership: Membership): Promise<Membership | undefined> {
+/** Asks each other member for its list. It signs a new user, because a removal revokes the stored credentials. */
+async function listsOfOthers(store: PrivateStore, membership: Membership): Promise<Membership[]> {
   const { publicKey, seed } = newUser();
   const jwt = await userJwt(readSeeds(store.directory)!, {
     name: 'member',
@@ -178,9 +208,7 @@ async function findRemoval(store: PrivateStore, membership: Membership): Promise
       return await readList(admin, store.cluster);
     }),
   );
-  return lists
-    .flatMap((result) =>
-      result.status === 'fulfilled' && result.value ? [{ ...membership, ...result.value }] : [],
-    )
-    .find(ownRemoval);
+  return lists.flatMap((result) =>
+    result.status === 'fulfilled' && result.value ? [{ ...membership, ...result.value }] : [],
+  );
 }

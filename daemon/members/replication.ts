@@ -66,15 +66,16 @@ function isReplicated(stream: StoredStream, replicas: number, sequence: number):
 export async function followsCluster(
   { cluster }: PrivateStore,
   accounts: StoreAccounts,
-  { config }: StoredStream,
+  stream: StoredStream,
 ): Promise<boolean> {
-  const owner = ownerIn(config.description);
+  const owner = ownerIn(stream.config.description);
   if (owner?.cluster !== cluster) return true;
   const admin = await accounts.admin('Cluster');
-  const record = await admin.lastMessage(
-    streamName(cluster),
-    `$KV.${bucketsOf(cluster).objects}.${owner.key}`,
-  );
+  const subject = `$KV.${bucketsOf(cluster).objects}.${owner.key}`;
+  const record = await admin.lastMessage(streamName(cluster), subject).catch((cause: Error) => {
+    const what = `${owner.key}, the owner of ${describeStream(stream)}`;
+    throw new TroupeError('UNAVAILABLE', `cannot read ${what}: ${cause.message}`, { cause });
+  });
   return !(record?.value as { object?: NatsStream } | undefined)?.object?.spec?.num_replicas;
 }
 

@@ -13,7 +13,15 @@ import { terminateServers } from '../terminate-servers.ts';
 import { grow } from './grow.ts';
 import { forgetDamage, readHold } from './hold.ts';
 import { createList, withListen } from './invitation.ts';
-import { type Membership, ownEntry, ownRemoval, readMembership, removedError, serverUrls } from './list.ts';
+import {
+  describeJoin,
+  type Membership,
+  ownEntry,
+  ownRemoval,
+  readMembership,
+  removedError,
+  serverUrls,
+} from './list.ts';
 import { unlessRefused } from './list-store.ts';
 import { abandonRebuild } from './rebuild.ts';
 import { learnOfRemoval, MemberReconciler } from './reconciler.ts';
@@ -180,6 +188,7 @@ export class MemberSupervision {
     const membership = await this.#reconciler.refresh(before);
     if (ownRemoval(membership)) return void this.#removed.abort();
     if (membership !== before) await this.#saveContexts(server);
+    this.#logJoinDelay(before, membership);
     if (membership.list.restoring && !before.list.restoring)
       this.#options.log('the host and agent are stopped until "troupe restore" has finished');
     if (membership.list.restoring) await this.#terminateRoles();
@@ -257,6 +266,13 @@ export class MemberSupervision {
       found.map(({ pid }) => pid),
       { clock: this.#store.clock, withinMs: STOP_MS },
     );
+  }
+
+  #logJoinDelay(before: Membership, after: Membership): void {
+    const delayIn = ({ list }: Membership) =>
+      describeJoin(list.members.find(({ joining, joinDelay }) => joining && joinDelay));
+    const delay = delayIn(after);
+    if (delay && delay !== delayIn(before)) this.#options.log(`waiting for ${delay}`);
   }
 
   #report({ message }: Error): void {

@@ -18,7 +18,7 @@ import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 import { type Replica, readReplicas } from './replica-reader.ts';
 import { requestFromAll } from './scatter-gather.ts';
-import { type MessageInfo, storedMessageOf } from './stored-message.ts';
+import { isDeleteMarker, type MessageInfo, storedMessageOf } from './stored-message.ts';
 import type { AccountInfo, ClusterInfo, ConsumerInfo, StreamConfig, StreamInfo } from './stream-api.ts';
 import { restoreSnapshot, type SnapshotInfo, type SnapshotOptions, withSnapshot } from './stream-snapshot.ts';
 
@@ -270,12 +270,13 @@ export class NatsAdmin implements AsyncDisposable {
     return readReplicas(this.#link, bucketStream, servers);
   }
 
-  /** Undefined if the stream or the subject does not exist. */
+  /** The JSON value of a bucket's key. Undefined if the stream or the key does not exist, or the key is deleted. */
   async lastMessage(stream: string, subject: string): Promise<{ seq: number; value: unknown } | undefined> {
     try {
-      type Reply = { message: { seq: number; data: string } };
-      const { message } = await this.#api<Reply>(`STREAM.MSG.GET.${stream}`, { last_by_subj: subject });
-      return { seq: message.seq, value: decode(Buffer.from(message.data, 'base64')) };
+      const query = { last_by_subj: subject };
+      const message = storedMessageOf(await this.#api<MessageInfo>(`STREAM.MSG.GET.${stream}`, query));
+      if (!message || isDeleteMarker(message.headers)) return undefined;
+      return { seq: message.sequence, value: decode(message.data) };
     } catch (error) {
       if ([JS_ERROR.streamNotFound, JS_ERROR.messageNotFound].some((code) => isJetStreamError(error, code)))
         return undefined;

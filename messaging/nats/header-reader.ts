@@ -8,6 +8,7 @@ import {
   NANOS_PER_MS,
   PullConsumer,
 } from './pull-consumer.ts';
+import { isDeleteMarker } from './stored-message.ts';
 import { type ConsumerInfo, EXPECTED_HEADER, type StreamApi, type StreamConfig } from './stream-api.ts';
 import { fromWire } from './wire.ts';
 
@@ -40,7 +41,7 @@ export class EntryHeader {
   }
 
   get isDeletion(): boolean {
-    return /^(DEL|PURGE)$/.test(fromWire(this.#message)['KV-Operation'] ?? '');
+    return isDeleteMarker(fromWire(this.#message));
   }
 
   /** The revision that a compare-and-set replaced. 0 for the first entry of a key, and for an unconditional write. */

@@ -14,7 +14,9 @@ import {
   PullConsumer,
 } from './pull-consumer.ts';
 import { RemovalList, RemovalRecords } from './removal-list.ts';
+import { isDeleteMarker } from './stored-message.ts';
 import { type ConsumerInfo, StreamApi } from './stream-api.ts';
+import { fromWire } from './wire.ts';
 
 const CREATE_MS = 5_000;
 const PULL_MS = 30_000;
@@ -126,12 +128,12 @@ async function readConsumer(link: Link, stream: string, name: string): Promise<O
       { withinMs: PULL_MS },
     );
     for (const { message, position } of messages) {
-      const { subject, headers } = message;
-      const key = subject.slice(prefixLength);
+      const headers = fromWire(message);
+      const key = message.subject.slice(prefixLength);
       last = position.revision;
       writtenAt = position.createdAt;
-      revisions.set(last, hashOf(`${key} ${headers?.get('Nats-Msg-Size')} ${writtenAt}`));
-      const isDeletion = /^(DEL|PURGE)$/.test(headers?.get('KV-Operation') ?? '');
+      revisions.set(last, hashOf(`${key} ${headers['Nats-Msg-Size']} ${writtenAt}`));
+      const isDeletion = isDeleteMarker(headers);
       if (!removed.has(position)) newest.set(key, { revision: last, isDeletion });
     }
     if (end === 'drained') break;

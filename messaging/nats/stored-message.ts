@@ -17,6 +17,12 @@ export function storedMessageOf({ message }: MessageInfo): StoredMessage | undef
   };
 }
 
+/** True for a deletion by any KV client, and for the marker that a server writes when an entry expires. */
+export function isDeleteMarker(headers: StoredMessage['headers']): boolean {
+  const operation = headers['KV-Operation'];
+  return operation === 'DEL' || operation === 'PURGE' || headers['Nats-Marker-Reason'] !== undefined;
+}
+
 function parseHeaders(text: string): StoredMessage['headers'] {
   const pairs = [...text.matchAll(/\r\n([^:\r\n]+):([^\r\n]*)/g)].map(([, name, value]) => [
     name,

@@ -24,6 +24,7 @@ import {
   type PullEnd,
 } from './pull-consumer.ts';
 import { RemovalList } from './removal-list.ts';
+import { isDeleteMarker } from './stored-message.ts';
 import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { fromWire } from './wire.ts';
@@ -255,8 +256,7 @@ export class WatchConsumer {
   #entry(message: Msg, data: Uint8Array, { revision, createdAt, pending }: Position): Entry {
     // Only an empty message can be a delete marker, and parsing headers is costly.
     const headers = data.length === 0 ? fromWire(message) : undefined;
-    const kind = headers?.['KV-Operation'];
-    const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.['Nats-Marker-Reason'] !== undefined;
+    const deleted = headers !== undefined && isDeleteMarker(headers);
     const key = message.subject.slice(this.#input.prefix.length);
     const operation = deleted ? 'delete' : 'put';
     if (headers && this.#input.options.headersOnly) {
