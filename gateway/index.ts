@@ -84,7 +84,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       flowControl.handshakes.add(socket, startTls);
     },
     onRequest: (request, response) =>
-      void telemetry.observe(request, response, (requestClient) =>
+      telemetry.observe(request, response, (requestClient) =>
         audited(audit, request, response, () =>
           handleHttpRequest(request, response, { ...world, client: requestClient }),
         ),

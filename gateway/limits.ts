@@ -14,6 +14,10 @@ export const GATEWAY_LIMITS = {
   quietMs: 30_000,
   /** All connections; see connections.ts. */
   connections: 8_192,
+  /** The concurrent HTTP/2 streams of one connection. A client opens another connection for more. */
+  connectionStreams: 100,
+  /** The open HTTP/2 requests of all connections, without the first of each; see server-http2.ts. */
+  multiplexedRequests: 8_192,
   /** The longest wait of a connection for its TLS handshake; see handshakes.ts. */
   handshakeQueueMs: 30_000,
   /** The watches and other streams of limited users. Of this and the next three, one user gets half of what is free. */

@@ -18,6 +18,7 @@ import { credentialsOf } from './identity.ts';
 import { impersonatedUser } from './impersonation.ts';
 import { splitUrl } from './request.ts';
 import type { IncomingMessage } from './server.ts';
+import { http2StreamOf } from './server-http2.ts';
 
 /** Probes and load balancers have no credentials. */
 const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
@@ -77,7 +78,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
         ? check
         : { user: identity, attributes: check.attributes };
     void untilRevoked(client.clock, () => checkAccess(client, recheck), ended.signal).then(
-      (error) => error && request.socket.destroy(),
+      (error) => error && abortRequest(request),
     );
   } else {
     auditAllowed(request, identity);
@@ -89,4 +90,11 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
     void callerClient.close();
   };
   return { user: identity, client: Object.assign(callerClient, { kinds: client.kinds }), flow, release };
+}
+
+/** The other requests of an HTTP/2 connection continue. */
+function abortRequest(request: IncomingMessage): void {
+  const stream = http2StreamOf(request);
+  if (stream) stream.destroy(new Error('the permission was revoked'));
+  else request.socket.destroy();
 }

@@ -1,5 +1,5 @@
 // Handles one HTTP request from its headers to the end of its response. An error becomes a Status response if no
-// headers were sent yet, and otherwise closes the connection. No error escapes to the process.
+// headers were sent yet, and otherwise aborts the response. No error escapes to the process.
 
 import type { Client } from '../client/index.ts';
 import { combineSignals } from '../client/signals.ts';
@@ -15,6 +15,7 @@ import { GatewayRequest, splitUrl } from './request.ts';
 import { statusResponse, writeResponse } from './responses.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
+import { http2StreamOf } from './server-http2.ts';
 import { withoutWatchPath } from './watch-path.ts';
 
 export interface HandlerContext {
@@ -72,7 +73,9 @@ export async function handleHttpRequest(
     if (response.headersSent || response.destroyed) response.destroy();
     else {
       if (mustClose(request, error, world)) {
-        response.setHeader('Connection', 'close');
+        const stream = http2StreamOf(request);
+        if (stream) stream.session?.close();
+        else response.setHeader('Connection', 'close');
         // The client's retry needs a TLS handshake, which costs more than a request.
         if (hasCode(error, 'TOO_MANY_REQUESTS') && world.flowControl.overload.isOverloaded)
           await clock.sleep(limits.queueMs, signal());
@@ -87,17 +90,18 @@ export async function handleHttpRequest(
 }
 
 /**
- * The unread part of a request would be parsed as the next request. After a 429 the server reads and discards it, since
- * closing the connection during an upload would hide the response from the client.
+ * With HTTP/1.1, the unread part of a request would be parsed as the next request. After a 429 the server reads and
+ * discards it, since closing the connection during an upload would hide the response from the client.
  */
 function mustClose(
   request: IncomingMessage,
   error: unknown,
   { flowControl, limits }: HandlerContext,
 ): boolean {
-  if (!hasCode(error, 'TOO_MANY_REQUESTS')) return !request.complete;
+  const isUnread = !request.complete && !http2StreamOf(request);
+  if (!hasCode(error, 'TOO_MANY_REQUESTS')) return isUnread;
   if (!flowControl.connections.hasUser(request.socket)) return true;
-  return !request.complete && !(Number(request.headers['content-length']) <= limits.bodyBytes);
+  return isUnread && !(Number(request.headers['content-length']) <= limits.bodyBytes);
 }
 
 function closeSignal(response: ServerResponse): AbortSignal {

@@ -1,5 +1,5 @@
 // The gateway's HTTPS server: sockets, their limits and graceful shutdown. It does not interpret requests. It offers
-// only HTTP/1.1, because clients that are offered HTTP/2 use it and then cannot upgrade to WebSockets.
+// HTTP/1.1, and HTTP/2, whose pings let a client notice that its watch has lost the server.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -9,6 +9,7 @@ import type { Clock, Trace } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { GatewayLimits } from './limits.ts';
 import { ClientCertificates } from './server-clients.ts';
+import { Http2Connections } from './server-http2.ts';
 
 export type { Duplex, IncomingMessage, ServerResponse, Socket, TLSSocket };
 
@@ -39,7 +40,8 @@ export interface ServerOptions {
   readonly limits: GatewayLimits;
   /** Called for each TCP connection. Its TLS handshake begins with `startTls`. */
   readonly onConnection: (socket: Socket, startTls: () => void) => void;
-  readonly onRequest: (request: IncomingMessage, response: ServerResponse) => void;
+  /** Must not reject. */
+  readonly onRequest: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
   /** The handler must close the socket. */
   readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 }
@@ -54,14 +56,14 @@ export interface HttpsServer {
 
 /** Errors: `SETUP` if it cannot listen on the address. */
 export async function listen(options: ServerOptions): Promise<HttpsServer> {
-  const { address, port, tls, limits, trace, onRequest, onUpgrade } = options;
+  const { address, port, tls, clock, limits, trace, onRequest, onUpgrade } = options;
   const server = createServer({
     ...contextOf(tls),
     // A client without a valid certificate is rejected over HTTP instead of TLS, so that tools can show the error.
     requestCert: true,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
-    ALPNProtocols: ['http/1.1'],
+    ALPNProtocols: ['h2', 'http/1.1'],
     handshakeTimeout: limits.headersMs,
     maxHeaderSize: limits.headerBytes,
     headersTimeout: limits.headersMs,
@@ -76,17 +78,22 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
   deferHandshakes(server, options.onConnection);
   const sockets = new Set<TLSSocket>();
   const clients = new ClientCertificates(tls);
-  server.prependListener('secureConnection', (socket) => {
+  const inFlight = new InFlightResponses();
+  const serve: ServerOptions['onRequest'] = (request, response) => {
+    inFlight.add(response);
+    clients.warn(request, response);
+    return onRequest(request, response);
+  };
+  const http2 = new Http2Connections({ clock, limits, onRequest: serve });
+  const http1 = server.listeners('secureConnection');
+  server.removeAllListeners('secureConnection').on('secureConnection', (socket) => {
     clients.admit(socket);
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
+    if (socket.alpnProtocol === 'h2') http2.serve(socket);
+    else for (const listener of http1) listener.call(server, socket);
   });
-  const inFlight = new InFlightResponses();
-  server.on('request', (request, response) => {
-    inFlight.add(response);
-    clients.warn(request, response);
-    onRequest(request, response);
-  });
+  server.on('request', serve);
   server.on('upgrade', (request, socket, head) => {
     // The client can disconnect before the handler has added an error listener.
     socket.on('error', () => {});
@@ -101,7 +108,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
       server.setSecureContext({ ...contextOf(next), minVersion: 'TLSv1.2' });
       clients.renew(next, sockets);
     },
-    close: () => shutDown(server, sockets, inFlight, options),
+    close: () => shutDown(server, http2, sockets, inFlight, options),
   };
 }
 
@@ -164,14 +171,16 @@ class InFlightResponses {
 
 async function shutDown(
   server: Server,
-  sockets: ReadonlySet<Duplex>,
+  http2: Http2Connections,
+  sockets: ReadonlySet<TLSSocket>,
   inFlight: InFlightResponses,
   { clock, limits }: ServerOptions,
 ): Promise<void> {
   // Waits up to the grace period `endMs`, because the server's own `close` would discard data that is written but not
   // yet sent.
   await clock.sleep(limits.endMs, inFlight.drained());
-  for (const socket of sockets) socket.end();
+  http2.close();
+  for (const socket of sockets) if (socket.alpnProtocol !== 'h2') socket.end();
   const allClosed = new AbortController();
   const closed = new Promise<void>((resolve) => server.close(() => resolve())).then(() => allClosed.abort());
   await clock.sleep(limits.endMs, allClosed.signal);

@@ -7,6 +7,7 @@ import { type HttpRequest, type HttpTarget, openRequest } from '../../messaging/
 import { TroupeError } from '../../schemas/errors.ts';
 import { auditOf } from '../audit.ts';
 import type { Duplex, IncomingMessage, ServerResponse } from '../server.ts';
+import { http2StreamOf } from '../server-http2.ts';
 import { rewriteLinks } from './rewrite-links.ts';
 
 type Headers = HttpRequest['headers'];
@@ -20,7 +21,7 @@ export interface Upstream {
   readonly prefix?: string;
 }
 
-const HOP_BY_HOP = /^(connection|keep-alive|proxy-.*|te|trailer|upgrade|expect)$/;
+const HOP_BY_HOP = /^(connection|keep-alive|proxy-.*|te|trailer|upgrade|http2-settings|expect)$/;
 const BODY_FORMAT = /^content-(length|encoding)$/;
 /** The client's credentials, and any identity that it claims. */
 const IDENTITY = /^(authorization|impersonate-.*|x-remote-.*)$/;
@@ -86,13 +87,26 @@ export function unreachable(reason: string): TroupeError {
 
 function open({ target, path, headers }: Upstream, request: IncomingMessage, signal: AbortSignal) {
   const query = /\?.*/.exec(request.url!)?.[0] ?? '';
-  const clientHeaders = without(without(request.headers, HOP_BY_HOP), IDENTITY);
+  const clientHeaders = without(without(http1Headers(request), HOP_BY_HOP), IDENTITY);
   return openRequest(target, {
     method: request.method!,
     path: path + query,
     headers: { ...clientHeaders, ...headers },
     signal,
   });
+}
+
+/** Without a length or chunks, the server would read the body of an HTTP/2 request as another request. */
+function http1Headers(request: IncomingMessage): Headers {
+  const { headers } = request;
+  const stream = http2StreamOf(request);
+  if (!stream) return headers;
+  const isChunked = !stream.endAfterHeaders && headers['content-length'] === undefined;
+  return {
+    ...without(headers, /^:/),
+    host: String(headers[':authority'] ?? headers.host),
+    ...(isChunked && { 'transfer-encoding': 'chunked' }),
+  };
 }
 
 function waitForResponse(

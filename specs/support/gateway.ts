@@ -41,6 +41,8 @@ export interface SpecGateway {
   request(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<Reply>;
   /** Returns the response as a stream. */
   open(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<IncomingMessage>;
+  /** Revokes every client certificate. */
+  revokeAll(): void;
   /** Stops only the gateway. */
   stop(): Promise<void>;
 }
@@ -76,11 +78,12 @@ export async function gatewayOf(
     now,
     HOUR_MS,
   );
+  const tls = { ...server, proxyClient: admin, clientAuthority: authority.certificate };
   const gateway = await startGateway({
     client,
     address: '127.0.0.1',
     port: 0,
-    tls: { ...server, proxyClient: admin, clientAuthority: authority.certificate },
+    tls,
     clock: client.clock,
     random: systemRandom(),
     trace: silentTrace,
@@ -126,6 +129,7 @@ export async function gatewayOf(
       const isJson = /^application\/json(?!;stream)/.test(headers['content-type'] ?? '') && text !== '';
       return { status, headers, text, value: isJson ? JSON.parse(text) : undefined };
     },
+    revokeAll: () => gateway.renew({ ...tls, checkClient: () => ({ isRefused: true }) }),
     stop: () => gateway.close(),
   };
 }
