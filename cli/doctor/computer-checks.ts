@@ -1,5 +1,6 @@
 // Checks the computer itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
+import { HIDE_UNIFIED_TRIAL } from '../../actors/node/drivers/runtime/hybrid-cgroups.ts';
 import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { packageFile } from '../../messaging/system/index.ts';
@@ -31,7 +32,7 @@ export async function computerChecks(probe: ComputerProbe, input: MachineInput):
   const checks = [nodeCheck(input.nodeVersion), await privilegeCheck(probe, input.uid)];
   checks.push(...(await packageChecks(probe)));
   checks.push(
-    await cgroupCheck(probe),
+    await cgroupCheck(probe, input.uid === 0),
     ...(await kernelChecks(probe)),
     await diskCheck(probe, input.directory),
   );
@@ -120,12 +121,14 @@ async function hasAlternative(probe: ComputerProbe, name: string): Promise<boole
   return other !== undefined && (await probe.program(other)) !== undefined;
 }
 
-async function cgroupCheck(probe: ComputerProbe): Promise<Check> {
+async function cgroupCheck(probe: ComputerProbe, isRoot: boolean): Promise<Check> {
   const mounts = visibleMounts((await probe.read('/proc/self/mountinfo')) ?? '');
   const typeAt = (path: string) => mounts.find(({ point }) => point === `/sys/fs/cgroup${path}`)?.type;
   const v2 = typeAt('') === 'cgroup2';
   const v1 = mounts.some(({ point, type }) => type === 'cgroup' && point.startsWith('/sys/fs/cgroup/'));
   const hybrid = typeAt('/unified') === 'cgroup2';
+  const failure = isRoot && (v1 || v2) && (await tryCgroups(probe, v2, hybrid));
+  if (failure) return failure;
   if (v2) return ok('cgroups', 'version 2');
   if (!v1)
     return missing('cgroups', 'no control groups below /sys/fs/cgroup', 'mount them, or boot with systemd');
@@ -138,6 +141,27 @@ async function cgroupCheck(probe: ComputerProbe): Promise<Check> {
   // crun rejects the hybrid layout, so a private containerd runs in a mount namespace without the version 2 tree.
   const layout = hybrid ? 'version 1 with an idle version 2 tree, hidden from crun' : 'version 1';
   return ok('cgroups', layout);
+}
+
+/** Tries what a private containerd needs of the mounts. It changes nothing on the computer. */
+async function tryCgroups(
+  probe: ComputerProbe,
+  isV2: boolean,
+  isHybrid: boolean,
+): Promise<Check | undefined> {
+  const tree = isV2 ? '/sys/fs/cgroup' : '/sys/fs/cgroup/cpu';
+  const { stdout: options } = await probe.run('findmnt', ['-nf', '-d', 'backward', '-o', 'OPTIONS', tree]);
+  if (/^ro\b/.test(options))
+    return missing(
+      'cgroups',
+      `${tree} is read-only: no pod can start`,
+      'mount the control groups read-write',
+    );
+  if (!isHybrid) return undefined;
+  const { exitCode, stderr } = await probe.run('unshare', HIDE_UNIFIED_TRIAL);
+  if (exitCode === 0) return undefined;
+  const found = `the version 2 tree cannot be hidden from crun: ${stderr.trim().split('\n', 1)[0]}`;
+  return missing('cgroups', found, 'boot with systemd.unified_cgroup_hierarchy=1');
 }
 
 async function kernelChecks(probe: ComputerProbe): Promise<Check[]> {

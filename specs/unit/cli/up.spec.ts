@@ -124,6 +124,33 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
   expect(user.find(({ name }) => name === 'disk')).toMatchObject({ verdict: 'missing' });
 });
 
+test.each([
+  ['findmnt', { exitCode: 0, stdout: 'ro,nosuid\n' }, '/sys/fs/cgroup/cpu is read-only: no pod can start'],
+  [
+    'unshare',
+    { exitCode: 32, stderr: 'mount: denied\n' },
+    'the version 2 tree cannot be hidden from crun: mount: denied',
+  ],
+])('reports hybrid cgroups that %s shows to be unusable', async (failing, result, found) => {
+  const types = Object.entries({ cpu: 'cgroup', memory: 'cgroup', unified: 'cgroup2' });
+  const mounts = types.map(
+    ([name, type], at) => `${at + 2} 1 0:2 / /sys/fs/cgroup/${name} rw - ${type} ${type} rw`,
+  );
+  const run = async (program: string) => ({
+    exitCode: 0,
+    stdout: '',
+    stderr: '',
+    ...(program === failing && result),
+  });
+  const probe = { ...bareMachine({ '/proc/self/mountinfo': mounts.join('\n') }, 1), run };
+  const checks = await computerChecks(probe, {
+    nodeVersion: 'v20.20.0',
+    uid: 0,
+    directory: '/var/lib/troupe/dev',
+  });
+  expect(checks.find(({ name }) => name === 'cgroups')).toMatchObject({ verdict: 'missing', found });
+});
+
 test('only a host starts with a larger young generation', () => {
   expect(roleArguments('host', '/a', [])[0]).toBe('--max-semi-space-size=32');
   expect(roleArguments('node', '/a', [])[0]).toMatch(/main\.js$/);

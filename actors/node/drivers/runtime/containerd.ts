@@ -20,6 +20,7 @@ import {
   type ImageSettings,
 } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
+import { HIDE_UNIFIED_SCRIPT, hideUnifiedCgroups } from './hybrid-cgroups.ts';
 import { sharedMounts } from './mounts.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import { protectFromOomKiller } from './oom-score.ts';
@@ -56,7 +57,6 @@ const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
  *   become a peer again. The step fails for a mount that was removed or hidden since it was listed. A hidden mount
  *   stays a peer, which is harmless because no path leads to it. Without the privilege, the next step fails too.
  * - `rshared` enables bidirectional propagation inside the namespace.
- * - crun rejects a cgroup v1 computer that also has the v2 hierarchy mounted.
  * - Shims always put their sockets below /run/containerd, so it gets its own tmpfs. The directory can be removed
  *   between mkdir and mount, so the step is retried.
  */
@@ -65,12 +65,12 @@ program=$1 config=$2
 shift 2
 for point; do mount --no-canonicalize --make-slave "$point" || true; done
 mount --make-rshared /
-if mountpoint -q /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
 mkdir -p /run/containerd
 mount -t tmpfs -o mode=0711 tmpfs /run/containerd || {
   mkdir -p /run/containerd
   mount -t tmpfs -o mode=0711 tmpfs /run/containerd
 }
+${HIDE_UNIFIED_SCRIPT}
 exec "$program" -c "$config"
 `;
 
@@ -122,6 +122,7 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
     ) {
       options.log?.(`adopted the running containerd (process ${running})`);
       await protectFromOomKiller(running);
+      await hideUnifiedCgroups(running, options.log);
       return adoptContainerd(paths, running, options.clock);
     }
     const reason = isCurrent ? 'is not responding' : 'has other registry credentials or another pause image';
@@ -141,6 +142,7 @@ export async function launchContainerd(
 ): Promise<Containerd> {
   const program = await requiredProgram('containerd', 'containerd');
   const shim = shimsOf(paths.socket)[0];
+  if (shim !== undefined) await hideUnifiedCgroups(shim, log);
   const unshare = ['unshare', '-m', '--propagation', 'unchanged', 'sh', '-c', ENTER_SCRIPT, 'sh'];
   const argv =
     shim === undefined
