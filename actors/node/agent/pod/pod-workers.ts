@@ -15,7 +15,7 @@ import type { NodeScope } from '../scope.ts';
 import { type PodCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type ShutdownGroup, shutdownGroupOf } from './node-shutdown.ts';
 import { PodReporter } from './reports.ts';
-import type { RuntimePodState } from './runtime-state.ts';
+import type { RunCounts, RuntimePodState } from './runtime-state.ts';
 import { shutdownStatusOf } from './status.ts';
 import { PodWorker } from './worker.ts';
 
@@ -135,7 +135,7 @@ export class PodWorkers {
   }
 
   /** Resumes a pod from its checkpoint and its state in the runtime. */
-  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): void {
+  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined, loggedRuns?: RunCounts): void {
     const uid = checkpoint.pod.metadata.uid!;
     if (this.entries.has(uid)) return;
     this.recordFence(uid, { fence: checkpoint.fence, isGone: false });
@@ -144,17 +144,21 @@ export class PodWorkers {
     const isRemnant = !found && (checkpoint.graceSeconds !== undefined || checkpoint.ended !== undefined);
     const { worker, reporter } = this.add(checkpoint, isRemnant);
     worker.volumes.isAdopted = true;
-    if (found) worker.adopt(found);
+    if (found) worker.adopt(found, loggedRuns);
     else if (isRemnant) worker.stop(0);
-    else worker.run();
+    else worker.run(loggedRuns);
     if (found?.ready && !checkpoint.ended) void saveStartReferences(worker);
     reporter.changed(false);
   }
 
   /** Adopts a pod whose checkpoint was lost, and writes a new one. */
-  async adoptWithoutCheckpoint(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): Promise<void> {
+  async adoptWithoutCheckpoint(
+    checkpoint: PodCheckpoint,
+    found: RuntimePodState | undefined,
+    loggedRuns?: RunCounts,
+  ): Promise<void> {
     await writeCheckpoint(this.node.files, checkpoint);
-    this.adopt(checkpoint, found);
+    this.adopt(checkpoint, found, loggedRuns);
   }
 
   /** Retries pending reports immediately, after a reconnect. */

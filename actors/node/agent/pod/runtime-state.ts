@@ -19,3 +19,6 @@ export interface RuntimePodState {
   /** The last run of each container in older sandboxes. */
   readonly earlier: ReadonlyMap<string, Observation>;
 }
+
+/** How often each container has been started, by name. */
+export type RunCounts = ReadonlyMap<string, number>;

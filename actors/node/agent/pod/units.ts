@@ -10,7 +10,7 @@ import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container
 import type { NodeScope } from '../scope.ts';
 import type { PodCheckpoint } from './checkpoint.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
-import type { RuntimeContainerState } from './runtime-state.ts';
+import type { RunCounts, RuntimeContainerState } from './runtime-state.ts';
 
 /** The parts of the pod worker that its containers use. */
 export interface ContainerOwner {
@@ -95,6 +95,13 @@ export class PodUnits {
   discardAdoptable(): void {
     for (const [name, { runs }] of this.adoptable) this.recordLastRun(name, runs.at(-1)!);
     this.adoptable = new Map();
+  }
+
+  /** Raises the restart counts by the runs that the runtime has lost. Their outcome is unknown. */
+  countRuns(runs: RunCounts | undefined): void {
+    for (const [name, restarts] of runs ?? [])
+      if (restarts > (this.history.get(name)?.restarts ?? 0))
+        this.history.set(name, { restarts, last: undefined });
   }
 
   /** Starts a container, or adopts it if it was found in the runtime. */

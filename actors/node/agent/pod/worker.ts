@@ -21,7 +21,7 @@ import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
 import { PodResizer, type Reserve, withNewerSpec } from './resizer.ts';
-import type { RuntimePodState } from './runtime-state.ts';
+import type { RunCounts, RuntimePodState } from './runtime-state.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
@@ -122,7 +122,8 @@ export class PodWorker implements ContainerOwner, PodScope {
     return !this.isGone && !this.isDetached;
   }
 
-  run(): void {
+  run(loggedRuns?: RunCounts): void {
+    this.units.countRuns(loggedRuns);
     this.cell.send({ type: 'pod.run' });
     this.resize();
   }
@@ -149,7 +150,7 @@ export class PodWorker implements ContainerOwner, PodScope {
   }
 
   /** Resumes the pod from its state in the runtime. */
-  adopt(found: RuntimePodState): void {
+  adopt(found: RuntimePodState, loggedRuns?: RunCounts): void {
     const containers = new Map(found.containers);
     for (const [name, runs] of Object.entries(this.checkpoint.removedRuns ?? {})) {
       containers.set(name, { runs, crashCount: 0 });
@@ -160,8 +161,10 @@ export class PodWorker implements ContainerOwner, PodScope {
     // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
     const mustReplace = !ready && (this.pod.spec?.restartPolicy !== 'Never' || found.containers.size === 0);
     this.isFinished = this.checkpoint.ended !== undefined || (!ready && !mustReplace);
-    if (mustReplace) this.units.discardAdoptable();
-    else if (!this.isFinished) void this.volumes.resume();
+    if (mustReplace) {
+      this.units.discardAdoptable();
+      this.units.countRuns(loggedRuns);
+    } else if (!this.isFinished) void this.volumes.resume();
     // The machine of a failed pod starts no containers, so it would not adopt their statuses.
     if (this.checkpoint.ended?.failure) for (const name of containers.keys()) this.units.start(name);
     const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));

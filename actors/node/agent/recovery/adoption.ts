@@ -3,13 +3,16 @@
 // the API.
 
 import { groupBy } from '../../../../schemas/group-by.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
 import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
+import { attemptOfLogFile } from '../logs/log-parts.ts';
 import { isUid, readCheckpoints } from '../pod/checkpoint.ts';
 import { inspectSandbox } from '../pod/effects.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
+import { logFolderOf } from '../pod/sandbox.ts';
 import { pruneLastKnown } from '../references/last-known.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
@@ -52,9 +55,27 @@ export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): 
   await pruneLastKnown(node, new Set(checkpoints.map(({ pod }) => pod.metadata.uid!)));
   const all = await listRuntimeInventory(node);
   await Promise.all(
-    checkpoints.map(async (one) => podWorkers.adopt(one, await inspectPod(node, all, one.pod.metadata.uid!))),
+    checkpoints.map(async (one) => {
+      const found = await inspectPod(node, all, one.pod.metadata.uid!);
+      podWorkers.adopt(one, found, found?.ready ? undefined : await loggedRuns(node, one.pod));
+    }),
   );
   return checkpoints.length;
+}
+
+/**
+ * The number of runs of each container, from the names of its log files, as kubelet counts them. The runtime may have
+ * lost its containers in a power cut.
+ */
+export async function loggedRuns(node: NodeScope, pod: Pod): Promise<Map<string, number>> {
+  const runs = new Map<string, number>();
+  for (const { name } of [...(pod.spec!.initContainers ?? []), ...pod.spec!.containers]) {
+    // Unreadable logs must not keep the pod from starting.
+    const files = await node.files.list(`${logFolderOf(pod)}/${name}`).catch(() => []);
+    const attempts = files.flatMap((file) => attemptOfLogFile(file) ?? []);
+    if (attempts.length > 0) runs.set(name, Math.max(...attempts) + 1);
+  }
+  return runs;
 }
 
 /** The runtime state of one pod, or undefined if the pod has no sandbox. */

@@ -13,7 +13,7 @@ import { isUid } from '../pod/checkpoint.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
-import { inspectPod, type RuntimeInventory } from './adoption.ts';
+import { inspectPod, loggedRuns, type RuntimeInventory } from './adoption.ts';
 
 interface PodList {
   readonly metadata?: { readonly continue?: string };
@@ -150,7 +150,8 @@ export class OrphanCollector {
     const fence = Number(pod.metadata.resourceVersion ?? 0);
     const found = await inspectPod(this.node, inventory, uid);
     const startedAt = found?.sandbox.createdAt || this.node.clock.now();
-    await this.podWorkers.adoptWithoutCheckpoint({ pod, fence, startedAt }, found);
+    const runs = found?.ready ? undefined : await loggedRuns(this.node, pod);
+    await this.podWorkers.adoptWithoutCheckpoint({ pod, fence, startedAt }, found, runs);
   }
 
   private async remove(uid: string, inventory: RuntimeInventory): Promise<void> {

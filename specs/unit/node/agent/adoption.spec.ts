@@ -1,3 +1,4 @@
+import { logFolderOf } from '../../../../actors/node/agent/pod/sandbox.ts';
 import type { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
@@ -286,6 +287,34 @@ test('keeps the restart count when the agent crashes while a sandbox is recreate
   });
   await second.stop({ leavePods: true });
 });
+
+test.each(['containers', 'sandboxes'])(
+  'the restart count grows if a power cut loses the %s',
+  async (lost) => {
+    const fixture = agentFixture();
+    const { clock, host, runtime } = fixture;
+    const status = () => host.lastReportOf('web').status.containerStatuses![0];
+    const first = await fixture.start();
+    await clock.until(first.ready);
+    await clock.until(host.run(aPod('web')));
+    await clock.advance(1_000);
+    runtime.losePower();
+    await clock.advance(5_000);
+    expect(status()).toMatchObject({ ready: true, restartCount: 1 });
+    await first.stop({ leavePods: true });
+    await fixture.files.write(`${logFolderOf(aPod('web'))}/${status()!.name}/1.log`, new Uint8Array());
+    runtime.losePower();
+    for (const { id } of await clock.until(runtime.listContainers()))
+      await clock.until(runtime.removeContainer(id));
+    for (const { id } of lost === 'sandboxes' ? await clock.until(runtime.listPodSandbox()) : [])
+      await clock.until(runtime.removePodSandbox(id));
+    const second = await fixture.start();
+    await clock.until(second.ready);
+    await clock.advance(5_000);
+    expect(status()).toMatchObject({ ready: true, restartCount: 2 });
+    await second.stop({ leavePods: true });
+  },
+);
 
 test('creates nothing twice when runtime responses are lost', async () => {
   const lost = new Set<string>();
