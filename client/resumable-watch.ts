@@ -1,6 +1,9 @@
 // A watch that resumes automatically. When the stream breaks, goes idle or loses its host, it is reopened after the
 // last revision seen. It relists only if that revision is no longer retained. It then yields DELETED for objects that
-// have disappeared, and does not yield ADDED twice for known ones. It never polls.
+// have disappeared, and does not yield ADDED twice for known ones.
+//
+// NATS keeps a frozen host in its queue group for up to 20 s, so the next stream may reach the same host. If the watch
+// has `trialMs`, it therefore tries one short stream after another during that time, until one delivers an event.
 
 import type { ActorId } from '../messaging/identity.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -12,6 +15,7 @@ import type { WatchEvent } from './types.ts';
 import { type WatchCriteria, watchStream } from './watch-stream.ts';
 
 const INITIAL_END = 'k8s.io/initial-events-end';
+const FROZEN_HOST_MS = 20_000;
 
 /** One supervised watch. */
 class Watch {
@@ -27,6 +31,8 @@ class Watch {
   #isSyncing = false;
   /** Streams that broke partway through the existing objects. */
   #interruptedSyncs = 0;
+  /** The time of the first timeout since the last event. */
+  #timedOutAtMs: number | undefined;
 
   constructor(requester: Requester, id: ActorId, criteria: WatchCriteria) {
     this.#requester = requester;
@@ -42,21 +48,25 @@ class Watch {
     let progress = 0;
     // Not retry(): it yields events, and each one resets the back-off and the time limit.
     while (!this.#stopped) {
+      const trialMs = this.#trialMs;
       try {
-        for await (const event of this.#open(failures)) {
+        for await (const event of this.#open(failures, trialMs)) {
+          this.#timedOutAtMs = undefined;
           failures = 0;
           downSinceMs = undefined;
           progress = 0;
           yield* this.#process(event);
         }
         if (this.#stopped) return;
+        if (trialMs !== undefined) failures = 0;
       } catch (error) {
         if (this.#stopped) return;
         if (hasCode(error, 'GONE')) {
           this.#resumeAfter = undefined;
           this.#relisted = new Set();
         } else if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
-        else if (error.code !== 'TIMEOUT') {
+        else if (error.code === 'TIMEOUT') this.#timedOutAtMs ??= clock.monotonic();
+        else {
           if (downSinceMs === undefined || progressIn(error) > progress) downSinceMs = clock.monotonic();
           progress = Math.max(progress, progressIn(error));
           if (clock.monotonic() - downSinceMs > this.#requester.requestTimeoutMs) throw error;
@@ -71,12 +81,18 @@ class Watch {
     return this.#requester.signal.aborted || this.#criteria.signal?.aborted === true;
   }
 
-  #open(failures: number): AsyncGenerator<WatchEvent> {
+  get #trialMs(): number | undefined {
+    if (this.#timedOutAtMs === undefined || this.#resumeAfter === undefined) return undefined;
+    const mayBeFrozen = this.#requester.clock.monotonic() - this.#timedOutAtMs < FROZEN_HOST_MS;
+    return mayBeFrozen ? this.#criteria.trialMs : undefined;
+  }
+
+  #open(failures: number, trialMs: number | undefined): AsyncGenerator<WatchEvent> {
     if (this.#isSyncing && this.#objects.size > 0) this.#interruptedSyncs += 1;
     this.#isSyncing = this.#resumeAfter === undefined;
     if (this.#resumeAfter === undefined && this.#objects.size > 0) this.#relisted = new Set();
     if (this.#isSyncing && this.#interruptedSyncs > 1) return this.#initialEventsFromList();
-    const criteria = { ...this.#criteria, resourceVersion: this.#resumeAfter };
+    const criteria = { ...this.#criteria, resourceVersion: this.#resumeAfter, trialMs };
     // One silent attempt may have reached a stalled host. After two, the store is more likely slow.
     return watchStream(
       this.#requester,

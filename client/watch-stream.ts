@@ -18,6 +18,8 @@ export interface WatchCriteria {
   readonly signal?: AbortSignal;
   /** @internal The time without a message after which the host counts as lost. */
   readonly idleMs?: number;
+  /** @internal Ends a resumed stream that has no message within this time. A host without changes sends none. */
+  readonly trialMs?: number;
 }
 
 /** Watch events as the Kubernetes API sends them: lines of JSON, with implied `managedFields`. */
@@ -67,8 +69,8 @@ async function* decodedStream<T>(
   // Initial events arrive immediately, so time out without them. NATS does not report "no responders" when another
   // client subscribes to all subjects.
   const timedOut = new AbortController();
-  const firstReplyTimer = clock.after(firstReplyMs, () => timedOut.abort());
-  if (resourceVersion !== undefined) firstReplyTimer.cancel();
+  const firstReplyTimer = clock.after(criteria.trialMs ?? firstReplyMs, () => timedOut.abort());
+  if (resourceVersion !== undefined && criteria.trialMs === undefined) firstReplyTimer.cancel();
   const stop = combineSignals(combined.signal, timedOut.signal);
   const order = new ReorderBuffer<Message>();
   // After a gap, the stream ends so that the caller reopens the watch and receives the lost events.

@@ -72,6 +72,24 @@ test('notifies once per change to a Service or slice, keyed by the Service', asy
   expect(one.informer.service('default/web')).toBeUndefined();
 });
 
+test('a watch that resumes on a frozen host tries again within a second', async () => {
+  const one = startInformer();
+  await world.clock.until(one.informer.waitForSync(controller.signal));
+  let resumed = 0;
+  // The open stream falls silent, and so do the next two.
+  world.network.faults = {
+    onMessage(from, to, subject) {
+      if (from === 'n1' && subject.includes('.watch.services')) return ++resumed > 2 ? 'deliver' : 'drop';
+      return to === 'n1' && resumed === 0 ? 'drop' : 'deliver';
+    },
+  };
+  await world.clock.until(client.create(service('web')));
+  await world.clock.advance(10_500);
+  expect(keysOf(one)).toEqual(['default/web']);
+  await world.clock.advance(20_000);
+  expect(resumed).toBe(3);
+});
+
 test('moves a relabelled slice to its new Service', async () => {
   const one = startInformer();
   await world.clock.until(client.create(slice('s', 'a', '10.0.0.1')));

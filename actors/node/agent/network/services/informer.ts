@@ -22,6 +22,8 @@ const INITIAL_END = 'k8s.io/initial-events-end';
  * of whole seconds would count as a period when a simulation skips idle time.
  */
 const IDLE_MS = 8_200;
+/** The time that a host gets to send the changes that a watch has missed during that wait. */
+const TRIAL_MS = 700;
 const PLURALS: readonly ServicePlural[] = ['services', 'endpointslices'];
 
 export interface ServiceInformerOptions {
@@ -126,7 +128,10 @@ export class ServiceInformer implements ServiceView {
     // Cached objects that are missing from the initial list have been deleted.
     let listed: Set<string> | undefined = new Set();
     const id = { plural, namespace: '', name: '' };
-    for await (const { type, object } of watchObjects(requester, id, { idleMs: IDLE_MS })) {
+    for await (const { type, object } of watchObjects(requester, id, {
+      idleMs: IDLE_MS,
+      trialMs: TRIAL_MS,
+    })) {
       onEvent();
       if (type === 'BOOKMARK') {
         if (listed && object.metadata.annotations?.[INITIAL_END] === 'true') {
