@@ -1,9 +1,16 @@
 // Maintains the Endpoints of the `kubernetes` Service, which list the gateways that pods and other computers can reach.
 // Each gateway adds its own address and periodically restores it. It also removes unresponsive gateways, because a
 // killed host cannot remove itself. The EndpointSlices are mirrored from the Endpoints.
+//
+// When a node becomes late, one failed probe is enough. That probe needs a TLS handshake, because the kernel accepts
+// the connections of a frozen host. A gateway that was removed by mistake adds itself again.
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { lateNodesOf } from '../../actors/node/late-nodes.ts';
+import type { View } from '../../actors/runtime/index.ts';
 import type { Client } from '../../client/index.ts';
+import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { updateWithRetry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -11,6 +18,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.ts';
 
 const NAME = 'default/kubernetes';
+const KEY = keyOf({ plural: 'endpoints', namespace: 'default', name: 'kubernetes' });
 const RECONCILE_MS = 15_000;
 const PROBE_TIMEOUT_MS = 2_000;
 /** Consecutive failed probes after which a gateway is removed. */
@@ -24,6 +32,8 @@ export interface GatewayEndpointOptions {
   readonly trace: Trace;
   readonly address: string;
   readonly port: number;
+  /** The host's view, which reports late nodes. */
+  readonly view?: View;
   /** The reconcile interval. Default: 15,000. */
   readonly checkIntervalMs?: number;
   /** Probes another gateway. Default: a TCP connection attempt. */
@@ -58,6 +68,7 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
   const localAddress = { ip, port };
   /** Consecutive failed probes, by address. */
   const failedProbes = new Map<string, number>();
+  const stopListening = options.view && probeWhenLate(options, options.view, localAddress);
   while (!signal.aborted) {
     try {
       for (const other of await register(client, localAddress)) {
@@ -72,7 +83,37 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
     }
     await clock.sleep(checkIntervalMs, signal);
   }
+  stopListening?.();
   await updateEndpoints(client, (now) => without(now, localAddress));
+}
+
+/** Reads the view, so that the probes do not wait for an election. Returns a function that stops it. */
+function probeWhenLate(
+  { client, clock, trace }: GatewayEndpointOptions,
+  view: View,
+  own: Address,
+): () => void {
+  const lateNodes = lateNodesOf(view);
+  const probing = new Set<string>();
+  const probe = async (other: Address) => {
+    const gateway = `${other.ip}:${other.port}`;
+    if (probing.has(gateway)) return;
+    probing.add(gateway);
+    try {
+      if (await acceptsConnection(clock, other, 'secureConnect')) return;
+      await updateEndpoints(client, (now) => without(now, other));
+      trace.log('warn', 'removed an unresponsive gateway from the kubernetes Service', { gateway });
+    } catch (error) {
+      trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) });
+    } finally {
+      probing.delete(gateway);
+    }
+  };
+  return lateNodes.onChange((node, change) => {
+    if (change !== 'late' || !lateNodes.isLate(node)) return;
+    const endpoints = view.get(KEY)?.record.object as Endpoints | undefined;
+    for (const other of without(gatewayAddressesIn(endpoints), own)) void probe(other);
+  });
 }
 
 /** Adds this gateway's address, and resolves to the addresses of the others. */
@@ -124,17 +165,22 @@ export function gatewayEndpoints(gateways: readonly Address[], resourceVersion?:
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
 
-/** Resolves to true if the address accepts a TCP connection. */
-function acceptsConnection(clock: Clock, { ip, port }: Address): Promise<boolean> {
+/** Resolves to true if the address accepts a TCP or TLS connection. It sends no data, so it checks no certificate. */
+function acceptsConnection(
+  clock: Clock,
+  { ip, port }: Address,
+  event: 'connect' | 'secureConnect' = 'connect',
+): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host: ip, port });
+    const to = { host: ip, port };
+    const socket = event === 'connect' ? connect(to) : connectTls({ ...to, rejectUnauthorized: false });
     const end = (isReachable: boolean) => {
       timer.cancel();
       socket.destroy();
       resolve(isReachable);
     };
     const timer = clock.after(PROBE_TIMEOUT_MS, () => end(false));
-    socket.once('connect', () => end(true));
+    socket.once(event, () => end(true));
     socket.once('error', () => end(false));
   });
 }

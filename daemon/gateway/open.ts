@@ -39,8 +39,8 @@ export interface OpenGatewayOptions {
   readonly isGuest?: boolean;
   readonly cluster: string;
   readonly world: World;
-  /** The host's view, which reports revocations and the names of other hosts. */
-  readonly view?: Pick<View, 'onChange'>;
+  /** The host's view, which reports revocations, late nodes and the names of other hosts. */
+  readonly view?: View;
   /** The address to expose the API on. Default: the plan's, or else loopback. */
   readonly listen?: ClusterPlan['apiListen'];
   /** The names that this host adds to the certificates. */
@@ -81,6 +81,7 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
       world,
       renewer,
       listen,
+      view: options.view,
       apiOnly: plan?.apiOnly,
       signal: stopping.signal,
     };
@@ -104,6 +105,7 @@ interface GatewayTask {
   readonly world: World;
   readonly renewer: CertificateRenewer;
   readonly listen: ClusterPlan['apiListen'];
+  readonly view?: View;
   readonly apiOnly?: boolean;
   readonly signal: AbortSignal;
 }
@@ -131,7 +133,7 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: paths.kubeconfig });
     const withdraw = isLoopback(address)
       ? undefined
-      : publishGatewayEndpoint({ client, clock, trace, address, port });
+      : publishGatewayEndpoint({ client, clock, trace, address, port, view: task.view });
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     const publish = () =>

@@ -61,7 +61,17 @@ export interface PacketRules {
 export interface ApiRelay {
   /** Starts serving the pods of this CIDR, and resolves to the listening address. */
   open(podCIDR: string): Promise<Target>;
+  /** @internal Resets this node's connections that the Service has routed to a gateway. Resolves to their number. */
+  resetConnections?(withdrawn: WithdrawnGateway): Promise<number>;
   close(): void;
+}
+
+/** An exposed gateway to which the `kubernetes` Service no longer routes. */
+export interface WithdrawnGateway {
+  readonly service: Pick<Target, 'ip' | 'port'>;
+  readonly gateway: Pick<Target, 'ip' | 'port'>;
+  /** A process in the network namespace of each pod, by the pod's address. */
+  readonly pods: ReadonlyMap<string, number>;
 }
 
 /** Lets pods reach NATS servers that listen on this computer's loopback address. */

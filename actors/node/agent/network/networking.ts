@@ -18,6 +18,7 @@ import { ServiceSubjects } from './nats-proxy/subjects.ts';
 import { Peers } from './peers.ts';
 import { PolicyEnforcer } from './policy/enforcer.ts';
 import { type AddressClaims, LoadBalancerAnnouncer } from './proxy/announcer.ts';
+import { ApiConnections } from './proxy/api-connections.ts';
 import { ServiceDrainer } from './proxy/drain.ts';
 import { NodeZone } from './proxy/node-zone.ts';
 import { waitUntilAccepted } from './proxy/pending-connections.ts';
@@ -75,11 +76,13 @@ export class NodeNetworking {
       this.announcer?.setOnlyNode(isOnlyNode);
     };
     this.peers = routes && new Peers({ ...shared, routes, saved, onRefreshed });
+    const apiConnections = new ApiConnections(drivers.apiRelay, podWorkers, trace);
     this.proxy =
       packetRules &&
       new ServiceProxy({
         scope,
         rules: packetRules,
+        onApplied: (applied) => apiConnections.onRoutes(applied),
         onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });
     const { peers, proxy } = this;

@@ -7,13 +7,14 @@ import type { World } from '../../../../messaging/ports.ts';
 import { openStream } from '../../../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../../../messaging/stream/tunnel.ts';
 import { contains } from '../../../../schemas/ipv4-range.ts';
-import type { ApiRelay, Target } from '../../ports/proxy.ts';
+import type { ApiRelay, Target, WithdrawnGateway } from '../../ports/proxy.ts';
 import { gatewayAddress } from './gateway.ts';
+import { resetConnections } from './reset-connections.ts';
 
 /** The port that NetworkPolicies usually allow for the API. Any free port is used if it is taken. */
 const PORT = 6443;
 const MAX_CONNECTIONS = 1_024;
-/** A controller holds one connection per watch. */
+/** With HTTP/1.1, a controller holds one connection per watch. */
 const MAX_POD_CONNECTIONS = 256;
 /** A deleted pod does not close its connections. */
 const KEEP_ALIVE_MS = 30_000;
@@ -50,6 +51,10 @@ export class RealApiRelay implements ApiRelay {
     const target = { ip, port: (server.address() as AddressInfo).port, isLocal: true };
     this.listening = { podCIDR, server, target };
     return target;
+  }
+
+  resetConnections(withdrawn: WithdrawnGateway): Promise<number> {
+    return resetConnections(withdrawn);
   }
 
   close(): void {

@@ -5,7 +5,7 @@
 // reason `PortNotLed` means that a Service port is not routed.
 
 import { backgroundOf } from '../../../../../messaging/background-clock.ts';
-import type { PacketRules, Target } from '../../../ports/proxy.ts';
+import type { PacketRules, PortRoutes, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
 import { compileServiceRoutes } from './compile.ts';
@@ -25,6 +25,8 @@ export interface ServiceProxyOptions {
   readonly rules: PacketRules;
   /** Called with the reason why Services are not proxied correctly, or with undefined when they are again. */
   readonly onFailure: (failure: string | undefined) => void;
+  /** Called after each write of the rules. */
+  readonly onApplied?: (routes: PortRoutes) => void;
 }
 
 export class ServiceProxy {
@@ -170,8 +172,10 @@ export class ServiceProxy {
     if (!this.isWriteDue) return;
     this.isWriteDue = false;
     this.isApplied = false;
-    const unapplied = (await this.options.rules.reconcile(this.podCIDR!, this.table.routes())).join('; ');
+    const routes = this.table.routes();
+    const unapplied = (await this.options.rules.reconcile(this.podCIDR!, routes)).join('; ');
     this.isApplied = true;
+    this.options.onApplied?.(routes);
     if (unapplied !== '' && unapplied !== this.lastWarnings)
       this.recordWarning('ServiceRulesIncomplete', unapplied);
     this.lastWarnings = unapplied;
