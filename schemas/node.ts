@@ -50,6 +50,8 @@ export const nodeCondition = struct(
 
 /** The condition of a node that cannot announce load balancer addresses, so that other nodes take them over. */
 export const LOAD_BALANCERS_UNAVAILABLE = 'LoadBalancersUnavailable';
+/** A ready node has this condition only while its heartbeats are late. */
+export const HEARTBEAT_LATE = 'HeartbeatLate';
 
 const systemInfo = struct(
   'NodeSystemInfo',

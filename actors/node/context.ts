@@ -14,6 +14,8 @@ export interface NodeContext extends NodeNameGrant {
   readonly avoidCidrs: readonly string[];
   /** When the node's readiness last changed, in epoch milliseconds. */
   readonly changedAt: number;
+  /** Since when the ready node has been late, in epoch milliseconds. It is only shown, and moves no traffic. */
+  readonly lateSince?: number;
   /** The eviction rate limiter has allowed evicting the pods while the node is not ready. */
   readonly isEvicting?: boolean;
   /** When eviction last began, in epoch milliseconds. The rate limiter counts it even after the node has recovered. */

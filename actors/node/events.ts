@@ -50,6 +50,11 @@ export const NodeEvent = t.union([
   CidrClaimed,
 ]);
 
+/** The actor's own host has found the node late. No other process sends it. */
+export interface NodeLate {
+  readonly type: 'node.late';
+}
+
 export interface KernelEvent {
   readonly type:
     | 'object.created'
@@ -60,4 +65,4 @@ export interface KernelEvent {
 }
 
 /** The kernel adds `at`, in epoch milliseconds, to every event. */
-export type NodeEvent = (t.TypeOf<typeof NodeEvent> | KernelEvent) & { readonly at: number };
+export type NodeEvent = (t.TypeOf<typeof NodeEvent> | NodeLate | KernelEvent) & { readonly at: number };

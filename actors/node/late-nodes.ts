@@ -1,6 +1,6 @@
 // The early signal of a lost node, on which traffic moves (decision 92). A node is late after six missed heartbeats.
-// Each host decides that for itself and stores nothing, so the Node, its pods and eviction are not affected, and the
-// next heartbeat undoes it.
+// Each host decides that for itself, and the next heartbeat undoes it. The Node shows its own host's opinion in a
+// condition, on which nothing depends, so readiness, pods and eviction are not affected.
 //
 // Silence counts only while this host hears at least half of the nodes. Otherwise the host or NATS is the likelier
 // fault, so every timeout starts again.

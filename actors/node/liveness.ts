@@ -1,6 +1,7 @@
 // The read model of node heartbeats. A Node actor reconciles when its heartbeat stops or returns, and when the eviction
 // rate limiter reaches it. Heartbeats never touch the durable bucket. Events: `node.silent` reports a heartbeat
-// timeout, and `node.heard` that heartbeats have resumed. It also feeds the early signal in late-nodes.ts.
+// timeout, and `node.heard` that heartbeats have resumed. It also feeds the early signal in late-nodes.ts, which
+// `node.late` reports.
 
 import { BACKGROUND_SETTLE_MS, backgroundOf } from '../../messaging/background-clock.ts';
 import { decode } from '../../messaging/envelope.ts';
@@ -173,12 +174,20 @@ export class Liveness {
   }
 
   /** Silence is measured up to the last check, the last time at which this host is known to have been listening. */
-  private heartbeatEvent(key: string, { value, context }: State<NodeNameGrant>): string | undefined {
+  private heartbeatEvent(
+    key: string,
+    { value, context }: State<Pick<NodeContext, keyof NodeNameGrant | 'lateSince'>>,
+  ): string | undefined {
     const heartbeat = this.nodes.get(key);
     if (!heartbeat) return undefined;
     if (this.checkedAt - heartbeat.sinceAt >= this.timeoutOf(context))
       return value === 'ready' ? 'node.silent' : undefined;
-    return heartbeat.hasHeartbeat && value === 'silent' ? 'node.heard' : undefined;
+    const isShownLate = context.lateSince !== undefined;
+    if (value === 'ready' && this.lateNodes.isLate(idOfKey(key).name))
+      return isShownLate ? undefined : 'node.late';
+    // Another host may have found the node late before this one does.
+    const isBack = isShownLate && this.checkedAt - heartbeat.sinceAt < this.limits.checkMs + STALL_MS;
+    return heartbeat.hasHeartbeat && (value === 'silent' || isBack) ? 'node.heard' : undefined;
   }
 
   private timeoutOf(nodeContext: NodeNameGrant): number {

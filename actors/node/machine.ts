@@ -21,7 +21,7 @@ import {
   takeoverEvent,
 } from './holder.ts';
 import { withProvisioners } from './provisioners.ts';
-import { conditionsIn } from './status.ts';
+import { conditionsIn, LATE } from './status.ts';
 import { withTaints } from './taints.ts';
 import { withTopology } from './topology.ts';
 
@@ -54,6 +54,11 @@ const recordNameConflict = {
   params: ({ context, event }: ClaimArgs) =>
     nameConflictEvent(context.object.metadata.name, context, eventOf(event, 'node.claim')),
 };
+const recordLate = { type: 'note', params: { type: 'Warning', ...LATE } } as const;
+const recordResumed = {
+  type: 'note',
+  params: { type: 'Normal', reason: 'HeartbeatResumed', message: 'The heartbeats of the node have resumed.' },
+} as const;
 
 const GRANT_IF_UNHELD = { guard: 'isUnheld' as const, actions: 'grantName' as const };
 /** A new holder of the name gets time to become ready before another computer can replace it. */
@@ -113,8 +118,11 @@ export const nodeMachine = setup({
       return { object: { ...context.object, spec } };
     }),
     setChangedAt: assign({ changedAt: ({ event }) => event.at }),
+    setLate: assign({ lateSince: ({ event }) => event.at }),
+    clearLate: assign({ lateSince: undefined }),
   },
   guards: {
+    isLate: ({ context }) => context.lateSince !== undefined,
     isOlderReport: ({ context: { report: last }, event }) => {
       const { report } = eventOf(event, 'node.described');
       return !!report && report.agentStartedAt === last?.agentStartedAt && report.counter <= last.counter;
@@ -182,7 +190,9 @@ export const nodeMachine = setup({
           { actions: ['describe', retaint('ready')] },
         ],
         'node.claim': [GRANT_IF_UNHELD, { guard: 'isNewContest', actions: [recordNameConflict, 'contest'] }],
-        'node.silent': { target: 'silent', actions: ['setChangedAt', retaint('silent')] },
+        'node.late': { actions: ['setLate', recordLate] },
+        'node.heard': { guard: 'isLate', actions: ['clearLate', recordResumed] },
+        'node.silent': { target: 'silent', actions: ['clearLate', 'setChangedAt', retaint('silent')] },
         ...evictionTransitions('ready'),
         ...updateTransitions('ready'),
         'object.deleted': 'gone',

@@ -3,6 +3,7 @@
 // The Node actor is `silent` after its heartbeats have stopped, and `undescribed` before the agent has reported the
 // node's status.
 import { findCondition } from '../../schemas/conditions.ts';
+import { HEARTBEAT_LATE } from '../../schemas/node.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../machines/index.ts';
 import { mergedNodeStatus } from './client-status.ts';
@@ -17,6 +18,12 @@ export interface Condition {
 /** The conditions that an agent reports. They become Unknown when its heartbeats stop. */
 const REPORTED = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'];
 
+/** The reason and message of a late node's condition and Event. */
+export const LATE = {
+  reason: 'NodeLate',
+  message: 'The heartbeats of the node are late, so its traffic moves to other nodes where possible.',
+};
+
 export function nodeStatus(state: State<NodeContext>): Record<string, unknown> {
   const context = state.context;
   return { ...mergedNodeStatus(context), conditions: conditionsIn(context, String(state.value)) };
@@ -24,8 +31,11 @@ export function nodeStatus(state: State<NodeContext>): Record<string, unknown> {
 
 /** The node's conditions while its actor is in the state `value`. */
 export function conditionsIn(context: NodeContext, value: string): Condition[] {
-  const conditions = mergedNodeStatus(context).conditions ?? [];
-  if (value === 'ready') return conditions;
+  // A client that writes the status sends this condition back with its own.
+  const conditions = (mergedNodeStatus(context).conditions ?? []).filter(
+    ({ type }) => type !== HEARTBEAT_LATE,
+  );
+  if (value === 'ready') return [...lateConditions(context), ...conditions];
   const lastTransitionTime = timestamp(context.changedAt);
   if (value === 'silent') {
     const unknown = {
@@ -42,4 +52,9 @@ export function conditionsIn(context: NodeContext, value: string): Condition[] {
   const message = 'the node has no pod CIDR yet';
   const ready = { type: 'Ready', status: 'False', reason: 'NodeNotReady', message, lastTransitionTime };
   return [...conditions.filter(({ type }) => type !== 'Ready'), ready];
+}
+
+function lateConditions({ lateSince }: NodeContext): Condition[] {
+  if (lateSince === undefined) return [];
+  return [{ type: HEARTBEAT_LATE, status: 'True', ...LATE, lastTransitionTime: timestamp(lateSince) }];
 }

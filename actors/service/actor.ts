@@ -31,7 +31,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
       formerStates<ServiceContext>({ present: (context) => (isPending(context) ? 'pending' : 'active') }),
     ],
     effects: serviceEffects,
-    status: ({ context }) => serviceStatus(context.object, context.balanced),
+    status: ({ context }) => serviceStatus(context.object, context.balanced, context.moves?.last),
     admission: {
       validate({ subresource, object, oldObject }) {
         if (subresource !== 'status') return;

@@ -4,6 +4,7 @@
 import * as t from 'io-ts';
 import type { TrackedAllocation } from './leak-detector.ts';
 import { BalancerAssignment } from './load-balancer/assignment.ts';
+import type { MoveReason } from './load-balancer/moves.ts';
 
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);
 const HeldAllocation = t.type({ kind: kinds, value: t.string }, 'Held');
@@ -23,6 +24,7 @@ export const ServiceBalanced = t.type(
 export const ServiceMessage = t.union([ServiceReleased, ServiceBalanced]);
 
 export type ServiceEvent =
-  | t.TypeOf<typeof ServiceMessage>
+  | t.TypeOf<typeof ServiceReleased>
+  | (t.TypeOf<typeof ServiceBalanced> & { readonly reason?: MoveReason })
   | { readonly type: 'service.addressesFree'; readonly addresses: readonly string[]; readonly node?: string }
   | { readonly type: 'service.leaked'; readonly leaked: readonly TrackedAllocation[] };

@@ -17,6 +17,7 @@ import {
   type StoredAssignment,
   usesBuiltInBalancer,
 } from './load-balancer/assignment.ts';
+import { type AddressMoves, moveEvent, movesAfter } from './load-balancer/moves.ts';
 
 export interface ServiceContext {
   readonly object: Service;
@@ -28,6 +29,7 @@ export interface ServiceContext {
    * The load balancer assignment. Undefined until the first one, and for Services without the built-in load balancer.
    */
   readonly balanced?: StoredAssignment;
+  readonly moves?: AddressMoves;
 }
 
 /** True while a LoadBalancer Service has no external address, from the built-in load balancer or another. */
@@ -67,7 +69,13 @@ export const serviceMachine = setup({
     'service.balanced': {
       // The type or class may have changed while the address was allocated.
       guard: ({ context }) => usesBuiltInBalancer(context.object.spec),
-      actions: enqueueActions(({ context: { balanced: before }, event: { balanced, at }, enqueue }) => {
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const { balanced: before } = context;
+        const { balanced, at } = event;
+        const moves = movesAfter(context.moves, before, event);
+        if (moves !== context.moves) enqueue.assign({ moves });
+        if (moves?.last && moves.last !== context.moves?.last)
+          enqueue({ type: 'note', params: moveEvent(moves.last) });
         if (hasAssignmentChanged(before, balanced)) {
           enqueue({ type: 'note', params: loadBalancerEvent(balanced) });
           enqueue({ type: 'announce', params: { fact: 'balanced', ...balanced } });

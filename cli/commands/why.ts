@@ -1,13 +1,18 @@
 // `troupe why`: names the root cause of an object's problem. For a user's actor it also names what that waits for, and
-// for a pod it explains the placement, with each node's filter result and score.
+// for a pod it explains the placement, with each node's filter result and score. For a Service it lists the moves of
+// its load balancer IP.
 
 import { type ActorFinding, diagnoseActor } from '../../client/diagnosis.ts';
 import type { Client } from '../../client/index.ts';
 import { qualifiedKindName } from '../../client/target.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import { type Cause, diagnoseLive, formatCause } from '../../schemas/diagnosis/diagnose.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import { ADDRESS_MOVED, addressMovesOf, type ShownMove } from '../../schemas/service/address-moves.ts';
+import type { Service } from '../../schemas/service/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
@@ -62,12 +67,18 @@ export const command: CommandDefinition<WhyOptions> = {
     causes.push(...(actor?.causes.filter(({ reason }) => !known.includes(reason)) ?? []));
     const waits = actor?.waits ?? [];
     const report = kind.plural === 'pods' ? await placementOf(client, path) : undefined;
+    const moves = await movesOf(client, object);
     const text = [formatCauses(causes), report && formatPlacementReport(report)].filter(Boolean).join('\n');
     const isHealthy = !text && waits.every(({ reason }) => reason === 'Timer');
     session.io.stdout.write(
       output
-        ? documentText({ kind: 'Diagnosis', ...report, causes, ...(actor && { waits }) }, output)
-        : (isHealthy ? `${kind.kind} ${path} has no problem.\n` : text) + formatWaits(object, waits),
+        ? documentText(
+            { kind: 'Diagnosis', ...report, causes, ...(actor && { waits }), ...(moves && { moves }) },
+            output,
+          )
+        : (isHealthy ? `${kind.kind} ${path} has no problem.\n` : text) +
+            formatWaits(object, waits) +
+            formatMoves(moves),
     );
     return 0;
   },
@@ -87,6 +98,25 @@ function diagnoseObject(client: Client, object: KubeObject): Promise<Cause[]> {
 /** Undefined for a user who may not list nodes. */
 function placementOf(client: Client, path: string): Promise<PlacementReport | undefined> {
   return client.why(path).catch((error) => (hasCode(error, 'FORBIDDEN') ? undefined : Promise.reject(error)));
+}
+
+/** Undefined unless the object is a Service whose address has moved. */
+async function movesOf(client: Client, object: KubeObject): Promise<ShownMove[] | undefined> {
+  if (object.kind !== 'Service' || object.apiVersion !== 'v1') return undefined;
+  const service = object as Service;
+  if (!findCondition(service.status?.conditions, ADDRESS_MOVED)) return undefined;
+  const events = await client.list('events', { namespace: service.metadata.namespace }).then(
+    ({ items }) => items,
+    (error) => (hasCode(error, 'FORBIDDEN') ? [] : Promise.reject(error)),
+  );
+  return addressMovesOf(service, events as Event[]);
+}
+
+function formatMoves(moves: readonly ShownMove[] = []): string {
+  const lines = moves.map(
+    ({ at, count, message }) => `${at}: ${message}${count > 1 ? ` (${count} times)` : ''}`,
+  );
+  return lines.map((line) => `${oneLine(line)}\n`).join('');
 }
 
 /** One line for each object of the chain, indented below the one that it explains. */

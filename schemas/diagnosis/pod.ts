@@ -1,4 +1,5 @@
 // Why a pod is not ready: its scheduling, its node, its volumes, or one of its containers. Pure.
+import { HEARTBEAT_LATE } from '../node.ts';
 import type { Container } from '../pod/container.ts';
 import type { Pod } from '../pod/kind.ts';
 import { claimNameOf } from '../pod/volume-claims.ts';
@@ -38,6 +39,8 @@ export const podRule: Rule<Pod> = (pod, objects) => {
     const disruption = conditionOf(pod, 'DisruptionTarget');
     return disruption && failure(disruption.reason ?? 'Evicted', disruption.message);
   }
+  if (node && phase !== 'Failed' && conditionOf(node, HEARTBEAT_LATE))
+    return { ...failure('NodeLate', `its node ${nodeName} is late`), suspects: [node] };
   if (conditionOf(pod, 'Ready')) return undefined;
   if (!nodeName) return schedulingProblem(pod, objects);
   return containerProblem(pod, objects) ?? setupProblem(pod, objects) ?? readinessProblem(pod);

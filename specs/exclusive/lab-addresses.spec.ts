@@ -1,13 +1,17 @@
 // A load balancer IP on three real machines, each with a nats-server, a host, an agent and a pod. It leaves a lost
 // machine before the Node is unready, and stays through an outage. The kernels' own reports show that no two have it.
+// Pods' connections to the API of the lost machine are reset.
+
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addressIn, namespaceOf } from '../../lab/machines/plan.ts';
+import { gatewayAddressesIn } from '../../daemon/gateway/endpoints.ts';
+import { addressIn, labPaths, namespaceOf } from '../../lab/machines/plan.ts';
 import { LATE_MS } from '../../schemas/protocols/node-heartbeat.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
-import { busybox, until } from '../support/real-cluster.ts';
+import { busybox, containerPids, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(120_000);
 
@@ -58,6 +62,56 @@ async function untilSettled(): Promise<string> {
   return until('one machine has the address', () => [...holders][0]);
 }
 
+/** Opens idle connections, and prints a line when all are open and for each one that closes. */
+const API_CLIENT = `let open = 0;
+for (let count = 0; count < 40; count += 1)
+  require('tls').connect(443, process.argv[1], { rejectUnauthorized: false })
+    .once('data', () => ++open === 40 && console.log('open'))
+    .on('error', ({ code }) => console.log(code))
+    .write('GET /livez HTTP/1.1\\r\\nHost: api\\r\\n\\r\\n');`;
+
+/** Connects a pod of another machine to the `kubernetes` Service. `expected` connections go to `lost`. */
+async function connectToApi(lost: string) {
+  const { client } = lab;
+  const node = nodes.find((one) => one !== lost)!;
+  const gateways = async () => gatewayAddressesIn((await client.get('endpoints', 'kubernetes')) as never);
+  await until('three gateways', async () => (await gateways()).length === 3 || undefined);
+  const [pod, service, { status }]: any[] = await Promise.all([
+    client.get('pods', `on-${node}`),
+    client.get('services', 'kubernetes'),
+    client.get('nodes', lost),
+  ]);
+  const [pid] = await containerPids(labPaths(lab.plan.directory).machine(node), pod.metadata.uid);
+  const selector = [
+    '--orig-src',
+    pod.status.podIP,
+    '--reply-src',
+    status.addresses[0].address,
+    '--state',
+    'ESTABLISHED',
+  ];
+  // The node may not have the route to the third gateway yet.
+  return until(`a connection reaches ${lost}`, async () => {
+    const child = spawn('nsenter', [
+      '-t',
+      String(pid),
+      '-n',
+      process.execPath,
+      '-e',
+      API_CLIENT,
+      service.spec.clusterIP,
+    ]);
+    monitors.push(child);
+    const lines = createInterface(child.stdout);
+    await once(lines, 'line');
+    const errors: string[] = [];
+    lines.on('line', (line) => errors.push(line));
+    const { stdout } = await lab.on(node, 'conntrack', '-L', '-p', 'tcp', ...selector);
+    const expected = stdout.split('\n').length - 1;
+    return expected > 0 ? { child, errors, expected } : void child.kill();
+  });
+}
+
 beforeAll(async () => {
   lab = await startLab('--nodes', '3', '--hosts', '3', '--nats', '3', '--shared', '--image', 'busybox');
   peers = new LabPeers(lab);
@@ -90,14 +144,23 @@ test.each(['cut', 'pause'])(
   async (fault) => {
     const lost = await untilSettled();
     const since = history.length;
+    const api = await connectToApi(lost);
     await lab.lab(fault, lost);
     const taker = await until('another machine has the address', () =>
       [...holders].find((one) => one !== lost),
     );
     await untilReady(2);
     await untilServed(lost);
+    await until('the connections are reset', () => api.errors.length >= api.expected || undefined);
+    const why = await lab.troupe('why', `node/${lost}`);
     const { status }: any = await lab.client.get('nodes', lost);
     expect(status.conditions).toContainEqual(expect.objectContaining({ type: 'Ready', status: 'True' }));
+    expect(why.stdout).toContain(`Node ${lost}: HeartbeatLate: `);
+    expect((await lab.troupe('why', 'service/web')).stdout).toContain(
+      `Z: ${address} moved to node ${taker} from node ${lost}, because its heartbeats were late`,
+    );
+    expect(api.errors).toEqual(Array(api.expected).fill('ECONNABORTED'));
+    api.child.kill();
     await lab.lab('heal');
     await untilSettled();
     expect(history.slice(since)).toEqual([[], [taker]]);

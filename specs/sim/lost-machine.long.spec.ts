@@ -1,6 +1,7 @@
 // Traffic leaves a lost machine within 10 s, and two machines never have one load balancer IP. `SEEDS=100` runs more
 // seeds, and `SEED=7` replays one.
-import { AddressSimulation, type Machine } from './support/address-simulation.ts';
+import { diagnose, indexObjects } from '../../schemas/diagnosis/diagnose.ts';
+import { ADDRESS, AddressSimulation, type Machine } from './support/address-simulation.ts';
 
 const { SEED, SEEDS = 2 } = process.env;
 const seeds = SEED ? [Number(SEED)] : Array.from({ length: Number(SEEDS) }, (_, index) => index + 1);
@@ -67,7 +68,18 @@ describe.each(seeds)('seed %i', (seed) => {
     const isDone = () => hasMoved(simulation, lost) && simulation.readyNodes.length === 2;
     expect(await simulation.timeUntil(isDone)).toBeLessThanOrEqual(TARGET_MS);
     await timeline.advance(15_000);
-    expect(await objects()).toEqual(before);
+    const [node, pod]: any[] = await objects();
+    const [late, ...conditions] = node.status!.conditions!;
+    expect(late).toMatchObject({ type: 'HeartbeatLate', status: 'True', reason: 'NodeLate' });
+    expect([node.spec, { ...node.status, conditions }, pod]).toEqual([
+      before[0].spec,
+      before[0].status,
+      before[1],
+    ]);
+    expect(diagnose(pod, indexObjects([node])).map(({ reason }) => reason)).toEqual([
+      'NodeLate',
+      'HeartbeatLate',
+    ]);
     const taker = simulation.holder!.name;
     for (const end of ends) end();
     // The next heartbeat is due within a second.
@@ -75,6 +87,16 @@ describe.each(seeds)('seed %i', (seed) => {
     await timeline.advance(15_000);
     expect(simulation.moves).toEqual([`+${lost.name}`, `-${lost.name}`, `+${taker}`]);
     expect(simulation.endpoints).toEqual([ALL, others, ALL]);
+    const typesOf = ({ status }: typeof node) => status!.conditions!.map(({ type }: any) => type);
+    expect(typesOf((await objects())[0])).toEqual(typesOf(before[0]));
+    const message = `${ADDRESS} moved to node ${taker} from node ${lost.name}, because its heartbeats were late`;
+    const { status }: any = await timeline.until(client.get('services', 'web'));
+    expect(status!.conditions![1]).toMatchObject({ type: 'AddressMoved', reason: 'NodeLate', message });
+    const { items }: { items: any[] } = await timeline.until(client.list('events'));
+    const events = items.filter(({ reason }) => /^(NodeLate|HeartbeatResumed|AddressMoved)$/.test(reason!));
+    expect(
+      events.map(({ reason, involvedObject, count }) => `${reason} ${involvedObject!.name} ${count}`).sort(),
+    ).toEqual(['AddressMoved web 1', `HeartbeatResumed ${lost.name} 1`, `NodeLate ${lost.name} 1`]);
   });
 
   test.each(Object.keys(OUTAGES))('an outage of %s takes no address or endpoint away', async (outage) => {

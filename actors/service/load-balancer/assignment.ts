@@ -2,9 +2,11 @@
 // load balancer with `loadBalancerClass`; that load balancer then writes the status itself. Pure.
 import * as t from 'io-ts';
 import type { Findings } from '../../../schemas/findings.ts';
+import { ADDRESS_MOVED } from '../../../schemas/service/address-moves.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../../schemas/service/spec.ts';
 import { timestamp } from '../../../schemas/time.ts';
+import { type AddressMove, moveCondition } from './moves.ts';
 
 /** The class of the built-in load balancer, which also serves Services without a class. */
 export const BALANCER_CLASS = 'troupe.dev/pool';
@@ -61,18 +63,20 @@ export function loadBalancerEvent({ address, problem }: BalancerAssignment) {
 export function serviceStatus(
   object: Service,
   assignment: StoredAssignment | undefined,
+  lastMove?: AddressMove,
 ): Record<string, unknown> {
   const { spec, status = {} } = object;
   const { conditions = [], loadBalancer, ...rest } = status;
   if (spec?.type === 'LoadBalancer' && !usesBuiltInBalancer(spec)) return { loadBalancer: {}, ...status };
-  const others = conditions.filter(({ type }) => type !== ASSIGNED);
+  const others = conditions.filter(({ type }) => type !== ASSIGNED && type !== ADDRESS_MOVED);
   const { address, node } = assignment ?? {};
   const assigned = {
     ...(address !== undefined && { ingress: [{ ip: address, ipMode: 'VIP' }] }),
     ...(node !== undefined && { announcedBy: node }),
   };
   const own = assignment ? [conditionFor(assignment)] : [];
-  const all = [...others, ...own];
+  const moved = lastMove && lastMove.address === address ? [moveCondition(lastMove)] : [];
+  const all = [...others, ...own, ...moved];
   return { ...rest, ...(all.length > 0 && { conditions: all }), loadBalancer: assigned };
 }
 

@@ -16,6 +16,7 @@ import type { ServiceEvent } from '../events.ts';
 import type { ServiceContext } from '../machine.ts';
 import { type BalancerAssignment, usesBuiltInBalancer } from './assignment.ts';
 import { POOL_KEY, readPoolConfig } from './config.ts';
+import type { MoveReason } from './moves.ts';
 import { mayAnnounce } from './nodes.ts';
 import { planAddress, planAnnouncer } from './plan.ts';
 
@@ -81,7 +82,15 @@ export function observeBalancer(
     node: announcerOf([plan.retain], current.node),
   };
   const desired: BalancerAssignment = { ...retained, problem: plan.problem };
-  return sameJson(current, desired) ? undefined : { type: 'service.balanced', balanced: desired };
+  if (sameJson(current, desired)) return undefined;
+  const left = current.node === desired.node ? undefined : current.node;
+  return { type: 'service.balanced', balanced: desired, ...(left && { reason: moveReason(view, left) }) };
+}
+
+function moveReason(view: View, name: string): MoveReason {
+  const node = view.get(keyOf({ plural: nodeKind.plural, namespace: '', name }));
+  if (!node || !mayAnnounce(node)) return 'NodeUnavailable';
+  return lateNodesOf(view).isLate(name) ? 'NodeLate' : 'NoLocalEndpoint';
 }
 
 /** Returns the nodes that can announce the IP. With `externalTrafficPolicy: Local`, they must have a ready endpoint. */

@@ -2,6 +2,7 @@
 import { allocationKey, tryAllocate } from '../../../actors/service/allocation-records.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { addressMovesOf } from '../../../schemas/service/address-moves.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 
@@ -178,6 +179,16 @@ describe('with a pool', () => {
     expect(await reportCondition(n1, 'True')).toBe('n2');
     expect(await reportCondition(n2, 'True')).toBeUndefined();
     expect(await reportCondition(n1, 'False')).toBe('n1');
+    expect(await reportCondition(n1, 'True')).toBeUndefined();
+    expect(await reportCondition(n1, 'False')).toBe('n1');
+    const web = await get('web');
+    const { items } = await until(client.list('events'));
+    const moves = (events: any[]) => addressMovesOf(web, events).map(({ message }) => message.split(',')[0]);
+    const expected = ['n2 from node n1', 'n1 from node n2'].map(
+      (end) => `${addressOf(web)} moved to node ${end}`,
+    );
+    expect([moves(items), moves([])]).toEqual([expected, expected.slice(1)]);
+    expect(conditionOf(web)[1]).toEqual(['AddressMoved', 'True', 'NodeUnavailable']);
   });
 
   test('stops announcing from a lost node, and keeps the address', async () => {
