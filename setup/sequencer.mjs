@@ -22,6 +22,7 @@ const FIRST = [
   'members',
   'member-damage',
   'member-streams',
+  'volume-snapshots',
   'hosts',
   'sim-command',
   'lab-network',

@@ -128,7 +128,7 @@ export const Measure = t.intersection(
   [
     t.type({ name: t.string }),
     t.partial({
-      isLocalPath: meta(t.boolean, 'It is a local-path volume of this node.'),
+      localPath: meta(t.string, 'The directory of a local-path volume of this node.'),
     }),
   ],
   'Measure',

@@ -244,7 +244,10 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     expect(await provision(LOCAL_PATH, restore)).toEqual(copy);
     expect(await side.read(`${copy.source.local!.path}/file`)).toBe('saved');
     await expect(provision(LOCAL_PATH, { ...restore, name: 'pvc-3' })).rejects.toThrow('has no snapshot');
-    expect(['pvc-2', 'pvc-3'].map((one) => storage.isMissing!(one))).toEqual([false, true]);
+    expect(['pvc-2', 'pvc-3'].map((one) => storage.isMissing!(join(file, '../..', one)))).toEqual([
+      false,
+      true,
+    ]);
   }, 120_000);
 
   test('rejects snapshot calls for an unregistered CSI driver', async () => {

@@ -206,7 +206,8 @@ test('a deletion removes the lock of a killed restic, no command line has the pa
   await expect(
     provision(second, 'damaged', { from: { snapshotHandle: handle }, secrets: PASSWORD }),
   ).rejects.toThrow('restic restore failed');
-  expect(second.storage.isMissing!('damaged')).toBe(true);
+  const left = readdirSync(dirname(await provision(second, 'other')));
+  expect(left.filter((name) => name.includes('damaged'))).toEqual([]);
   expect(textOf('commands')).not.toContain(PASSWORD.RESTIC_PASSWORD);
 });
 
@@ -252,6 +253,18 @@ describe('the copy of a directory', () => {
       expect(treeOf(target)).toEqual(treeOf(source));
     },
   );
+
+  test('fails if a process writes during the last round', async () => {
+    const { source, copy } = openCopy();
+    const bin = mkdtempSync(join(root, 'bin-'));
+    writeFileSync(join(bin, 'cp'), `#!/bin/sh\n/bin/cp "$@"\necho >> ${source}/file\n`, { mode: 0o755 });
+    await copy.approach(signal);
+    const path = process.env.PATH;
+    process.env.PATH = `${bin}:${path}`;
+    await expect(copy.finish(signal).finally(() => (process.env.PATH = path))).rejects.toThrow(
+      'a process that was not paused',
+    );
+  });
 
   test('has a write through mmap to a page that was dirty, and copies no other file in the pause', async () => {
     const { source, target, copy } = openCopy();

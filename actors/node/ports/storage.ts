@@ -109,8 +109,8 @@ export interface Storage {
   /** Creates a snapshot or returns its status. Without `pausePods`, no pod is paused. */
   snapshot(request: TakeSnapshot, pausePods?: PausePods): Promise<SnapshotAnswer>;
   unsnapshot(request: RemoveSnapshot): Promise<void>;
-  /** True if the computer has no data of the local-path volume with this name. Default: false. */
-  isMissing?(name: string): boolean;
+  /** True if the computer lacks this directory of a local-path volume. Default: false. */
+  isMissing?(path: string): boolean;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: NodeVolume): string | undefined;
   /** True if the volume must be attached through a VolumeAttachment. Default: false. */

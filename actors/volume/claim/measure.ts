@@ -24,7 +24,7 @@ export const measureClaim: KindVerb = async (id, _body, { view, router }): Promi
   const node = attachment?.node ?? home;
   if (node === undefined) return {};
   const sender = { from: 'api', withinMs: MEASURE_TIMEOUT_MS, epoch: nodeEpoch(view, node) };
-  const body = { name, ...(node === home && { isLocalPath: true }) };
+  const body = { name, ...(node === home && { localPath: table.volume(name)?.object.spec?.local?.path }) };
   const answer = router.askNode(node, 'measure', body, sender) as Promise<MeasureAnswer>;
   // A volume that is not attached has no usage, whether or not its node answers.
   return attachment ? answer : answer.catch(() => ({}));

@@ -2,7 +2,9 @@
 import '../../../cli/commands/get.ts';
 import '../../../cli/commands/volume.ts';
 import '../../../cli/commands/why.ts';
+import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
 import { checkRepositorySecret } from '../../../actors/node/ports/snapshot-rules.ts';
+import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
 import { backendOf, formatHandle, parseHandle, resticParameters } from '../../../schemas/volume/restic.ts';
@@ -117,6 +119,22 @@ test('[long] a schedule keeps its number of good snapshots through failures and 
   expect(await itemsOf(world, 'volumesnapshotcontents')).toHaveLength(3);
 });
 
+test('[long] a snapshot that fails after its pause does not pause the pods again for ten minutes', async () => {
+  const world = await new SnapshotWorld().open();
+  const attempts = jest
+    .spyOn(MemoryStorage.prototype, 'snapshot')
+    .mockImplementationOnce(async (_request, pausePods) => {
+      await pausePods!(1_000, async () => {});
+      throw new VolumeProblem('the upload failed');
+    });
+  await world.save('first');
+  await world.advanceSeconds(590);
+  expect((await world.read('volumesnapshots', 'first')).status.error.message).toBe('the upload failed');
+  expect(attempts).toHaveBeenCalledTimes(1);
+  await world.advanceSeconds(320);
+  expect((await world.read('volumesnapshots', 'first')).status.readyToUse).toBe(true);
+});
+
 describe('[long] troupe volume restore', () => {
   let world: SnapshotWorld;
   let oldVolume: string;
@@ -187,6 +205,11 @@ describe('[long] troupe volume restore', () => {
       /on node n1, which no longer exists.*troupe volume restore/,
     );
     expect(await restore()).toBe('Running on n2: tuesday');
+  });
+
+  test('restores a claim whose node is ready but lacks the directory', async () => {
+    world.nodes.get('n1')!.machine.volumes.tree.remove((await world.volume(oldVolume)).spec!.local!.path);
+    expect(await restore()).toMatch(/^Running on n.: tuesday$/);
   });
 
   test('continues after an interruption', async () => {

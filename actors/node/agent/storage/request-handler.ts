@@ -67,8 +67,8 @@ export class StorageRequestHandler {
         });
       }
       case 'measure': {
-        const { name, isLocalPath } = readMeasure(body);
-        return isLocalPath && driver.isMissing?.(name)
+        const { name, localPath } = readMeasure(body);
+        return localPath && driver.isMissing?.(localPath)
           ? Promise.resolve({ isMissing: true })
           : storage.measure(name);
       }

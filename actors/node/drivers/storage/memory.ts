@@ -92,8 +92,8 @@ export class MemoryStorage implements Storage {
     this.snapshots.remove(handle);
   }
 
-  isMissing(name: string): boolean {
-    return !this.recreatesVolumes && !this.tree.lstat(pathOf({ name, provisioner: LOCAL_PATH }));
+  isMissing(path: string): boolean {
+    return !this.recreatesVolumes && !this.tree.lstat(path);
   }
 
   nameFor(): string | undefined {

@@ -213,8 +213,8 @@ class RealStorage implements Storage {
     await removeSnapshot(this.drivers.byName(request.driver), request);
   }
 
-  isMissing(name: string): boolean {
-    return !existsSync(entryOf(this.directory, { name, provisioner: LOCAL_PATH }));
+  isMissing(path: string): boolean {
+    return !existsSync(path);
   }
 
   nameFor({ source, driverSettings }: NodeVolume): string | undefined {
