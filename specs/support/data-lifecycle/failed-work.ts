@@ -1,7 +1,7 @@
 // The data that failed work leaves in a store.
 import { createHash, hash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
-import type { Data } from './data.ts';
+import type { Data, Round } from './data.ts';
 import { eventually } from './site.ts';
 
 export const noFailedWork = () => ({
@@ -10,11 +10,24 @@ export const noFailedWork = () => ({
   failed: {} as Record<string, boolean>,
   /** The Courier whose large call is a dead letter. */
   loaded: '',
+  /** The rounds in which the Purse has paid. Each number is also the due time of a timer that fails. */
+  paid: [] as number[],
 });
 
 /** It fits in a call, and even compressed in no dead letter. */
 const loadOf = (name: string) =>
   createHash('shake256', { outputLength: 780_000 }).update(name).digest('base64');
+
+async function compareLettersOfPurse({ troupe, model }: Round) {
+  const { paid } = model.records;
+  const specsOf = async (type: string) =>
+    (await troupe.list('deadletters', { fieldSelector: `spec.type=${type}` })).items.map(
+      ({ spec }: any) => spec,
+    );
+  const refusals = (await specsOf('credit')).map(({ final, event }) => `${final} ${JSON.parse(event).input}`);
+  expect(refusals.sort()).toEqual(paid.map((number) => `Refused ${number}`).sort());
+  expect((await specsOf('settle')).map(({ dueAt }) => dueAt)).toEqual(paid.slice(-1));
+}
 
 export const FAILED_WORK: Record<string, Data> = {
   'dead letters': {
@@ -61,6 +74,28 @@ export const FAILED_WORK: Record<string, Data> = {
       if (!loaded) return;
       const { input } = JSON.parse(String(inflateRawSync(Buffer.from(parts.join(''), 'base64'))));
       expect(hash('sha256', input)).toBe(hash('sha256', loadOf(loaded)));
+    },
+  },
+
+  'refusals and due times': {
+    // A delayed send with `onRefused` is pending during the operation.
+    async write(round) {
+      const { service, model, number, isIndexed } = round;
+      const { paid } = model.records;
+      if (!isIndexed) return;
+      if (paid.length > 0) {
+        await service.call('Purse', 'main', 'fix', paid.at(-1));
+        await service.call('Purse', 'main', 'retry');
+      }
+      await service.call('Purse', 'main', 'pay', number);
+      paid.push(number);
+      await eventually(() => compareLettersOfPurse(round));
+    },
+    async compare(round) {
+      const { paid } = round.model.records;
+      const state = { refunded: paid, settled: paid.slice(0, -1) };
+      await eventually(async () => expect(await round.service.call('Purse', 'main', 'read')).toEqual(state));
+      await eventually(() => compareLettersOfPurse(round));
     },
   },
 

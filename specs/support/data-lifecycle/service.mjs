@@ -171,6 +171,22 @@ const Courier = defineHandlers({
   queries: { fix: ({ id }) => void fixed.add(id), key: ({ state }) => state.key },
 });
 
+const Purse = defineHandlers({
+  kind: 'Purse',
+  state: { refunded: [], settled: [] },
+  mutations: {
+    pay({ send, timers }, number) {
+      send(Purse, 'full', { delay: '8s', onRefused: 'refund' }).credit(number);
+      send(Purse, 'full').credit(number);
+      timers.set('settle', new Date(number)).settle(number);
+    },
+    credit: ({ refuse }) => refuse('the purse is full'),
+    refund: ({ state }, { input }) => void state.refunded.push(input),
+    settle: ({ state, dueAt }, number) => (fixed.has(number) ? state.settled.push(dueAt) : fail()),
+  },
+  queries: { fix: (_, number) => void fixed.add(number), read: ({ state }) => state },
+});
+
 // It has enough calls for a pack, and then waits for its gate.
 const Survey = defineHandlers({
   kind: 'Survey',
@@ -213,6 +229,7 @@ const kinds = {
   Import,
   Meter,
   Payer,
+  Purse,
   Reminder,
   Till,
   Vault,

@@ -61,20 +61,30 @@ export const Peer: any = defineKind({
   kind: 'Peer',
   machine: createMachine({ context: { count: 0 }, on: { add, tell: tell(() => Note) } } as any),
 });
+const Bank = defineHandlers({
+  kind: 'Bank',
+  state: {},
+  mutations: { credit: ({ refuse }) => refuse('closed') },
+});
 const Tally = defineHandlers({
   kind: 'Tally',
-  state: { count: 0, text: '', marks: 0 },
+  state: { count: 0, text: '', marks: 0, refunds: 0 },
   mutations: {
     mark: ({ state }) => (state.marks += 1),
     markLater: ({ timers }) => timers.set('mark', 100).mark(),
+    pay({ send }: any, ids: string[]) {
+      for (const id of ids) send(Bank, id, { onRefused: 'refund' }).credit();
+    },
+    refund: ({ state }) => (state.refunds += 1),
   },
   handlers: {
+    fail: () => Promise.reject(new Error('a bug')),
     add: async ({ state }) => (state.count += 1),
     poll: async ({ call }: any, ids: string[]) =>
       (await Promise.all(ids.map((id) => call(Peer, id).add()))).length,
     write: async ({ state }, text: string) => void Object.assign(state, { text }),
   },
-  queries: { count: ({ state }) => state.count },
+  queries: { count: ({ state }) => state.count, refunds: ({ state }) => state.refunds },
 });
 
 export const Room = defineHandlers({
@@ -121,7 +131,7 @@ export async function startApplication(sizes: Sizes) {
   const story = Story.of(client, 'main');
   /** What the followers of its progress and of its log have received. */
   const heard: string[] = [];
-  const start = (release = Note) => service.start([release, Peer, Tally, Story, Room, ...others]);
+  const start = (release = Note) => service.start([release, Peer, Bank, Tally, Story, Room, ...others]);
   await run(start().then(() => start()));
   const note = (id: string): any => client.actor(Note, id);
   const [main, tally] = [note('main'), Tally.of(client, 'main')];

@@ -108,6 +108,17 @@ export const OPERATIONS: Record<string, Operation> = {
     run: async (app) => expect(await app.tally.poll(peersOf(app).fill('p0'))).toBe(app.sizes.senders),
   },
   'call a mutation': { grows: RECORD, run: async (app) => expect(await app.tally.mark()).toBe(1) },
+  'call a handler that fails': {
+    grows: RECORD,
+    run: ({ tally }) => expect(tally.fail()).rejects.toThrow('a bug'),
+  },
+  'get the refusals of many sends': {
+    grows: { ...RECORD, senders: ALL },
+    async run(app) {
+      await app.tally.pay(peersOf(app));
+      await until(app, async () => (await app.tally.refunds()) === app.sizes.senders);
+    },
+  },
   'fire a named timer': {
     grows: RECORD,
     async run({ tally, clock }) {
