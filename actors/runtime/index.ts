@@ -137,6 +137,7 @@ export {
   type FailedRun,
   isErasure,
   isPending,
+  KEPT_KEY,
   type KeptValue,
   type LoadedRecord,
   type NewMessage,

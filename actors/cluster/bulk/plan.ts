@@ -18,16 +18,6 @@ export function checkReleases(host: BulkHost, { kind }: Plan): void {
   (host as BulkHost & Pick<Runtime, 'peers'>).peers.require(6, 'a bulk operation', kind.plural);
 }
 
-/** The verbs that lose or overwrite data if they reach an actor that no longer matches. */
-const CHANGES_DATA: ReadonlySet<string> = new Set(['send', 'edit', 'delete', 'forcedelete', 'erase']);
-
-// COMPAT(0.6.0): it ignores the condition of a request.
-/** Errors: `UNSUPPORTED`, `UNAVAILABLE`. */
-export function checkConditionsApply(host: BulkHost, { kind, spec }: Plan): void {
-  if (spec.all || spec.dryRun || !CHANGES_DATA.has(spec.verb)) return;
-  (host as BulkHost & Pick<Runtime, 'peers'>).peers.require(7, `${spec.verb} with a selector`, kind.plural);
-}
-
 export interface Plan {
   readonly object: BulkOperation;
   readonly spec: BulkOperationSpec;

@@ -59,10 +59,11 @@ export const redeliver: KindVerb = async (id, body, host, { options, ...sender }
     return SUCCESS;
   }
   const given = conditionOf({ options });
-  const uid = await requiredUid(host, id, letter);
+  const isRetry = options?.isRetry === true;
+  const uid = await requiredUid(host, id, letter, isRetry);
   await sendAgain(host, id, letter, entry!.revision, sender.user, uid ? { ...given, uid } : given).catch(
     async (error: unknown) => {
-      if (isUnmet(error)) await requiredUid(host, id, letter);
+      if (isUnmet(error)) await requiredUid(host, id, letter, isRetry);
       throw error;
     },
   );
@@ -78,16 +79,20 @@ export const redeliver: KindVerb = async (id, body, host, { options, ...sender }
 };
 
 /** Undefined if any actor with the receiver's ID may get it. Errors: `GONE`, after it is deleted; `BAD_REQUEST`. */
-async function requiredUid(host: VerbHost, id: ActorId, letter: DeadLetter): Promise<string | undefined> {
+async function requiredUid(
+  host: VerbHost,
+  id: ActorId,
+  letter: DeadLetter,
+  isRetry: boolean,
+): Promise<string | undefined> {
   const receiver = await receiverOf(host.bucket, letter);
   if (receiver.type === 'any') return undefined;
   if (receiver.type === 'only') return receiver.uid;
-  if (receiver.type === 'unknown')
-    throw cannotRedeliver(
-      id,
-      'its actor was deleted, and Troupe 0.6.0 did not store whether it is from a timer of that actor; ' +
-        'if it is not, send its event yourself, and in both cases delete it',
-    );
+  if (receiver.type === 'unknown') {
+    // Only the operator can tell whether it is from a timer of the deleted actor.
+    if (isRetry) throw cannotRedeliver(id, 'its actor was deleted');
+    return undefined;
+  }
   const body = { preconditions: { uid: letter.metadata.uid } };
   // expiry.ts deletes it if this fails.
   await host.router.ask(id, { type: DELETE, body }, { from: 'host' }).catch(() => {});

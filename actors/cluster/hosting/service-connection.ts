@@ -6,7 +6,7 @@ import type { World } from '../../../messaging/ports.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { builtInKinds } from '../../../schemas/kind-table.ts';
-import { OLDEST_PEER, olderProcessText } from '../../../schemas/version.ts';
+import { OLDEST_PEER, olderProcessText, RELEASE } from '../../../schemas/version.ts';
 import { digestIfIdle } from '../../machines/index.ts';
 import {
   type ActorDefinition,
@@ -148,7 +148,9 @@ function releaseOfHosts(link: ClusterLink, needs: Needs, first: Opened): () => O
     const nowMs = clock.monotonic();
     if (nowMs - askedAt >= RELEASE_CHECK_MS) ask().catch(() => {});
     const release = releaseOf(opened);
-    if (release === 0 || nowMs - answeredAt >= 2 * RELEASE_CHECK_MS) return undefined;
+    // A commit cannot wait for a new answer, so one that shows a finished upgrade holds until the next.
+    const hasExpired = release < RELEASE && nowMs - answeredAt >= 2 * RELEASE_CHECK_MS;
+    if (release === 0 || hasExpired) return undefined;
     return { release, process: opened.process ?? ANY_HOST };
   };
 }

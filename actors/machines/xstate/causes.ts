@@ -7,15 +7,16 @@ import { sha256 } from '../../../messaging/system/digest.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import type {
-  ActorMessage,
-  ActorRecord,
-  CallNotes,
-  Cause,
-  FailedRun,
-  Ref,
-  StoredCauses,
-  StoredMachine,
+import {
+  type ActorMessage,
+  type ActorRecord,
+  type CallNotes,
+  type Cause,
+  type FailedRun,
+  KEPT_KEY,
+  type Ref,
+  type StoredCauses,
+  type StoredMachine,
 } from '../../runtime/index.ts';
 import { areCallLogs } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
@@ -31,8 +32,6 @@ export const REF_BASE = 2 ** 44;
 /** A round remembers this many request IDs and timers. */
 const ROUND_SIZE = 32;
 const SEEN_LENGTH = 5;
-/** A cause that starts with this is followed by the whole idempotency key. No digest has this character. */
-const KEPT_KEY = '=';
 
 export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRecord): Cause {
   const { type, identity } = origin;

@@ -128,7 +128,14 @@ async function update(
   const stored = { record: before, revision: entry.revision };
   const outcome = (current: LoadedRecord, result: 'configured' | 'unchanged') => ({
     value: shown(request, current),
-    headers: resultHeaders({ result, warnings: [...warnings, ...patchWarnings(before, edit, result)] }),
+    headers: resultHeaders({
+      result,
+      warnings: [
+        ...warnings,
+        ...patchWarnings(before, edit, result),
+        ...(operation === 'edit' && result === 'configured' ? undoWarnings(host, id, current.record) : []),
+      ],
+    }),
   });
   if (writer.isDuplicate()) {
     const { applied, outcomes } = before.actor;
@@ -145,7 +152,6 @@ async function update(
       : operation === 'pause'
         ? paused(before, timestamp(host.world.clock.now()), user)
         : resumed(before);
-  if (operation === 'edit' && after !== before) checkEditLasts(host, id, after);
   const result = after === before ? 'unchanged' : 'configured';
   if (isDryRun(message.options) || (after === before && !mayHaveDuplicates(message.origin.identity)))
     return outcome({ ...stored, record: after }, result);
@@ -162,9 +168,11 @@ async function update(
 }
 
 // COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
-function checkEditLasts({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): void {
+function undoWarnings({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): string[] {
   const running = hasHandlers(after) && runningCallOf(after);
-  if (running) peers.require(7, `an edit while the handler "${running.type}" runs`, plural);
+  const oldest = peers.oldest(plural);
+  if (!running || oldest?.release !== 6) return [];
+  return [`the handler "${running.type}" can undo this edit, because ${oldest.process} runs Troupe 0.6`];
 }
 
 function shown({ operation, kind }: OperationRequest, { record, revision }: LoadedRecord): unknown {

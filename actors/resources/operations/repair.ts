@@ -135,7 +135,7 @@ async function send(
   const verbs = new Map(subresourcesOf(host.registry.get(deadLetterKind.plural)!));
   const { perform } = verbs.get('redeliver') as ActionSubresource;
   try {
-    await perform(id, undefined, host, { user: message.user, options: { condition } });
+    await perform(id, undefined, host, { user: message.user, options: { condition, isRetry: true } });
     return true;
   } catch (thrown) {
     const error = asTroupeError(thrown);

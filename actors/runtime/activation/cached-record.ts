@@ -17,6 +17,7 @@ import {
   withoutReceiptReply,
 } from '../ledger/outcomes.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
+import { inStoredFormat } from '../store/format-7.ts';
 import { throwNoLeader } from '../store/freshness.ts';
 import { encodeTerms, type Indexed, indexedOf } from '../store/index-terms.ts';
 import { withInputs } from '../store/input-pages.ts';
@@ -234,11 +235,12 @@ export class CachedRecord {
     let stored = recordWith(this.outcomesWith(current));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
     const json = this.jsonOf(object);
-    const shared = this.encodeShared(stored, json, pages, maxBytes, large);
-    let value = shared ?? encodeRecord(stored, json);
+    const formatted = inStoredFormat(stored, this.id.plural, host.peers);
+    const shared = this.encodeShared(formatted, json, pages, maxBytes, large);
+    let value = shared ?? encodeRecord(formatted, json);
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
-      value = encodeRecord(stored);
+      value = encodeRecord(inStoredFormat(stored, this.id.plural, host.peers));
     }
     const isInView = host.view.follows(this.id.plural);
     if (isInView) host.view.expect(key, value, stored, codec.isModifiedInPlace);

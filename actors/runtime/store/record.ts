@@ -19,6 +19,11 @@ import {
   sharedText,
 } from './shared-values.ts';
 
+/** The stored version of a record in format 7 is this much higher than that of its kind (format-7.ts). */
+export const FORMAT_7_OFFSET = 700;
+/** A child's `cause` that starts with this is followed by its whole idempotency key. No digest has this character. */
+export const KEPT_KEY = '=';
+
 export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
   readonly object: T;
   readonly actor: ActorState<Context>;
@@ -490,8 +495,13 @@ export function decodeRecord<Plural extends string>(
         cause,
       });
     }
-    return { object: record.object, actor: record.actor } as RecordOf<Plural>;
   }
+  const actor: { version?: number } = record.actor;
+  if (actor.version !== undefined && actor.version > FORMAT_7_OFFSET) {
+    actor.version -= FORMAT_7_OFFSET;
+    if (actor.version === 1) delete actor.version;
+  }
+  if ('shared' in record) return { object: record.object, actor: record.actor } as RecordOf<Plural>;
   // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They are not
   // stored again, because the copy would be outdated.
   return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;

@@ -27,6 +27,8 @@ async function start(options = {}) {
       },
       decline: ({ refuse }) => refuse('no'),
       timer: ({ timers }: any, method: string) => void timers.set('t', '1s')[method](),
+      offer: ({ send }: any, { delay, method = 'decline' }: any) =>
+        void send(Cart, 'b', { delay, onRefused: 'set' })[method]({ ms: 10_000 }),
       tell: ({ send }: any, id: string) => void send(Cart, id, { delay: '1s' }).bill(),
     },
     handlers: {
@@ -72,6 +74,12 @@ async function start(options = {}) {
   return {
     ...{ ...started, run, api, clock, code, Cart, Order, cart, send, stored, warnings },
     state: async () => (await stored())?.actor.context.state as any,
+    /** The record version as 0.6.0 finds it. */
+    async version(id = 'a') {
+      const bucket = await clock.until(network.store('reader').bucket('troupe_spec'));
+      const entry = await clock.until(bucket.get(`carts_actors_troupe_dev.default.${id}`));
+      return JSON.parse(Buffer.from(entry!.value).toString()).actor.version;
+    },
     letters: async () => (await run(api.resource('deadletters').list())).items,
     /** Delays the host's next message to such a subject until `change` is done. */
     overtake(pattern: RegExp, change: () => Promise<unknown>) {
@@ -204,14 +212,13 @@ describe('a bulk operation', () => {
   });
 });
 
-test('while 0.6.0 runs, a deletion by selector waits, and an edit during a handler is refused', async () => {
-  const { world, run, api, clock, Cart, cart, send, state, warnings } = await start();
+test('while 0.6.0 runs, bulk operations and edits work, and no record has format 7', async () => {
+  const { world, run, api, clock, Cart, cart, send, state, version, warnings } = await start();
   const beat = {
     host: 'old',
     incarnation: 'a',
     state: 'leaving',
     reads: {},
-
     troupe: 6,
     number: 0,
   };
@@ -222,15 +229,61 @@ test('while 0.6.0 runs, a deletion by selector waits, and an edit during a handl
   };
   let timer = clock.after(0, publish);
   await send('work', { ms: 1e9 });
-  const context = { state: { cents: 5 } };
-  await expect(run(cart.edit({ context }))).rejects.toThrow('the handler "work" runs needs Troupe 0.7');
-  await run(cart.edit({ state: 'idle', context }));
-  const deleted = api.actors(Cart, OPEN).delete();
-  await clock.advance(15_000);
+  await run(cart.edit({ context: { state: { cents: 5 } } }));
+  await run(cart.edit({ state: 'idle' }));
   expect(await state()).toMatchObject({ cents: 5 });
-  expect(warnings).toEqual([expect.stringContaining('delete with a selector needs Troupe 0.7')]);
+  expect(warnings).toEqual([expect.stringContaining('the handler "work" can undo this edit')]);
+  expect(await run(api.actors(Cart, OPEN).send({ type: 'offer', input: { delay: '1h' } }))).toMatchObject({
+    succeeded: 1,
+  });
+  await run(cart.edit({ context: { state: { cents: 6 } } }));
+  expect(await version()).toBeUndefined();
+  expect(await run(api.actors(Cart, OPEN).delete())).toMatchObject({ succeeded: 1 });
   timer.cancel();
-  expect(await run(deleted)).toMatchObject({ succeeded: 1 });
+});
+
+describe('a record has format 7 only while it has', () => {
+  test.each([
+    [1, 701],
+    [9_000, 1_201],
+  ])('a delayed send with onRefused, beside %i bytes', async (bytes, expected) => {
+    const { run, clock, cart, send, state, version, service, serve } = await start();
+    await send('set', { text: 'x'.repeat(bytes) });
+    const before = await version();
+    await send('offer', { delay: '20s' });
+    expect(await version()).toBe(expected);
+    await run(cart.pause());
+    expect(await version()).toBe(701);
+    service.crash();
+    await serve('s2');
+    await run(cart.resume());
+    await clock.advance(25_000);
+    expect([(await state()).reason, await version()]).toEqual(['no', before]);
+  });
+
+  test('such a send in its outbox, or as a running or waiting call', async () => {
+    const { run, api, clock, Cart, send, version } = await start();
+    const versions = async () => [await version('a'), await version('b')];
+    const receiver = api.actor(Cart, 'b');
+    await run(receiver.send({ type: 'work', input: { ms: 10_000 } }).then(() => receiver.pause()));
+    await send('offer', { method: 'work' });
+    expect(await versions()).toEqual([701, undefined]);
+    await run(receiver.resume());
+    for (const expected of [701, 701, undefined]) {
+      await clock.advance(7_000);
+      expect(await versions()).toEqual([undefined, expected]);
+    }
+  });
+
+  test('a handler with the key of an earlier actor', async () => {
+    const { run, clock, cart, send, version } = await start();
+    await send('work', { ms: 3_000, mayFail: true });
+    await clock.advance(4_000);
+    await run(cart.delete().then(() => cart.retry()));
+    expect(await version()).toBe(701);
+    await clock.advance(4_000);
+    expect(await version()).toBeUndefined();
+  });
 });
 
 describe('an edit', () => {
@@ -387,8 +440,8 @@ describe("the dead letter of an actor's own call", () => {
     expect(await state()).toMatchObject({ cents: 2 });
   });
 
-  test('from 0.6.0 is retried while its actor exists, and afterwards only listed for review', async () => {
-    const { run, api, clock, Cart, cart, send, state, letters } = await start();
+  test('from 0.6.0 is retried while its actor exists, and afterwards needs a redelivery', async () => {
+    const { run, api, clock, Cart, cart, code, send, state, letters } = await start();
     const kind = 'carts.actors.troupe.dev';
     const receiver = { kind, namespace: 'default', name: 'a' };
     const spec = {
@@ -407,11 +460,11 @@ describe("the dead letter of an actor's own call", () => {
       expect(await run(api.failures(Cart))).toMatchObject([{ needsReview: true }]);
       expect(await run(cart.retry())).toMatchObject({ messages: 0, skipped: 1 });
       expect(await run(api.actors(Cart, { all: true }).retry())).toMatchObject({ actors: 0 });
-      await expect(run(api.redeliver((await letters())[0].metadata.name))).rejects.toThrow(
-        'its actor was deleted',
-      );
       expect((await state())?.cents).toBe(cents);
       await send('set');
     }
+    code.isBroken = false;
+    await run(api.redeliver((await letters())[0].metadata.name));
+    expect([(await state()).cents, await letters()]).toEqual([1, []]);
   });
 });
