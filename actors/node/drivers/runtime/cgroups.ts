@@ -13,7 +13,8 @@ export function isCgroupV2(root = CGROUP_ROOT): boolean {
 
 /** Removes the cgroup `group`, such as `/troupe/pod1`, and its descendants from every hierarchy. Idempotent. */
 export async function removeCgroup(group: string): Promise<void> {
-  for (const folder of await candidateFolders(group)) await removeTree(folder);
+  // systemd mounts the root of cgroup v1 read-only, where removing a missing directory fails with EROFS.
+  for (const folder of await cgroupFolders(group)) await removeTree(folder);
 }
 
 /** Returns the existing directories of the cgroup, or none if it was removed. */
