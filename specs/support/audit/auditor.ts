@@ -43,6 +43,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         answer !== 'declined' &&
         (endedAt >= since || answer === 'unknown'),
     );
+  const wasCancelled = (id: string, since: number) => operated(['cancel'], id, since).length > 0;
 
   /** An actor is told something only if it commits that. Its sends and timers are accepted with its commit. */
   function answerTo({ work, parent, answer }: Piece): Answer {
@@ -69,6 +70,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const wasStoredIn = (life?: Life) => life?.endedAt !== undefined && stored.test(life.lastRecords);
     const sender = parent && commitsOf(parent)[0]?.life;
     if (parent?.to === work.to && sender?.endedAt !== undefined) return true;
+    // A `cancel` that stops a machine ends its timers.
+    const isOfMachine = DELAYED.includes(work.via) && kindOf(parent!.to) === 'Job';
+    if (isOfMachine && wasCancelled(parent!.to, startedAt)) return true;
     // Only a forced deletion drops an outbox, and only an erasure drops dead letters.
     const losesSends =
       DELAYED.includes(work.via) || operated(['forceDelete'], parent?.to, startedAt).length > 0;
@@ -179,7 +183,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         versions.find((one) => (dueAt ? one.ticks.includes(dueAt) : one.schedule))?.at,
       ]);
       for (const [dueAt, at = Infinity] of starts)
-        if (at < journal.now() - 2 * MINUTE_MS && operated(['cancel'], id, 0).length === 0)
+        if (at < journal.now() - 2 * MINUTE_MS && !(kindOf(id) === 'Job' && wasCancelled(id, 0)))
           must(
             'a schedule drops no run',
             ticks.some((next) => next > dueAt! && next <= at + MINUTE_MS),

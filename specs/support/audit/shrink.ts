@@ -28,10 +28,10 @@ export function reportOf(result: Result): string {
 }
 
 export function timelineOf({ violations, journal: { lines } }: Result): string {
-  // A line that only repeats an earlier one, as each round of repairs does, is shown three times.
+  // A line that only repeats an earlier one, as each round of repairs does, is shown eight times.
   const seen = new Map<string, number>();
   const shown = lines.filter(
-    (line) => seen.set(line.slice(9), (seen.get(line.slice(9)) ?? 0) + 1).get(line.slice(9))! <= 3,
+    (line) => seen.set(line.slice(9), (seen.get(line.slice(9)) ?? 0) + 1).get(line.slice(9))! <= 8,
   );
   return [...shown, ...violations.map(({ rule, detail }) => `Violated: ${rule}: ${detail}`)].join('\n');
 }
