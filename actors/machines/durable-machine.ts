@@ -511,8 +511,8 @@ class HandlersActor extends DurableActor {
   override perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type === MUTATION_THREW) return void reportMutationError(this, effect, stored);
     if (effect.type !== CALL_FAILED) return super.perform(effect, stored);
-    const call = effect.params as FailedCall;
-    if (call.isAwaited) return void this.callers.openConfirmations().committed(call.id);
+    const call = effect.params as FailedCall & { decidedAtMs: number };
+    if (call.isAwaited) return void this.callers.openConfirmations().committed(call.id, call.decidedAtMs);
     return void reportFailedCall(this, call, stored);
   }
 

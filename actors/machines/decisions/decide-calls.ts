@@ -279,13 +279,15 @@ export function withUnhandledSend(decision: Decision, turn: DurableTurn): Decisi
 
 function withFailure<D extends Decision>(
   decision: D,
-  { actor, definition }: DurableTurn,
+  { actor, definition, host }: DurableTurn,
   given: Omit<FailedCall, 'release'>,
 ): D {
   const built = refusalMessage(actor.key, given, true);
   if (built) return { ...decision, effects: [...decision.effects, { type: SEND, params: { built } }] };
   const failed = { ...given, release: definition.announced().id };
-  const report = definition.handlers ? [{ type: CALL_FAILED, params: failed }] : [];
+  const report = definition.handlers
+    ? [{ type: CALL_FAILED, params: { ...failed, decidedAtMs: host.world.clock.monotonic() } }]
+    : [];
   return {
     ...decision,
     effects: [

@@ -224,7 +224,17 @@ export function deadLetterIdOf({ owner, id }: Pick<FailedMessage, 'owner' | 'id'
   return { plural: deadLetterKind.plural, namespace: owner.namespace || 'default', name };
 }
 
-/** Resolves to the error, unless the object exists now. */
+/**
+ * Two owners of an actor can store the same dead letter. With a request ID, which outlasts a deletion, the later one
+ * does not bring back what has been redelivered or withdrawn. A stream can rightly deliver its message again.
+ */
+function identityOf({ final, uid }: FailedMessage, spec: DeadLetterSpec) {
+  if (spec.streamMessage || final === 'Answered') return undefined;
+  const form = spec.truncated ? 'truncated' : spec.packedEvent === undefined ? 'whole' : 'packed';
+  return { id: `${form}-${uid ?? ''}`, identity: 'key' } as const;
+}
+
+/** Resolves to the error, unless the object has been created. */
 async function create(
   { router }: DeadLetterHost,
   failed: FailedMessage,
@@ -235,7 +245,11 @@ async function create(
   const { plural, namespace } = deadLetterIdOf(failed);
   const body = { apiVersion, kind, metadata: { name, namespace }, spec };
   const error = await router
-    .ask({ plural, namespace, name }, { type: CREATE, body }, { from: keyOf(failed.owner) })
+    .ask(
+      { plural, namespace, name },
+      { type: CREATE, body },
+      { from: keyOf(failed.owner), ...identityOf(failed, spec) },
+    )
     .then(() => undefined, asTroupeError);
   return error && error.code !== 'ALREADY_EXISTS' && !wasApplied(error) ? error : undefined;
 }

@@ -3,7 +3,8 @@
 // An actor cannot see that a caller has left. So the commit of the failure always puts a dead letter in the outbox, and
 // the stored error names it in `details.letter`. A caller confirms the error before it passes it on, and that withdraws
 // the dead letter. The outbox waits a moment for this, so normally none is stored. A later confirmation deletes it,
-// and is refused if it has been redelivered.
+// and is refused if it has been redelivered. If another owner of the actor may be storing it, it is stored and then
+// deleted, so that its request ID stops that late copy.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -16,10 +17,12 @@ import {
   type ActorReply,
   type Completion,
   DELETE,
+  type EventMessage,
   hostMessage,
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { deadLetterIdOf } from '../failures/dead-letters.ts';
+import { storeFailedCall } from '../failures/failed-calls.ts';
 import { READ } from '../outbox/transport.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { isRedelivery } from '../xstate/causes.ts';
@@ -35,8 +38,8 @@ interface Queued {
   readonly confirmed: AbortController;
   readonly left: Promise<void>;
   leave(): void;
-  /** This activation has committed it, and has not begun to store it. */
-  isUnstored?: boolean;
+  /** Set if this activation has committed it: the monotonic time until which no owner stores it. */
+  unstoredUntilMs?: number;
 }
 
 /** The ID of the failure that `details.letter` names. The prefix keeps a caller from naming any other. */
@@ -74,8 +77,9 @@ export class Confirmations {
     for (const [id, { leave }] of this.queued) if (!ids.has(id)) leave();
   }
 
-  committed(id: string): void {
-    this.open(id).isUnstored = true;
+  /** `decidedAtMs` is a monotonic time before the commit. */
+  committed(id: string, decidedAtMs: number): void {
+    this.open(id).unstoredUntilMs = decidedAtMs + CONFIRM_MS;
   }
 
   /** Resolves to false if the caller has not confirmed the error in time. */
@@ -83,8 +87,11 @@ export class Confirmations {
     const queued = this.open(id);
     const { signal } = queued.confirmed;
     await this.owner.host.world.clock.sleep(CONFIRM_MS, signal);
-    if (!signal.aborted) queued.isUnstored = false;
-    return signal.aborted;
+    return signal.aborted && this.isUnstored(queued);
+  }
+
+  private isUnstored({ unstoredUntilMs = -Infinity }: Queued): boolean {
+    return this.owner.host.world.clock.monotonic() < unstoredUntilMs;
   }
 
   /** Errors: `CONFLICT` for the redelivery of a dead letter that has just been withdrawn. */
@@ -115,10 +122,13 @@ export class Confirmations {
     const isQueued = () => failuresIn(actor.current?.record).includes(id);
     await this.takeTurn();
     const queued = isQueued() && !actor.current!.record.actor.isPaused ? this.open(id) : undefined;
+    const { record } = actor.current ?? {};
     queued?.confirmed.abort();
     await queued?.left;
     if (actor.closed || isQueued()) throw new TroupeError('UNAVAILABLE', 'its actor is paused or has moved');
-    if (queued?.isUnstored) return true;
+    if (queued && this.isUnstored(queued)) return true;
+    const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
+    if (message) await storeFailedCall(host, actor, message as EventMessage, record!.object.metadata.uid!);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
     try {
       await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: actor.key });

@@ -222,13 +222,13 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       counts.phase !== 'Succeeded' || counts.failed === 0,
       name,
     );
-    // A commit can also have the work that made the actor match.
-    for (const { before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : [])
-      must(
-        'a bulk operation changes only what matches',
-        before && [before, version].some(MATCHES[selector]!),
-        name,
-      );
+    for (const { before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : []) {
+      // A commit can also have the work that made the actor match. Between two calls, an actor is idle.
+      const isShared = before && Object.keys(version.applied).length > Object.keys(before.applied).length + 1;
+      const matches =
+        before && ([before, version].some(MATCHES[selector]!) || (isShared && selector === 'by state'));
+      must('a bulk operation changes only what matches', matches, name);
+    }
   }
 
   for (const { name, id, startedAt, endedAt, tokens } of journal.reads)
