@@ -4,7 +4,13 @@
 import { callerHeader } from '../messaging/caller.ts';
 import { asTroupeError, decodeReply, encode, HEADER, type Reply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
-import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../messaging/outcome.ts';
+import {
+  acceptedWithoutResult,
+  appliedWithoutResult,
+  isFinal,
+  wasApplied,
+  withoutFinal,
+} from '../messaging/outcome.ts';
 import { HOLD_MS, PENDING, type WaitRequest, type WaitTicket } from '../messaging/state-wait.ts';
 import { taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -131,5 +137,7 @@ async function waitFor(
   }
   const states = Object.keys(wait.ticket.visits).map((path) => JSON.stringify(path));
   const when = signal.aborted ? 'before the wait was aborted' : `within ${withinMs} ms`;
-  throw appliedWithoutResult(`"${id.name}" did not reach ${states.join(' or ')} ${when}${last}`);
+  throw (wait.ticket.confirms ? acceptedWithoutResult : appliedWithoutResult)(
+    `"${id.name}" did not reach ${states.join(' or ')} ${when}${last}`,
+  );
 }

@@ -5,7 +5,7 @@ import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult, letterOf, redeliveredError, withoutLetter } from '../messaging/outcome.ts';
 import type { WaitRequest } from '../messaging/state-wait.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
-import { callApi, type Requester } from './request.ts';
+import { callApi, mayNotConfirm, type Requester } from './request.ts';
 
 /** Resolves to the error that the caller may get. It is a `TIMEOUT` if an operator may still retry the call, or has. */
 export async function confirmedError(
@@ -27,8 +27,8 @@ export async function confirmedError(
     if (!(value as Reply).value) return redeliveredError();
   } catch (cause) {
     const text = `the call has failed, and may be kept as a dead letter: ${asTroupeError(cause).message}`;
-    if (!hasCode(cause, 'FORBIDDEN')) return new TroupeError('TIMEOUT', text, { cause: error });
-    requester.onWarning(text);
+    if (hasCode(cause, 'FORBIDDEN')) mayNotConfirm.add(requester.session);
+    return new TroupeError('TIMEOUT', text, { cause: error });
   }
   return withoutLetter(error as TroupeError);
 }

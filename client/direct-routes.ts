@@ -35,7 +35,6 @@ interface DirectEvent {
   readonly body?: unknown;
   readonly options?: object;
   readonly isMinimal?: boolean;
-  readonly isCall?: boolean;
 }
 
 /** False for an event that a host might refuse. */
@@ -64,14 +63,14 @@ export class DirectRoutes {
   }
 
   /** Takes the place of the bus for the first copy of an event's API request. */
-  busFor({ verb, id, isMinimal, isCall, options: asked }: DirectEvent): RequestBus {
+  busFor({ verb, id, isMinimal, options: asked }: DirectEvent, confirms = false): RequestBus {
     const { until, caller } = (asked ?? {}) as { until?: string; caller?: string };
     const options = (caller ? asciiJson : JSON.stringify)({
       until,
       caller,
       mustHandle: verb === 'ask',
       wants: isMinimal ? 'nothing' : undefined,
-      confirms: isCall || undefined,
+      confirms: confirms || undefined,
     });
     return this.#routed(id, (mailbox, data, given) => {
       const headers = Object.assign({}, given.headers, { [HEADER.from]: 'api', [HEADER.options]: options });

@@ -245,7 +245,7 @@ class Groups {
 }
 
 function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group, kind: string): string {
-  const { sort, cause, reason, needsReview } = latest;
+  const { sort, cause, reason, name = '', needsReview } = latest;
   const scope = (namespace = '') => (['', DEFAULT_NAMESPACE].includes(namespace) ? [] : ['-n', namespace]);
   const all = namespaces.size > 1 ? ['-A'] : scope([...namespaces][0]);
   const command = (...words: string[]) => ['troupe', ...words.map(shellWord)].join(' ');
@@ -255,7 +255,7 @@ function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group
       'actor',
       'redeliver',
       '--field-selector',
-      `spec.code=${reason === 'Refused' ? 'CONFLICT' : reason}`,
+      `spec.code=${reason === 'Refused' ? 'CONFLICT' : reason}${/^[\w.-]+$/.test(name) ? `,spec.type=${name}` : ''}`,
       ...scope(deadLetter!.namespace),
     );
   if (sort === 'overdue') return command('why', `${kind}/${sample!.name}`, ...scope(sample!.namespace));

@@ -27,6 +27,9 @@ import { adjustWidth, inSendOrder, isHeldBack, type Turn } from './send-order.ts
 import { combineSignals } from './signals.ts';
 import { WriteAttempts } from './write-attempts.ts';
 
+/** The sessions of clients that lack the permission to confirm an error. Actors then do that for them. */
+export const mayNotConfirm = new WeakSet<object>();
+
 export interface Requester {
   readonly bus: Bus;
   readonly clock: Clock;
@@ -133,8 +136,9 @@ async function sendRequest(
   const uniqueId = headers[HEADER.id]!;
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
   if (caller !== undefined) headers[HEADER.caller] = callerHeader(caller);
+  const confirms = request.isCall && !mayNotConfirm.has(session);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
-  else if (request.isCall) headers[HEADER.prefer] = CONFIRMS_ERROR;
+  else if (confirms) headers[HEADER.prefer] = CONFIRMS_ERROR;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
   const isNewer = NEWER_VERBS.has(verb);
   if (!isMutation(verb, body, options)) {
@@ -152,7 +156,7 @@ async function sendRequest(
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
   const attempts = new WriteAttempts(requester, session.begin(name, uniqueId), requestId !== undefined, turn);
-  let next = (turn && requester.routes?.busFor(request)) || bus;
+  let next = (turn && requester.routes?.busFor(request, confirms)) || bus;
   const send: Send = (timeoutMs, waitMs) => {
     const via = next;
     next = bus;

@@ -52,6 +52,11 @@ export function appliedWithoutResult(why: string): TroupeError {
   return new TroupeError('TIMEOUT', `the request was applied, but ${why}`, { details: { applied: true } });
 }
 
+/** For a call that its actor has accepted, and that may have ended without changing the state. */
+export function acceptedWithoutResult(why: string): TroupeError {
+  return new TroupeError('TIMEOUT', `the request was accepted, but ${why}`, { details: { applied: true } });
+}
+
 export function wasApplied(error: unknown): boolean {
   return hasCode(error, 'TIMEOUT') && error.details.applied === true;
 }
@@ -70,7 +75,7 @@ export function withoutLetter(error: TroupeError): TroupeError {
 }
 
 export function redeliveredError(): TroupeError {
-  return appliedWithoutResult('it failed while no caller waited, and an operator has retried it');
+  return acceptedWithoutResult('it failed while no caller waited, and an operator has retried it');
 }
 
 /**

@@ -59,6 +59,8 @@ export async function reported(
   if (format) session.io.stdout.write(documentText(result, format));
   else session.print(summaryOf(verb, result, dryRun));
   printProblems(session, result);
+  const advice = dryRun ? undefined : adviceFor(verb, result);
+  if (advice) session.warn(advice);
   return result.phase === 'Succeeded' ? 0 : 1;
 }
 
@@ -78,6 +80,14 @@ function summaryOf(verb: BulkVerb, result: BulkProgress, dryRun = false): string
     ...others.filter(([, count]) => count > 0),
   ];
   return `${selected}: ${parts.map(([word, count]) => `${numberText(count)} ${word}`).join(', ')}`;
+}
+
+function adviceFor(verb: BulkVerb, { actors, unchanged, failures }: BulkProgress): string | undefined {
+  if (verb === 'send' && failures.some(({ code }) => code === 'STEP_FAILED'))
+    return 'A call whose handler or mutation has thrown is kept: use "troupe actor retry", and do not send it again.';
+  if (verb === 'edit' && actors > 0 && unchanged === actors)
+    return 'The patch has changed nothing. Handlers read only "state", as in {"state":{"FIELD":...}}.';
+  return undefined;
 }
 
 function printProblems(session: Session, { phase, message, failed, failures }: BulkProgress): void {

@@ -26,6 +26,8 @@ function repair(
       const result =
         work + messages > 0 ? `${PAST_TENSE[verb]}: ${counts.join(', ')}` : `has nothing to ${verb}`;
       session.print(`${label} ${result}${flags.dryRun ? ' (dry run)' : ''}`);
+      if (verb === 'cancel' && work === 0)
+        session.warn('Work that hangs can be cancelled after five minutes.');
       if (skipped > 0)
         session.warn(
           `Warning: skipped ${counted(skipped, 'dead letter')}; ` +

@@ -5,7 +5,7 @@
 // Otherwise the ledger keeps the outcome under the ticket's name.
 
 import type { Reply } from '../../../messaging/envelope.ts';
-import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import { acceptedWithoutResult, appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage, ActorRecord, ActorReply, Completion } from '../../runtime/index.ts';
@@ -143,7 +143,10 @@ export async function replyToCallWait(
 }
 
 export function lostResult(): ActorReply {
-  return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
+  return {
+    ok: false,
+    error: acceptedWithoutResult('its result is no longer retained, or an operator has ended it without one'),
+  };
 }
 
 // COMPAT(0.4.0): a caller with `until` and `call` gets an exception as a reply, unless its event has `throws`.

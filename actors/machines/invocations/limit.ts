@@ -3,6 +3,7 @@
 // Waits form a cycle if they lead from a holder back to work of its kind, which needs a permit too. That is a deadlock
 // once every holder awaits an actor, and one of them then gives up its permit. A holder can also wait for what Troupe
 // does not see, such as a connection that a waiting invocation keeps. So a queue that stands still counts as well.
+// No probe follows a wait through an app's handles, so such a queue is also the only sign of that cycle.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 
@@ -16,6 +17,8 @@ export interface Claim {
   readonly name: string;
   /** True for a handler that another actor has called. */
   readonly isCalled: boolean;
+  /** False for the logic of a machine, which does not store who awaits it. */
+  readonly isHandler?: boolean;
 }
 
 export interface LimitHost {
@@ -40,6 +43,8 @@ export class Limit {
   private readonly host: LimitHost;
   /** The holders that await an actor, each with the function that gives up its permit. */
   private readonly waiting = new Map<Claim, () => void>();
+  /** Those of them whose wait may lead through an app's handles. */
+  private readonly unfollowed = new Set<Claim>();
   /** The holders that await work of their kind, and the queued work that such a holder awaits. */
   private readonly inCycle = new Set<Claim>();
   /** The work that has given up its permit, and has its answer. It goes first. */
@@ -76,7 +81,8 @@ export class Limit {
     this.onRunning(claim);
   }
 
-  onWaiting(claim: Claim, giveUp: () => void): void {
+  onWaiting(claim: Claim, giveUp: () => void, isUnfollowed = false): void {
+    if (isUnfollowed && this.holders.has(claim)) this.unfollowed.add(claim);
     if (this.holders.has(claim)) this.waiting.set(claim, giveUp);
     this.breakDeadlock();
   }
@@ -88,6 +94,7 @@ export class Limit {
 
   onRunning(claim: Claim): void {
     this.waiting.delete(claim);
+    this.unfollowed.delete(claim);
     this.inCycle.delete(claim);
     this.breakDeadlock();
   }
@@ -97,11 +104,22 @@ export class Limit {
     const hasCycle = isQueued && this.inCycle.size > 0 && this.waiting.size > 0;
     if (!isQueued) this.blockedKinds.clear();
     if (hasCycle && this.waiting.size === this.holders.size) this.freePermit();
-    else if (!hasCycle && this.continuing.size === 0) this.endStall();
+    else if (!hasCycle && this.continuing.size === 0 && !this.suspect()) this.endStall();
     else {
       const excess = Math.max(0, this.holders.size - this.size);
       this.stall ??= this.host.clock.after(STALL_MS * 4 ** excess, () => this.onStalled());
     }
+  }
+
+  /** While every holder waits: queued work with another name, which one of them may await without a probe. */
+  private suspect(): Claim | undefined {
+    if (this.waiting.size < this.holders.size) return undefined;
+    for (const line of this.lines.values()) {
+      const claim = line.keys().next().value!;
+      if (!claim.isCalled && claim.isHandler !== false) continue;
+      for (const { name } of this.unfollowed) if (name !== claim.name) return claim;
+    }
+    return undefined;
   }
 
   private freePermit(): void {
@@ -113,6 +131,8 @@ export class Limit {
   private onStalled(): void {
     this.endStall();
     const [first] = this.continuing.values();
+    const suspect = first ? undefined : this.suspect();
+    if (suspect) return void this.onCycle(suspect);
     if (!first) return void this.freePermit();
     this.host.onExceeded(first.claim);
     this.admit(first);

@@ -154,7 +154,7 @@ export class Permit implements Waiter {
     };
     // Every handler needs a permit, but a machine can answer without one.
     if (owner.isHandler) checkCycle();
-    for (const limit of limits) limit.onWaiting(owner, () => this.release(limit));
+    for (const limit of limits) limit.onWaiting(owner, () => this.release(limit), this.awaited > 0);
     this.keeping?.cancel();
     this.keeping = owner.clock.after(
       KEEP_MS,

@@ -12,7 +12,8 @@ import { onCodes, retry } from '../../../messaging/retry.ts';
 import { mayHaveDuplicates } from '../../../messaging/session.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -133,7 +134,7 @@ async function update(
       warnings: [
         ...warnings,
         ...patchWarnings(before, edit, result),
-        ...(operation === 'edit' && result === 'configured' ? undoWarnings(host, id, current.record) : []),
+        ...(operation === 'edit' && result === 'configured' ? handlerWarnings(host, id, current.record) : []),
       ],
     }),
   });
@@ -152,6 +153,7 @@ async function update(
       : operation === 'pause'
         ? paused(before, timestamp(host.world.clock.now()), user)
         : resumed(before);
+  if (operation === 'edit') checkHasMadeNoCall(before, after);
   const result = after === before ? 'unchanged' : 'configured';
   if (isDryRun(message.options) || (after === before && !mayHaveDuplicates(message.origin.identity)))
     return outcome({ ...stored, record: after }, result);
@@ -167,12 +169,27 @@ async function update(
   return outcome({ record, revision: await writer.store(record, after === before) }, result);
 }
 
-// COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
-function undoWarnings({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): string[] {
+/** A run on the edited state could refuse, although the calls of the first run stay applied. Errors: `CONFLICT`. */
+function checkHasMadeNoCall(before: ActorRecord, after: ActorRecord): void {
   const running = hasHandlers(after) && runningCallOf(after);
+  const { stuck, context } = before.actor;
+  if (!running || stuck || !outboxOf(before)?.calls || sameJson(context.state, after.actor.context.state))
+    return;
+  const remedy = `${before.actor.isPaused ? 'resume the actor, and ' : ''}edit the state when it has returned`;
+  throw new TroupeError(
+    'CONFLICT',
+    `the running handler "${running.type}" has called another actor; ${remedy}`,
+  );
+}
+
+function handlerWarnings({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): string[] {
+  const running = hasHandlers(after) && runningCallOf(after);
+  if (!running) return [];
   const oldest = peers.oldest(plural);
-  if (!running || oldest?.release !== 6) return [];
-  return [`the handler "${running.type}" can undo this edit, because ${oldest.process} runs Troupe 0.6`];
+  // COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
+  if (oldest?.release === 6)
+    return [`the handler "${running.type}" can undo this edit, because ${oldest.process} runs Troupe 0.6`];
+  return [`the handler "${running.type}" is running, and runs again if it changes an edited field`];
 }
 
 function shown({ operation, kind }: OperationRequest, { record, revision }: LoadedRecord): unknown {

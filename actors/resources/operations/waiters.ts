@@ -204,7 +204,8 @@ export class Waiters {
   private unreachable({ ticket, event }: WaitRequest, why: string, state?: unknown): ActorReply {
     const states = Object.keys(ticket.visits).map((path) => JSON.stringify(path));
     const name = `${this.owner.definition.kind.kind} "${this.owner.actor.id.name}"`;
-    const text = `"${event.type}" was applied, but ${name} can no longer reach ${states.join(' or ')}: ${why}`;
+    const taken = this.owner.definition.handlers ? 'accepted' : 'applied';
+    const text = `"${event.type}" was ${taken}, but ${name} can no longer reach ${states.join(' or ')}: ${why}`;
     return { ok: false, error: new TroupeError('UNREACHABLE', text, { details: { applied: true, state } }) };
   }
 }

@@ -4,7 +4,7 @@
 
 import { HEADER, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
-import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
+import { acceptedWithoutResult, appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import type { Duplicate } from '../ledger/ledger.ts';
@@ -112,7 +112,7 @@ function groupedReply(entry: GroupedRequest, wanted?: string): ActorReply {
 
 /** For a pending request that has left the record without being completed. */
 export function unfinishedReply(): ActorReply {
-  return { ok: false, error: appliedWithoutResult('it ended without a stored outcome') };
+  return { ok: false, error: acceptedWithoutResult('it ended without a stored outcome') };
 }
 
 /** The reply to the message whose commit is `stored`. */

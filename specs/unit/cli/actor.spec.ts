@@ -112,7 +112,10 @@ test('retry and cancel take one actor or a cause, and bulk cancels an operation'
   expect(await run(next!)).toMatchObject({ code: 0, out: '1 actor, 0 messages: 1 retried\n' });
   expect(await run('retry door a')).toEqual(printed('a has nothing to retry'));
   expect(await run('retry door r --dry-run')).toEqual(printed('r retried: 1 failure, 0 messages (dry run)'));
-  expect(await run('cancel door a')).toEqual(printed('a has nothing to cancel'));
+  expect(await run('cancel door a')).toEqual({
+    ...printed('a has nothing to cancel'),
+    err: expect.stringContaining('five minutes'),
+  });
   await run('delete door r --force');
 
   const name = await new Promise((resolve) => {

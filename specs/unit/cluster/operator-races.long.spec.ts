@@ -1,98 +1,12 @@
 // An operator's bulk operations, edits and retries, while clients, handlers and timers act on the same actors.
-import { defineHandlers, defineKind } from 'troupe/actors';
-import { createMachine, fromPromise } from 'xstate';
+import { TroupeError } from 'troupe/actors';
 import { clientOf } from '../../../client/index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import { recordAt, startKinds } from '../../support/user-kinds.ts';
+import { start } from '../../support/operated-carts.ts';
 
 const OPEN = { fieldSelector: 'status.state.step=open' };
 const GOLD = { labelSelector: 'tier=gold' };
-
-async function start(options = {}) {
-  const code = { isBroken: true, runs: [] as { cents: number; key: string }[] };
-  const check = () => {
-    if (code.isBroken) throw new Error('a bug');
-  };
-  const Cart: any = defineHandlers({
-    kind: 'Cart',
-    state: { step: 'open', cents: 0, mails: 0, since: new Date(0), cron: '' },
-    selectableFields: ['status.state.step'],
-    schedules: { bill: { cron: ({ state }) => state.cron || undefined, event: { type: 'bill' } } },
-    mutations: {
-      set: ({ state }, fields?: object) => void Object.assign(state, fields),
-      charge({ state }) {
-        check();
-        state.cents += 1;
-      },
-      decline: ({ refuse }) => refuse('no'),
-      timer: ({ timers }: any, method: string) => void timers.set('t', '1s')[method](),
-      offer: ({ send }: any, { delay, method = 'decline' }: any) =>
-        void send(Cart, 'b', { delay, onRefused: 'set' })[method]({ ms: 10_000 }),
-      tell: ({ send }: any, id: string) => void send(Cart, id, { delay: '1s' }).bill(),
-    },
-    handlers: {
-      async work({ state, key }: any, { ms, add = 'mails', step, mayFail }: any) {
-        code.runs.push({ cents: state.cents, key });
-        await clock.sleep(ms);
-        if (mayFail) check();
-        state[add] += 1;
-        state.step = step ?? state.step;
-      },
-      async bill({ state }) {
-        check();
-        state.cents += 1;
-      },
-    },
-    ...options,
-  });
-  const Order: any = defineKind({
-    kind: 'Order',
-    machine: createMachine({
-      context: { note: 0 },
-      initial: 'new',
-      states: {
-        new: { on: { ship: 'shipping' } },
-        shipping: { invoke: { src: fromPromise(async () => check()) } },
-      },
-    }),
-  });
-  const started = await startKinds(Cart, Order);
-  const { world } = started;
-  const { clock, network } = world;
-  const run = (work: Promise<any>) => started.run(work);
-  const warnings: string[] = [];
-  const api: any = clientOf({
-    ...world.of('operator'),
-    cluster: 'spec',
-    onWarning: (text) => warnings.push(text),
-  });
-  const cart = api.actor(Cart, 'a');
-  const send = (type: string, input?: unknown) => run(cart.send({ type, input }));
-  const stored = (plural = 'carts') => recordAt(world, `${plural}_actors_troupe_dev.default.a`);
-  await send('set');
-  return {
-    ...{ ...started, run, api, clock, code, Cart, Order, cart, send, stored, warnings },
-    state: async () => (await stored())?.actor.context.state as any,
-    /** The record version as 0.6.0 finds it. */
-    async version(id = 'a') {
-      const bucket = await clock.until(network.store('reader').bucket('troupe_spec'));
-      const entry = await clock.until(bucket.get(`carts_actors_troupe_dev.default.${id}`));
-      return JSON.parse(Buffer.from(entry!.value).toString()).actor.version;
-    },
-    letters: async () => (await run(api.resource('deadletters').list())).items,
-    /** Delays the host's next message to such a subject until `change` is done. */
-    overtake(pattern: RegExp, change: () => Promise<unknown>) {
-      const pass = network.send.bind(network);
-      network.send = (from, subject, ...rest) => {
-        if (from.name !== 'h1' || !pattern.test(subject)) return pass(from, subject, ...rest);
-        network.send = pass;
-        void change().then(() => pass(from, subject, ...rest));
-        return 1;
-      };
-    },
-  };
-}
 
 describe('a bulk operation', () => {
   const VERBS = ['send', 'edit', 'pause', 'resume', 'delete', 'forceDelete', 'erase', 'retry', 'cancel'];
@@ -346,6 +260,29 @@ describe('an edit', () => {
     expect(await run(api.actors(Cart, OPEN).forceDelete())).toMatchObject({ actors: 0 });
   });
 
+  test('is refused while a handler has made a call, until that handler is stuck', async () => {
+    const { run, clock, cart, send, state, warnings } = await start();
+    await send('relay', 1e9);
+    await expect(run(cart.edit(edit))).rejects.toThrow('"relay" has called another actor');
+    await clock.advance(310_000);
+    await run(cart.edit(edit));
+    expect(await state()).toMatchObject({ cents: 500 });
+    expect(warnings).toEqual([expect.stringContaining('runs again')]);
+  });
+
+  test.each(['edit', 'forceDelete', 'erase'])(
+    'by %s does not tell a caller that its call was applied',
+    async (verb) => {
+      const { run, api, clock, Cart, cart } = await start();
+      const ended = Cart.of(api, 'a')
+        .work({ ms: 1e9 })
+        .catch((error: Error) => error.message);
+      await clock.advance(500);
+      await run(cart[verb](verb === 'edit' ? { state: 'idle' } : undefined));
+      expect(await run(ended)).toContain('was accepted');
+    },
+  );
+
   test('ends a handler with the state "idle", and its late result is dropped', async () => {
     const { run, clock, cart, send, state } = await start();
     await send('work', { ms: 9_000, add: 'cents' });
@@ -364,6 +301,31 @@ describe('an edit', () => {
     expect(warnings).toEqual([expect.stringContaining(text)]);
     expect(await run(api.actors(Cart, { all: true }).edit({ context }))).toMatchObject({ unchanged: 1 });
   });
+});
+
+test('a client that may not confirm errors never gets one whose call is kept', async () => {
+  const { world, run, clock, Cart, letters } = await start();
+  const ports = world.of('limited');
+  const request = ports.bus.request.bind(ports.bus);
+  ports.bus.request = (subject, ...rest) =>
+    subject.includes('.api.wait.')
+      ? Promise.reject(new TroupeError('FORBIDDEN', 'no'))
+      : request(subject, ...rest);
+  const cart: any = clientOf({ ...ports, cluster: 'spec', onWarning() {} }).actor(Cart, 'a');
+  for (const code of ['TIMEOUT', 'STEP_FAILED', 'STEP_FAILED']) {
+    await expect(run(cart.ask({ type: 'bill' }))).rejects.toMatchObject({ code });
+    await clock.advance(2_000);
+    expect(await letters()).toHaveLength(1);
+  }
+});
+
+test('the command for refusals lists only those of their method', async () => {
+  const { run, api, send } = await start();
+  await send('decline');
+  const [{ command }] = await run(api.failures());
+  await send('nothing');
+  const { items } = await run(api.resource('deadletters').list({ fieldSelector: command.split(' ').at(-1) }));
+  expect(items).toMatchObject([{ spec: { type: 'decline' } }]);
 });
 
 test("a client's call keeps its key when it is retried on later actors", async () => {

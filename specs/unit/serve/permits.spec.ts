@@ -141,6 +141,13 @@ test("with releaseWhileWaiting, a wait that returns through the app's client end
   expect(await it.each(2, 'pay')).toEqual(['ok', 'ok']);
 });
 
+test("a call back to a handler that waits through the app's client starts when the queue has stood still", async () => {
+  const it = await started();
+  it.scripts.back = ({ call, id }) => call(it.Left, `${id}-to`).other(['credit']);
+  it.scripts.pay = ({ id }) => it.Free.of(it.api, id).run(['back']);
+  expect(await it.each(1, 'pay')).toEqual(['ok']);
+});
+
 test('callers that were called themselves do not delay a call back', async () => {
   const it = await started();
   it.scripts.enter = ({ call, id }) => call(it.Left, id).run(['pay']);
