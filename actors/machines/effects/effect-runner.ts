@@ -6,9 +6,12 @@ import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import {
   type ActorHandle,
   type ActorRecord,
+  type ActorReply,
   EFFECT_FAILED,
   effectSpan,
   type LoadedRecord,
@@ -24,6 +27,11 @@ import type {
 import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 import { runUserCode, stackOf } from './user-code.ts';
+
+const FIRST_RETRY_MS = 10;
+const MAX_RETRY_MS = 1_000;
+
+type ResultOrigin = Extract<Origin, { type: 'result' }>;
 
 /** What a durable machine adds to its effects. */
 export interface EffectHooks extends DurableOwner {
@@ -96,7 +104,7 @@ export class EffectRunner {
 
   private async run(
     effect: Effect,
-    started: Extract<Origin, { type: 'result' }>,
+    started: ResultOrigin,
     span: Span | undefined,
     perform: () => Promise<AnyEventObject | undefined>,
     signalOfResult?: () => AbortSignal,
@@ -119,8 +127,25 @@ export class EffectRunner {
       }
     }
     span?.end();
-    if (event && !host.stopped.aborted && !origin.signal?.aborted)
-      host.deliverResult(actor.id, event, { origin, traceparent: span?.traceparent });
+    if (event) this.deliver(event, origin, span?.traceparent);
+  }
+
+  /** A user's machine may have no timer that repeats the effect, so its result waits for the mailbox and the store. */
+  private deliver(event: AnyEventObject, origin: ResultOrigin, traceparent?: string, failures = 0): void {
+    const { actor, host, hooks } = this;
+    if (host.stopped.aborted || origin.signal?.aborted) return;
+    const answer = (reply: ActorReply) => {
+      if (reply.ok || actor.closed) return;
+      // If a commit with an unknown outcome was stored, the next load aborts the signal.
+      const isStoreAway = origin.signal && hasCode(reply.error, 'UNAVAILABLE', 'TIMEOUT', 'UNSURE');
+      if (!isStoreAway && !hasCode(reply.error, 'TOO_MANY_REQUESTS')) return;
+      const end = actor.begin();
+      host.world.clock.after(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), () => {
+        if (!actor.closed) this.deliver(event, origin, traceparent, failures + 1);
+        end();
+      });
+    };
+    host.deliverResult(actor.id, event, hooks ? { origin, traceparent, answer } : { origin, traceparent });
   }
 
   scope(

@@ -77,3 +77,24 @@ test.each(['retry', 'repeat'])(
     expect(await run(client.failures())).toEqual([]);
   },
 );
+
+test("an effect's result waits for room in a full mailbox", async () => {
+  const { client, clock, run, start } = meteredService();
+  const mail = jest.fn(() => clock.sleep(1).then(() => ({ type: 'mailed' })));
+  const Letter: any = defineKind({
+    kind: 'Letter',
+    limits: { mailbox: 1 },
+    effects: { mail },
+    machine: createMachine({
+      initial: 'mailing',
+      states: { mailing: { entry: 'mail', on: { mailed: 'done' } }, done: {} },
+    } as any),
+  } as any);
+  await run(start([Letter]));
+  const letter: any = client.actor(Letter, 'a');
+  const add = (ms: number) =>
+    clock.sleep(ms).then(() => letter.patch({ metadata: { labels: { at: `${ms}` } } }));
+  await run(letter.apply({}).then(() => Promise.all([0, 0.2, 0.4].map(add))));
+  expect((await run<any>(letter.get())).status.phase).toBe('done');
+  expect(mail).toHaveBeenCalledTimes(1);
+});
