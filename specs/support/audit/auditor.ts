@@ -33,6 +33,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   const livesOf = (id: string) => lives.filter((life) => life.id === id);
   const isDisturbed = (start: number, end = start) =>
     journal.disturbances.some(({ from, to }) => from <= end && start <= to + TAKEOVER_MS);
+  const runsOf = ({ token, to }: Work) => journal.find(token, to).runsAt;
   const commitsOf = ({ token, to }: Work) => journal.find(token, to).commits;
   /** The operations that may have reached the actor after this time. */
   const operated = (verbs: string[], id: string | undefined, since: number) =>
@@ -61,7 +62,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const hasId = /request ID|page|app's handle/.test(work.via);
     return (
       (hasId && operated(['erase'], work.to, startedAt).length > 0) ||
-      (work.via === "app's handle" && !has('requestIds'))
+      (work.via === "app's handle" &&
+        !has('requestIds') &&
+        runsOf(parent!).at(-1)! - runsOf(parent!)[0]! > MINUTE_MS)
     );
   }
 
@@ -81,7 +84,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return holders.flatMap(livesOf).some(wasStoredIn) || (losesSends && wasStoredIn(sender)) || isErased;
   }
 
+  /** After the last `retry`, only a refusal, or what `outbox.failed` has reported, may be kept. */
   const isListed = ({ work }: Piece) =>
+    (work.conduct === 'refuse' || (has('outbox.failed') && /send/.test(work.via))) &&
     rest.letters.some(
       ({ spec }) =>
         tokenOf(spec) === work.token &&
@@ -261,7 +266,11 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       ({ work, startedAt }) => startedAt <= at && AWAITED.includes(work.via) && kindOf(work.to) === kind,
     );
     const mayFree = mayDeadlock || has('releaseWhileWaiting');
-    const holders = running.filter(({ next }) => !(mayFree && next && AWAITED.includes(next.via)));
+    // No probe follows an app's handles, so a wait through them that stands still counts as a deadlock.
+    const isStalled = (work: Work) => work.next?.via === "app's handle" && at - runsOf(work)[0]! >= 10_000;
+    const holders = running.filter(
+      (work) => !(mayFree && AWAITED.includes(work.next?.via ?? '')) && !isStalled(work),
+    );
     must('concurrency is a limit', holders.length <= CONCURRENCY, `${holders.map(({ token }) => token)}`);
   }
 

@@ -20,6 +20,7 @@ export interface Piece {
   wasDiscarded?: boolean;
   /** The idempotency keys of its runs. Work that has one has begun. */
   readonly keys: Set<string>;
+  readonly runsAt: number[];
   /** The commits that have applied it. */
   readonly commits: { life: Life; version: Version; before: Version | undefined }[];
 }
@@ -112,7 +113,14 @@ export class Journal {
   add(first: Work): Piece {
     const chain = chainOf(first);
     for (const [at, work] of chain.entries())
-      this.pieces.push({ work, parent: chain[at - 1], startedAt: this.now(), keys: new Set(), commits: [] });
+      this.pieces.push({
+        work,
+        parent: chain[at - 1],
+        startedAt: this.now(),
+        keys: new Set(),
+        runsAt: [],
+        commits: [],
+      });
     return this.pieces.at(-chain.length)!;
   }
 

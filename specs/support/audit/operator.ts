@@ -46,7 +46,8 @@ async function operate({ journal }: Service, given: Omit<Operation, 'startedAt'>
     operation.counts = result?.phase ? result : undefined;
     // A bulk operation counts a request without an answer as failed.
     operation.answer = result?.failed > 0 ? 'unknown' : 'applied';
-    if (given.verb === 'cancel' && (result.work ?? result.actors) === 0) operation.answer = 'declined';
+    const hasSkippedAll = result?.phase === 'Succeeded' && result.actors === result.skipped;
+    if (hasSkippedAll || (given.verb === 'cancel' && result.work === 0)) operation.answer = 'declined';
     journal.note(`${given.verb} ${given.token} has ended ${result?.metadata ? '' : JSON.stringify(result)}`);
   } catch (error: any) {
     // The error can be that of following a bulk operation, or of a later stage of an erasure.

@@ -150,6 +150,7 @@ export class Program {
     this.met(work, id);
     journal.note(`  ${id} runs ${work.token} in release ${this.release}`);
     if (key) {
+      journal.find(work.token, id).runsAt.push(journal.now());
       journal.find(work.token, id).keys.add(key);
       this.#running.add(run);
       const ofKind = [...this.#running].filter(
@@ -184,7 +185,10 @@ export class Program {
     const { journal } = this.outside;
     journal.note(`  ${work.token} fails for its caller: ${error.code} ${error.message}`);
     // An effect counts as waiting for as long as its call is stored.
-    if (work.via === 'effect asks' || (answerOf(error) === 'declined' && !signal.aborted))
+    if (
+      work.via === 'effect asks' ||
+      (answerOf(error) === 'declined' && (!signal.aborted || work.via === "app's handle"))
+    )
       journal.find(work.token, work.to).wasErrorSeen = true;
     // An earlier run may have made the same request, about which such an error says nothing.
     return work.via === "app's handle" ? 'unknown' : answerOf(error);
