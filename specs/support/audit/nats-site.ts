@@ -14,7 +14,7 @@ export async function natsSite(url: string, journal: Journal): Promise<Site & As
   const clock = systemClock();
   const ports = { clock, random: systemRandom(), trace: silentTrace };
   const { bus, store, close } = await connectNats({ ...ports, servers: url, name: 'tool' });
-  const client = clientOf({ ...ports, bus, store, cluster: 'dev' });
+  const client = clientOf({ ...ports, bus, cluster: 'dev' });
   const closers: (() => Promise<unknown>)[] = [];
 
   function process(name: string): SiteProcess {
