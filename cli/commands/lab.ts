@@ -20,6 +20,7 @@ import {
   startLab,
   startMachine,
 } from '../../lab/machines/lab.ts';
+import { memberEnvironment } from '../../lab/machines/members.ts';
 import { serveNats } from '../../lab/machines/nats-unit.ts';
 import { partitionCuts } from '../../lab/machines/partitions.ts';
 import { type LabPlan, labPaths, type MachinePlan } from '../../lab/machines/plan.ts';
@@ -199,7 +200,8 @@ async function exec(session: Session, words: string[], flags: LabFlags): Promise
   const enterCommand = enterMachineCommand(labPaths(plan.directory).machine(machine!.name));
   if (!enterCommand) throw new TroupeError('SETUP', `machine ${name} is off`);
   const [program, ...more] = [...enterCommand, ...command];
-  const child = spawn(program!, more, { stdio: 'inherit' });
+  const env = { ...process.env, ...(machine!.isMember && memberEnvironment(plan, name)) };
+  const child = spawn(program!, more, { env, stdio: 'inherit' });
   return new Promise((resolve) => {
     child.once('error', () => resolve(127));
     child.once('exit', (code, signal) => resolve(signal ? 128 : (code ?? 0)));

@@ -1,6 +1,7 @@
 // Parses the arguments and flags of `troupe lab`, and validates them against the target lab. Read-only.
 import { resolve } from 'node:path';
 import { defaultStateDirectory } from '../../daemon/context.ts';
+import { MAX_MEMBERS } from '../../daemon/members/list.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
 import { labRemovalHint } from '../../lab/machines/completeness.ts';
 import { LAB_IMAGES, type LabImage } from '../../lab/machines/images.ts';
@@ -14,6 +15,7 @@ import {
   MAX_LAB_NODES,
   type MachinePlan,
   type MachineRole,
+  membersOf,
 } from '../../lab/machines/plan.ts';
 import { PROCESSES, type ProcessName, processNames } from '../../lab/machines/processes.ts';
 import type { LinkImpairment } from '../../lab/machines/relay.ts';
@@ -34,6 +36,7 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly name?: string;
   readonly directory?: string;
   readonly nodes?: string;
+  readonly members?: string;
   readonly hosts?: string;
   readonly nats?: string;
   readonly segments?: string;
@@ -53,8 +56,10 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
 }
 
 /** The flags that set a count in the lab's topology. */
-type CountFlag = 'nodes' | 'hosts' | 'nats' | 'segments';
+type CountFlag = 'nodes' | 'members' | 'hosts' | 'nats' | 'segments';
 
+/** `troupe up` decides where a member's processes run, and what capacity its node reports. */
+const NOT_WITH_MEMBERS = ['hosts', 'nats', 'segments', 'shared', 'leaf', 'cpu', 'memory'] as const;
 const MAX_SEGMENTS = 8;
 const MAX_DELAY_MS = 10_000;
 const DEFAULT_NAME = 'lab';
@@ -91,12 +96,16 @@ export function parseLabTopology(
   flags: LabFlags,
 ): Omit<LabPlanOptions, 'isRouted' | 'systemCapacity'> {
   const { name, directory } = locateLab(session, flags);
-  const nodes = parseCountFlag('nodes', flags.nodes, 3, MAX_LAB_NODES);
+  const members = parseMembers(flags);
+  const nodes = parseCountFlag('nodes', flags.nodes, members || 3, MAX_LAB_NODES);
+  if (nodes < members)
+    throw new UsageError(`--nodes includes the members, so it must be at least ${members}`, 'lab');
   return {
     name,
     directory,
     cluster: session.globals.cluster ?? name,
     nodes,
+    members,
     leaves: parseLeaves(flags, nodes),
     hosts: parseCountFlag('hosts', flags.hosts, 1, MAX_LAB_HOSTS),
     nats: parseNatsCount(flags.nats),
@@ -106,6 +115,13 @@ export function parseLabTopology(
     hostArgs: hostArguments(flags),
     natsServer: session.io.env.NATS_SERVER && findServer(session.io.env),
   };
+}
+
+function parseMembers(flags: LabFlags): number {
+  const members = parseCountFlag('members', flags.members, 0, MAX_MEMBERS);
+  const other = NOT_WITH_MEMBERS.find((flag) => flags[flag] !== undefined);
+  if (members > 0 && other) throw new UsageError(`--members cannot be combined with --${other}`, 'lab');
+  return members;
 }
 
 function parseLeaves({ leaf }: LabFlags, nodes: number): string[] | undefined {
@@ -125,6 +141,7 @@ export function checkSameTopology(
   const count = (role: MachineRole) => roles.filter((one) => one === role).length;
   const actual = {
     nodes: count('node'),
+    members: membersOf(plan).length,
     hosts: count('host'),
     nats: count('nats'),
     segments: plan.segments.length,

@@ -51,6 +51,7 @@ function addVerb(
 
 function declareTopology(up: Command): void {
   up.option('--nodes <number>', 'number of nodes, named n1, n2, ... (default: 3)')
+    .option('--members <number>', 'number of nodes that are members, in place of hosts and NATS servers')
     .option('--hosts <number>', 'number of hosts, named h1, h2, ... (default: 1)')
     .option('--nats <number>', 'number of NATS servers, named s1, ...: 1 or 3 (default: 1)')
     .option('--segments <number>', 'number of routed subnets (default: 1)')

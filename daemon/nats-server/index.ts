@@ -21,6 +21,7 @@ export { renewServers } from './renew-servers.ts';
 export { canSyncAlways, syncsByDefault } from './sync.ts';
 export {
   ensureSystemCreds,
+  issueAdministrator,
   issueTrust,
   prepareTrust,
   readSeeds,

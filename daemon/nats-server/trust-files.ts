@@ -89,17 +89,23 @@ export async function prepareTrust(
     await buildTrustConfig(seeds, cluster, await storedRevocations([paths], seeds, cluster)),
   );
   moveStore(paths, trustConfig.account);
-  const admin = paths.creds('admin');
-  await writeCreds(admin, (publicKey) =>
-    userJwt(seeds, { name: 'admin', publicKey, permissions: undefined }),
-  );
-  await writeSystemCreds(paths, seeds);
+  const admin = await issueAdministrator(paths, seeds);
   for (const member of members) {
     const name = `${member.role}-${member.name}`;
     const permissions = permissionsOf(member, cluster);
     await writeCreds(paths.creds(name), (publicKey) => userJwt(seeds, { name, publicKey, permissions }));
   }
   return { trustConfig, admin };
+}
+
+/** Writes the credentials of the administrator and of the system account. Resolves to the path of the former. */
+export async function issueAdministrator(paths: ServerPaths, seeds: Seeds): Promise<string> {
+  const admin = paths.creds('admin');
+  await writeCreds(admin, (publicKey) =>
+    userJwt(seeds, { name: 'admin', publicKey, permissions: undefined }),
+  );
+  await writeSystemCreds(paths, seeds);
+  return admin;
 }
 
 /**

@@ -2,6 +2,7 @@
 // chosen address ranges.
 import { mkdirSync } from 'node:fs';
 import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
+import { checkCanReplicate } from '../../daemon/members/server-options.ts';
 import { checkCanServeLeafNodes } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
@@ -24,6 +25,7 @@ export async function createLab(
 ): Promise<LabPlan> {
   requireRoot();
   if (options.leaves) await checkCanServeLeafNodes();
+  if (options.members) await checkCanReplicate();
   return withAllocationLock(async () => {
     const plan = await writeLabPlan(options);
     try {

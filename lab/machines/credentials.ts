@@ -5,11 +5,26 @@ import { join } from 'node:path';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, saveContext } from '../../daemon/context.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
-import { issueTrust, prepareTrust, serverPaths, writePrivate } from '../../daemon/nats-server/index.ts';
+import {
+  issueAdministrator,
+  issueTrust,
+  prepareTrust,
+  readSeeds,
+  serverPaths,
+  writePrivate,
+} from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
-import { firstHost, hostNameOf, type LabPlan, labPaths, type MachinePlan, NATS_PORT } from './plan.ts';
+import {
+  firstHost,
+  hostNameOf,
+  type LabPlan,
+  labPaths,
+  type MachinePlan,
+  membersOf,
+  NATS_PORT,
+} from './plan.ts';
 
 const CONNECT_MS = 10_000;
 const TOKEN_MS = 86_400_000;
@@ -22,6 +37,9 @@ interface WaitOptions {
 
 const stateDirectoryOn = (plan: LabPlan, name: string) =>
   createStateDirectory(labPaths(plan.directory).machine(name));
+
+const urlsOf = (servers: readonly MachinePlan[]) =>
+  servers.map(({ address }) => `tls://${address}:${NATS_PORT}`).join(',');
 
 /** Creates the keys, certificates and credentials before anything runs. Resolves to the administrator's context. */
 export async function createLabCredentials(
@@ -40,7 +58,7 @@ export async function createLabCredentials(
   });
   await issueTrust(stateDirectory.nats, issued, cluster, clock.now());
   for (const user of ['admin', 'system']) copyFileSync(keys.creds(user), join(directory, `${user}.creds`));
-  const server = servers.map(({ address }) => `tls://${address}:${NATS_PORT}`).join(',');
+  const server = urlsOf(servers);
   const ca = readFileSync(keys.authority, 'utf8');
   const context = { cluster, server, ca };
   await saveContext(stateDirectory.contextOf('host'), {
@@ -52,8 +70,17 @@ export async function createLabCredentials(
   return adminContext;
 }
 
+/** Gives a lab of members its own credentials, because those of a member are revoked when it is removed. */
+export async function issueLabAdministrator(plan: LabPlan): Promise<void> {
+  const { cluster, directory } = plan;
+  const keys = serverPaths(stateDirectoryOn(plan, firstHost(plan).name).nats);
+  const creds = await issueAdministrator(serverPaths(directory), readSeeds(keys.directory)!);
+  const ca = readFileSync(keys.authority, 'utf8');
+  await saveContext(labPaths(directory).context, { cluster, server: urlsOf(membersOf(plan)), ca, creds });
+}
+
 /**
- * Writes a join token to the disk of each machine whose roles include host or node. The first host must have
+ * Writes a join token to the disk of each host and node that is not a member. The first host must have
  * initialized the cluster.
  */
 export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOptions): Promise<void> {
@@ -62,7 +89,7 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
   const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
   const { world, nats, context } = await connectWithContext({ ...options, withinMs: CONNECT_MS });
   try {
-    for (const machine of plan.machines) {
+    for (const machine of plan.machines.filter(({ isMember }) => !isMember)) {
       for (const role of ['host', 'node'] as const) {
         if (!machine.roles.includes(role) || (role === 'host' && machine === first)) continue;
         const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };

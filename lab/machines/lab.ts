@@ -1,20 +1,29 @@
 // A lab: several machines on one Linux system, each with its own network namespace, processes, mounts and disk. All
 // state is in files and named kernel objects, not in a process, so any command that knows the directory can operate it.
 import { existsSync, readFileSync } from 'node:fs';
-import type { Progress } from '../../daemon/reporting.ts';
+import type { Progress, Step } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { markLabComplete } from './completeness.ts';
-import { createLabCredentials, writeJoinTokens } from './credentials.ts';
+import { createLabCredentials, issueLabAdministrator, writeJoinTokens } from './credentials.ts';
 import { createNatsDisk } from './disk.ts';
 import { faultsAfterHealing, readFaults, restoreFaults, setFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { removeRelay } from './link-impairment.ts';
 import { keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
+import { formCluster } from './members.ts';
 import { writeNatsSettings } from './nats-unit.ts';
 import { type Cut, mergeCuts } from './partitions.ts';
-import { firstHost, type LabPlan, labPaths, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
+import {
+  firstHost,
+  type LabPlan,
+  labPaths,
+  type MachinePlan,
+  membersOf,
+  namespaceOf,
+  SWITCH,
+} from './plan.ts';
 import { type Power, pause, powerOf, powerOff, powerOn, resume } from './power.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
 import { waitForFirstHost, waitForLabNodes, waitForNatsServers, waitForRegistry } from './ready.ts';
@@ -89,19 +98,12 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
     }
     writeSwitchFiles(plan);
     await powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
-    step.update('starting nats-server');
-    const servers = plan.machines.filter(({ roles }) => roles.includes('nats'));
-    await createLabCredentials(plan, servers, clock);
-    writeNatsSettings(plan, servers);
-    for (const machine of servers) await configureAndStart(plan, { ...machine, roles: ['nats'] }, tools);
-    await waitForNatsServers(plan, servers, tools);
-    const first = firstHost(plan);
-    await configureAndStart(plan, { ...first, roles: first.roles.filter((role) => role !== 'node') }, tools);
-    step.update('serving images');
-    await waitForRegistry(plan, tools);
-    await serveImages(plan, images, (line) => step.update(line));
-    step.update('waiting for the first host');
-    await waitForFirstHost(plan, tools);
+    const startControlPlane = membersOf(plan).length > 0 ? startMembers : startServersAndFirstHost;
+    await startControlPlane(plan, tools, step, async () => {
+      step.update('serving images');
+      await waitForRegistry(plan, tools);
+      await serveImages(plan, images, (line) => step.update(line));
+    });
     await writeJoinTokens(plan, tools);
     step.update('starting machines');
     for (const machine of plan.machines) await configureAndStart(plan, machine, tools);
@@ -116,6 +118,37 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
   }
 }
 
+async function startMembers(
+  plan: LabPlan,
+  tools: LabTools,
+  step: Step,
+  pushImages: () => Promise<void>,
+): Promise<void> {
+  for (const machine of membersOf(plan)) await configureAndStart(plan, machine, tools);
+  await pushImages();
+  await formCluster(plan, tools, step);
+  await issueLabAdministrator(plan);
+}
+
+async function startServersAndFirstHost(
+  plan: LabPlan,
+  tools: LabTools,
+  step: Step,
+  pushImages: () => Promise<void>,
+): Promise<void> {
+  step.update('starting nats-server');
+  const servers = plan.machines.filter(({ roles }) => roles.includes('nats'));
+  await createLabCredentials(plan, servers, tools.clock);
+  writeNatsSettings(plan, servers);
+  for (const machine of servers) await configureAndStart(plan, { ...machine, roles: ['nats'] }, tools);
+  await waitForNatsServers(plan, servers, tools);
+  const first = firstHost(plan);
+  await configureAndStart(plan, { ...first, roles: first.roles.filter((role) => role !== 'node') }, tools);
+  await pushImages();
+  step.update('waiting for the first host');
+  await waitForFirstHost(plan, tools);
+}
+
 /** Powers the machine on, unless it is already on or paused. Errors: `SETUP`. */
 export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
   if (powerOf(labPaths(plan.directory).machine(machine.name)) !== 'off') return;
@@ -125,9 +158,11 @@ export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: C
 /** Simulates a power failure: kills all processes and removes the machine's network at once. The disk is kept. */
 export async function killMachine(
   plan: LabPlan,
-  { name }: MachinePlan,
+  { name, isMember }: MachinePlan,
   { clock }: ClockTools,
 ): Promise<void> {
+  // Without its link, the kernel cannot tell the member's peers that their connections have closed.
+  if (isMember) await disconnectMachine(plan, name);
   await powerOff(labPaths(plan.directory).machine(name), clock);
   await disconnectMachine(plan, name);
 }

@@ -2,7 +2,7 @@
 // its init.
 import { cpSync, existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { machineNames } from './lab-files.ts';
@@ -46,8 +46,10 @@ export function keepLogs(plan: LabPlan): string | undefined {
     const kept = mkdtempSync(join(tmpdir(), `troupe-lab-${plan.name}-logs-`));
     for (const name of started) {
       cpSync(paths.logs(name), join(kept, name), { recursive: true });
-      const { log } = containerdPaths(join(statePaths(paths.machine(name)).node, 'containerd'));
-      if (existsSync(log)) cpSync(log, join(kept, name, 'containerd.log'));
+      const state = statePaths(paths.machine(name));
+      const ofMember = ['up', 'host', 'node'].map(state.log);
+      for (const log of [containerdPaths(join(state.node, 'containerd')).log, ...ofMember])
+        if (existsSync(log)) cpSync(log, join(kept, name, basename(log)));
     }
     return kept;
   } catch {

@@ -7,6 +7,7 @@ import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
 import { LEAF_URL, leafUnit } from './leaf-unit.ts';
+import { memberUnit } from './members.ts';
 import {
   firstHost,
   hostNameOf,
@@ -25,7 +26,7 @@ export function writeSwitchFiles(plan: LabPlan): void {
 export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
   const { name, roles } = machine;
   const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
-  if (roles.includes('node')) {
+  if (roles.includes('node') && !machine.isMember) {
     writePlan(stateDirectory, {
       cluster: plan.cluster,
       node: name,
@@ -37,7 +38,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
       ...nodeResourceNames(stateDirectory.directory),
     });
   }
-  writeUnits(plan, name, unitsOf(plan, machine));
+  writeUnits(plan, name, machine.isMember ? { member: memberUnit(plan, name) } : unitsOf(plan, machine));
 }
 
 /** Hosts and nodes join on their first start, except for the first host, which initializes the cluster. */

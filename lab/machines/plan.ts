@@ -15,6 +15,8 @@ export interface MachinePlan {
   /** The index of the network segment that the machine is connected to. */
   readonly segment: number;
   readonly address: string;
+  /** Set if `troupe up` runs all three roles, under one supervisor. */
+  readonly isMember?: true;
 }
 
 export interface LabPlan {
@@ -47,6 +49,8 @@ export interface LabPlanOptions {
   readonly hosts: number;
   readonly nats: number;
   readonly segments: number;
+  /** How many of the nodes are members. With members, `hosts`, `nats` and the capacities do not apply. */
+  readonly members?: number;
   /** Runs hosts and nats-servers on the nodes' machines instead of on separate machines. */
   readonly isShared: boolean;
   /** The system's capacity, which is divided among the nodes. */
@@ -97,11 +101,23 @@ export function labPlan(options: LabPlanOptions): LabPlan {
     }
   };
   add('node', options.nodes);
+  const { hostArgs, natsServer, leaves, members } = options;
+  if (members) {
+    const withMembers = machines.map((machine, index) => (index < members ? asMember(machine) : machine));
+    return { name, cluster, directory, segments, machines: withMembers, hostArgs, natsServer };
+  }
   add('host', options.hosts);
   add('nats', options.nats);
-  const { hostArgs, natsServer, leaves } = options;
   const capacity = capacityOf(options);
   return { name, cluster, directory, segments, machines, capacity, hostArgs, natsServer, leaves };
+}
+
+function asMember(machine: MachinePlan): MachinePlan {
+  return { ...machine, roles: ['nats', 'host', 'node'], isMember: true };
+}
+
+export function membersOf({ machines }: LabPlan): MachinePlan[] {
+  return machines.filter(({ isMember }) => isMember);
 }
 
 /** Divides the system's CPU and memory evenly among the nodes. */
@@ -146,8 +162,8 @@ export function registryUrl({ segments }: Pick<LabPlan, 'segments'>): string {
 }
 
 /** The name of the host that runs on a machine. */
-export function hostNameOf({ name }: MachinePlan): string {
-  return `h${name.replace(/^\D+/, '')}`;
+export function hostNameOf({ name, isMember }: MachinePlan): string {
+  return isMember ? `${name}-host` : `h${name.replace(/^\D+/, '')}`;
 }
 
 /** The machine that initializes the cluster and creates its keys. */

@@ -14,7 +14,7 @@ import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { newerServer } from './newer-server.ts';
-import { type CommandResult, troupe } from './real-cluster.ts';
+import { type CommandResult, MAIN, troupe } from './real-cluster.ts';
 
 export interface SpecLab {
   readonly name: string;
@@ -26,19 +26,21 @@ export interface SpecLab {
   troupe(...args: string[]): Promise<CommandResult>;
   /** Runs a program on a machine or on the switch. */
   on(machine: string, ...words: string[]): Promise<ProgramResult>;
+  /** Runs `troupe` on a member, with its state directory, and throws if it fails. `main` selects another release. */
+  onMember(machine: string, line: string, main?: string): Promise<string>;
   /** Runs a program in a pod. Returns its output, or undefined if it fails. */
   inPod(pod: string, ...words: string[]): Promise<string | undefined>;
   /** Tears the lab down. Resolves to a description of each leftover. */
   remove(): Promise<string[]>;
 }
 
-/** `flags` are extra flags for `lab up`, such as `--nodes 2`. `--nats` and `--leaf` use the newer nats-server. */
+/** `flags` are extra flags for `lab up`, such as `--nodes 2`. `--nats`, `--leaf` and `--members` use the newer nats-server. */
 export async function startLab(...flags: string[]): Promise<SpecLab> {
   const directory = await mkdtemp('/tmp/tlab-');
   const name = `spec${process.pid}`;
   const labFlags = ['--name', name, '--directory', directory];
   const lab = async (...words: string[]) => {
-    const more = words.includes('--nats') || words.includes('--leaf') ? newerServer : {};
+    const more = ['--nats', '--leaf', '--members'].some((flag) => words.includes(flag)) ? newerServer : {};
     const result = await troupe(['lab', ...words, ...labFlags], () => {}, more);
     if (result.code !== 0)
       throw new Error(`lab ${words.join(' ')}: ${result.code}\n${result.stdout}${result.stderr}`);
@@ -73,6 +75,18 @@ export async function startLab(...flags: string[]): Promise<SpecLab> {
     lab,
     troupe: (...args) => troupe(['--context-file', contextFile, ...args]),
     on: (machine, ...words) => runOn(plan, machine, words),
+    async onMember(machine, line, main = MAIN) {
+      const command = [
+        process.execPath,
+        main,
+        ...line.split(' '),
+        '--directory',
+        path.join(directory, machine),
+      ];
+      const { code, stdout, stderr } = await troupe(['lab', 'exec', ...labFlags, machine, '--', ...command]);
+      if (code !== 0) throw new Error(`${machine}: troupe ${line}: ${code}\n${stdout}${stderr}`);
+      return stdout;
+    },
     async inPod(pod, ...words) {
       await using process = await client.exec(pod, words);
       let text = '';
