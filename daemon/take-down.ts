@@ -20,6 +20,7 @@ import {
 import type { Clock } from '../messaging/ports.ts';
 import { openSuspension } from './agent-suspension.ts';
 import { removeContext } from './context.ts';
+import { startDnsStandby } from './dns-standby/start.ts';
 import type { Progress, Step } from './reporting.ts';
 import { roleProcesses, terminateProcesses } from './roles.ts';
 import { readPlan, statePaths, usesExternalServer } from './state-directory.ts';
@@ -66,7 +67,10 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
       });
       step.update('removing containers and their network');
       await removeRealNode(node);
-    } else await terminateRoles(options);
+    } else {
+      await startDnsStandby(paths, (line) => options.progress.log(line));
+      await terminateRoles(options);
+    }
   } finally {
     step.done();
   }
@@ -85,8 +89,9 @@ export async function terminateRoles(options: StopOptions): Promise<void> {
 }
 
 /** The stop step of the systemd unit. Containers keep running. */
-export function terminateUnitProcesses(options: StopOptions): Promise<void> {
-  return terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS);
+export async function terminateUnitProcesses(options: StopOptions): Promise<void> {
+  await startDnsStandby(statePaths(options.directory), (line) => options.progress.log(line));
+  await terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS);
 }
 
 /** The unit's step when the computer shuts down. Nothing is removed, so `emptyDir` volumes outlast the reboot. */
@@ -95,7 +100,9 @@ export async function terminateForShutdown(options: StopOptions): Promise<void> 
   try {
     const node = realNodeOf(options, step);
     if (!node) return;
-    const pods = await terminateNode(node, options, () => terminateUnitProcesses(options));
+    const pods = await terminateNode(node, options, () =>
+      terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS),
+    );
     await failInterruptedPods(node.directory, pods);
   } finally {
     step.done();

@@ -117,6 +117,7 @@ async function bundleCommand(root, build, { specifiers }) {
       main: 'cli/main.ts',
       'sim-worker': 'cli/sim/sim-worker.ts',
       'type-reader': 'lab/explore/types/type-reader.ts',
+      'dns-standby': 'daemon/dns-standby/main.ts',
       'task-worker': 'daemon/worker/task-worker.ts',
       ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
     },

@@ -58,7 +58,7 @@ export interface Membership {
   readonly revision: number;
 }
 
-const MAX_MEMBERS = 7;
+export const MAX_MEMBERS = 7;
 const MAX_REMOVED = 20;
 const MAX_DELAY_LENGTH = 500;
 export const MAX_REPLICAS = 3;

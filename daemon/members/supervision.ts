@@ -3,6 +3,7 @@
 
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
+import { startDnsStandby } from '../dns-standby/start.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
 import { roleProcesses, terminateProcesses } from '../roles.ts';
@@ -258,14 +259,14 @@ export class MemberSupervision {
   }
 
   /** The supervisor starts them again, unless it is exiting. */
-  #terminateRoles(): Promise<void> {
-    const found = roleProcesses(this.#options.paths.directory).filter(
-      ({ role }) => role === 'host' || role === 'node',
-    );
-    return terminateProcesses(
-      found.map(({ pid }) => pid),
-      { clock: this.#store.clock, withinMs: STOP_MS },
-    );
+  async #terminateRoles(): Promise<void> {
+    const { paths, log } = this.#options;
+    const terminate = (wanted: 'host' | 'node') =>
+      terminateProcesses(
+        roleProcesses(paths.directory).flatMap(({ role, pid }) => (role === wanted ? [pid] : [])),
+        { clock: this.#store.clock, withinMs: STOP_MS },
+      );
+    await Promise.all([terminate('host'), startDnsStandby(paths, log).then(() => terminate('node'))]);
   }
 
   #logJoinDelay(before: Membership, after: Membership): void {

@@ -188,6 +188,7 @@ const ENTRY_POINTS = [
   'cli/main.ts',
   'cli/sim/sim-worker.ts',
   'lab/explore/types/type-reader.ts',
+  'daemon/dns-standby/main.ts',
   'daemon/worker/task-worker.ts',
   'dashboard/app/main.tsx',
   'bench/main.ts',

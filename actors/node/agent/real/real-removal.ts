@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
+import { stopStandby } from '../../drivers/dns/real-standby.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { removePodNetwork } from '../../drivers/network/real-network.ts';
 import { realProber } from '../../drivers/probes/real.ts';
@@ -68,6 +69,7 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   await terminateRealPods({ maxGraceSeconds: REMOVAL_GRACE_SECONDS, ...options });
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
+    await stopStandby(bridge, clock);
     await removePodNetwork({ directory: paths.cni, bridge });
     await removeMounts(options);
     return;

@@ -10,6 +10,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
 import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
 import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
+import { replacingStandby } from '../../drivers/dns/real-standby.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
@@ -268,7 +269,7 @@ async function openNetworkDrivers(
     firewall: new RealFirewall(bridge),
     pendingConnections: realPendingConnections(),
     announcedAddresses: new RealAnnouncedAddresses({ bridge, cluster, address, natsServers }),
-    names: new RealDnsSockets(clock, DNS_LIMITS),
+    names: replacingStandby(new RealDnsSockets(clock, DNS_LIMITS), bridge, clock),
     apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel, natsServers),
     health: realHealthServers,
   };

@@ -1,9 +1,10 @@
 // Masquerades traffic from pods to destinations outside the cluster. Each node has one nftables table, which is written
-// and removed whole. Traffic between pods is not translated.
+// and removed whole. Traffic between pods is not translated. The table also hides a closed DNS port from pods.
 
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
+import { gatewayAddress } from './gateway.ts';
 import { deleteTableScript } from './nftables/remove-table.ts';
 import type { Run } from './real-routes.ts';
 
@@ -61,5 +62,20 @@ export function masqueradeTable({ bridge, podCIDR, podNetwork }: MasqueradeOptio
     ip saddr ${podCIDR} ip daddr != ${podNetwork} oifname != "${bridge}" masquerade
   }
 }
+${dnsRefusalScript(bridge, podCIDR)}`;
+}
+
+/**
+ * Returns the rules that drop the kernel's refusals while no process has the node's DNS port. A resolver fails at once
+ * on a refusal, but repeats a query that got no answer. A reset that refuses a connection has the sequence number 0.
+ */
+export function dnsRefusalScript(bridge: string, podCIDR: string): string {
+  const chain = `ip ${bridge} dns-refusals`;
+  const server = gatewayAddress(podCIDR);
+  const toPods = `add rule ${chain} ip saddr ${server} ip daddr ${podCIDR}`;
+  return `add chain ${chain} { type filter hook output priority filter; }
+flush chain ${chain}
+${toPods} icmp type destination-unreachable ct protocol udp ct original ip daddr ${server} ct original proto-dst 53 drop
+${toPods} tcp sport 53 tcp flags & rst == rst tcp sequence 0 drop
 `;
 }

@@ -129,7 +129,7 @@ function hasOpenFile(pid: number, link: string): boolean {
   }
 }
 
-function allProcesses(): number[] {
+export function allProcesses(): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .map(Number);

@@ -20,7 +20,7 @@ const REVERSE = '.arpa';
 const MAX_CNAME_DEPTH = 8;
 
 export interface ZoneOptions {
-  readonly view: ServiceView;
+  readonly view: Omit<ServiceView, 'waitForSync'>;
   /** The cluster domain, such as `cluster.local`. */
   readonly domain: string;
   /** Returns the DNS server's own address, or undefined while it has none. */

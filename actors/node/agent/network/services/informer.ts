@@ -2,20 +2,18 @@
 // NATS outage. The last known state is cached on disk for an agent that starts while the cluster is unreachable.
 
 import { watchObjects } from '../../../../../client/resumable-watch.ts';
-import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Random, World } from '../../../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../../../messaging/retry.ts';
 import { Session } from '../../../../../messaging/session.ts';
 import type { Subjects } from '../../../../../messaging/subjects.ts';
-import type { KubeObject } from '../../../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { Files } from '../../../ports/computer.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
-import { objectKey, type ServicePlural, ServiceTable } from './table.ts';
+import { CACHE_FILE, cachedObjects, encodeCache } from './cache.ts';
+import { objectKey, PLURALS, type ServicePlural, ServiceTable } from './table.ts';
 
-const CACHE_FILE = 'services.json';
 const INITIAL_END = 'k8s.io/initial-events-end';
 /**
  * Bookmarks arrive 7 s apart. No traffic moves while the watches wait for a lost host, so this is little more. A time
@@ -24,7 +22,6 @@ const INITIAL_END = 'k8s.io/initial-events-end';
 const IDLE_MS = 8_200;
 /** The time that a host gets to send the changes that a watch has missed during that wait. */
 const TRIAL_MS = 700;
-const PLURALS: readonly ServicePlural[] = ['services', 'endpointslices'];
 
 export interface ServiceInformerOptions {
   readonly world: World;
@@ -182,9 +179,8 @@ export class ServiceInformer implements ServiceView {
 
   private async save(): Promise<void> {
     const { files, world } = this.options;
-    const cached = Object.fromEntries(PLURALS.map((plural) => [plural, this.table.all(plural)]));
     try {
-      await files.write(CACHE_FILE, encode(cached));
+      await files.write(CACHE_FILE, encodeCache(this.table));
     } catch (error) {
       world.trace.log('warn', 'failed to save the Service cache', { error: String(error) });
     }
@@ -194,9 +190,7 @@ export class ServiceInformer implements ServiceView {
     try {
       const content = await this.options.files.read(CACHE_FILE);
       if (!content) return;
-      const cached = decode(content) as Partial<Record<ServicePlural, KubeObject[]>>;
-      for (const plural of PLURALS)
-        for (const object of cached[plural]!) this.notify(this.table.set(plural, object));
+      for (const [plural, object] of cachedObjects(content)) this.notify(this.table.set(plural, object));
       this.isCacheLoaded = true;
       this.resolveWaiters();
     } catch (error) {

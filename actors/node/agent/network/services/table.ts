@@ -5,6 +5,7 @@ import { type EndpointSlice, SERVICE_NAME } from '../../../../../schemas/service
 import type { Service } from '../../../../../schemas/service/kind.ts';
 
 export type ServicePlural = 'services' | 'endpointslices';
+export const PLURALS: readonly ServicePlural[] = ['services', 'endpointslices'];
 
 export class ServiceTable {
   /** By object key. */
