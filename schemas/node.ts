@@ -52,6 +52,8 @@ export const nodeCondition = struct(
 export const LOAD_BALANCERS_UNAVAILABLE = 'LoadBalancersUnavailable';
 /** A ready node has this condition only while its heartbeats are late. */
 export const HEARTBEAT_LATE = 'HeartbeatLate';
+/** The condition of a node that cannot reach the pods of another ready node. */
+export const POD_NETWORK_UNAVAILABLE = 'PodNetworkUnavailable';
 
 const systemInfo = struct(
   'NodeSystemInfo',

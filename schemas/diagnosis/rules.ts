@@ -3,7 +3,7 @@
 import { stuckConditionOf } from '../custom/stuck.ts';
 import type { Kinds } from '../kind-types.ts';
 import { BUILT_IN } from '../kinds.ts';
-import { HEARTBEAT_LATE } from '../node.ts';
+import { HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE } from '../node.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { matches, selectorOf } from '../selector.ts';
@@ -237,9 +237,13 @@ const node: Rule<KubeObject> = (object) => {
       'NotReady',
       (conditionOf(object, 'Ready', 'False') ?? conditionOf(object, 'Ready', 'Unknown'))?.message,
     );
-  const type = [HEARTBEAT_LATE, 'MemoryPressure', 'DiskPressure', 'PIDPressure'].find((one) =>
-    conditionOf(object, one),
-  );
+  const type = [
+    HEARTBEAT_LATE,
+    'MemoryPressure',
+    'DiskPressure',
+    'PIDPressure',
+    POD_NETWORK_UNAVAILABLE,
+  ].find((one) => conditionOf(object, one));
   return type ? failure(type, conditionOf(object, type)!.message) : undefined;
 };
 

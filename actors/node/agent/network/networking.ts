@@ -2,9 +2,10 @@
 // cluster DNS and Services as NATS subjects. Each component only runs if the computer has a driver for it. Driver
 // names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
 // wait for a pod to accept its pending connections.
-import { LOAD_BALANCERS_UNAVAILABLE } from '../../../../schemas/node.ts';
+import { LOAD_BALANCERS_UNAVAILABLE, POD_NETWORK_UNAVAILABLE } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';
+import type { PodRoutes } from '../../drivers/network/routes.ts';
 import type { PendingConnections } from '../../ports/pending-connections.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { AgentClient } from '../api/agent-client.ts';
@@ -23,6 +24,7 @@ import { ServiceDrainer } from './proxy/drain.ts';
 import { NodeZone } from './proxy/node-zone.ts';
 import { waitUntilAccepted } from './proxy/pending-connections.ts';
 import { ServiceProxy } from './proxy/proxy.ts';
+import { RouteMonitor } from './route-monitor.ts';
 import { SavedRoutes } from './saved-routes.ts';
 
 export interface NodeNetworkingOptions {
@@ -52,6 +54,7 @@ export class NodeNetworking {
   private readonly pendingConnections: PendingConnections | undefined;
   private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
+  private readonly routeMonitor: RouteMonitor | undefined;
   private readonly proxy: ServiceProxy | undefined;
   private readonly policies: PolicyEnforcer | undefined;
   private readonly zone: NodeZone;
@@ -86,6 +89,7 @@ export class NodeNetworking {
         onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });
     const { peers, proxy } = this;
+    this.routeMonitor = peers && routes && routeMonitorOf(scope, peers, routes, onFailure);
     this.drainer =
       peers &&
       new ServiceDrainer({
@@ -148,6 +152,7 @@ export class NodeNetworking {
     this.subjects?.start();
     this.health?.start();
     this.drainer?.start();
+    void this.routeMonitor?.run();
     void this.announcer?.start();
   }
 
@@ -199,4 +204,19 @@ export class NodeNetworking {
     this.apiRelay?.close();
     await Promise.all([this.announcer?.stop(keepsServing), this.nameServer?.stop(), this.health?.stop()]);
   }
+}
+
+function routeMonitorOf(
+  scope: NodeScope,
+  peers: Peers,
+  routes: PodRoutes,
+  onFailure: NodeNetworkingOptions['onFailure'],
+): RouteMonitor | undefined {
+  if (!routes.probe) return undefined;
+  return new RouteMonitor({
+    ...scope,
+    routes: () => peers.routesToProbe(),
+    probe: routes.probe.bind(routes),
+    onFailure: (failure) => onFailure(POD_NETWORK_UNAVAILABLE, failure),
+  });
 }

@@ -8,10 +8,15 @@ import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Bus, Clock, Random, Subscription, Timer, Trace } from '../../../../messaging/ports.ts';
 import { parseFact } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
-import { findCondition } from '../../../../schemas/conditions.ts';
+import { findCondition, isConditionTrue } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
-import type { Node } from '../../../../schemas/node.ts';
-import { desiredPodRoutes, nodesWithSameAddress, type PodRoutes } from '../../drivers/network/routes.ts';
+import { HEARTBEAT_LATE, type Node } from '../../../../schemas/node.ts';
+import {
+  desiredPodRoutes,
+  nodesWithSameAddress,
+  type PodRoute,
+  type PodRoutes,
+} from '../../drivers/network/routes.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { RecordEvent } from '../scope.ts';
@@ -53,6 +58,8 @@ export class Peers {
   private lastWarning = '';
   /** The last seen Nodes, by name. */
   private nodesByName = new Map<string, Node>();
+  /** The last computed routes, by pod CIDR. */
+  private routesByCidr = new Map<string, PodRoute>();
   /** Nodes with a fact since they were last fetched. */
   private stale = new Set<string>();
   /** When the next full list is due. 0 means immediately. */
@@ -95,6 +102,18 @@ export class Peers {
       ({ metadata }) => metadata.name !== this.options.node,
     );
     return others.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+  }
+
+  /** Returns the routes to ready nodes, by name. A node without a Service proxy has no bridge, and is omitted. */
+  routesToProbe(): Map<string, PodRoute> {
+    const routes = new Map<string, PodRoute>();
+    for (const [name, { spec, status }] of this.nodesByName) {
+      const route = this.routesByCidr.get(spec?.podCIDR ?? '');
+      const isLive =
+        isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, HEARTBEAT_LATE);
+      if (route && isLive && status?.nodeInfo?.kubeProxyVersion) routes.set(name, route);
+    }
+    return routes;
   }
 
   private async reconcile(): Promise<void> {
@@ -167,7 +186,10 @@ export class Peers {
     const problems: string[] = [];
     try {
       const segments = await routes.segments();
-      const desired = desiredPodRoutes(nodes, { node, address, segments, podNetwork: routes.podNetwork });
+      const isOnTunnel = routes.isOnTunnel && (await routes.isOnTunnel());
+      const { podNetwork } = routes;
+      const desired = desiredPodRoutes(nodes, { node, address, segments, isOnTunnel, podNetwork });
+      this.routesByCidr = new Map(desired.map((route) => [route.podCIDR, route]));
       await this.options.saved?.save(desired);
       await routes.reconcile(this.podCIDR, desired);
       const foreign = await routes.foreign(desired.map(({ podCIDR }) => podCIDR));

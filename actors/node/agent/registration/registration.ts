@@ -13,6 +13,7 @@ import {
   type Node,
   type NodeCondition,
   type NodeStatus,
+  POD_NETWORK_UNAVAILABLE,
 } from '../../../../schemas/node.ts';
 import type { Taint } from '../../../../schemas/pod/affinity.ts';
 import { volumeLimitKey } from '../../../../schemas/protocols/volume.ts';
@@ -74,6 +75,11 @@ const UNKNOWN_COMPUTER: NodeInfo = {
 const NETWORK_CONDITIONS = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
   NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
+  [POD_NETWORK_UNAVAILABLE]: [
+    'PodsUnreachable',
+    'PodsReachable',
+    'the node reaches the pods of all ready nodes',
+  ],
   [LOAD_BALANCERS_UNAVAILABLE]: [
     'AddressesRefused',
     'AddressesKept',

@@ -13,6 +13,7 @@ import { removeTable } from './nftables/remove-table.ts';
 import { RealAnnouncedAddresses } from './real-announced-addresses.ts';
 import { RealPodRoutes } from './real-routes.ts';
 import { releasedAddressTable } from './released-addresses.ts';
+import { probeRoute } from './route-probe.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';
 import { VXLAN_OVERHEAD_BYTES } from './vxlan.ts';
 
@@ -60,6 +61,14 @@ export class RealPodNetwork implements PodRoutes {
     return this.routes.segments();
   }
 
+  isOnTunnel(): Promise<boolean> {
+    return this.routes.isOnTunnel();
+  }
+
+  async probe(podCIDR: string): Promise<boolean> {
+    return this.podCIDR !== undefined && probeRoute(this.podCIDR, podCIDR);
+  }
+
   async reconcile(ownCIDR: string, routes: readonly PodRoute[]): Promise<void> {
     await this.routes.reconcile(ownCIDR, routes);
     if (this.podCIDR !== undefined) await this.configure(routes);
@@ -76,7 +85,7 @@ export class RealPodNetwork implements PodRoutes {
   /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
     const { directory, bridge } = this.options;
-    const usesVxlan = routes.some(({ how }) => how === 'vxlan');
+    const usesVxlan = routes.some(({ how }) => how === 'vxlan') || (await this.isOnTunnel());
     const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (usesVxlan ? VXLAN_OVERHEAD_BYTES : 0);
     if (mtu === this.mtu) return;
     await writeCni({ directory, podCIDR: this.podCIDR!, bridge, mtu });

@@ -75,6 +75,14 @@ export class RealPodRoutes implements PodRoutes {
     return uplink ? [uplink.segment] : [];
   }
 
+  async isOnTunnel(): Promise<boolean> {
+    const links = await this.read<KernelLink>('ip', '-4', 'address', 'show');
+    const link = links.find(({ addr_info }) =>
+      addr_info?.some(({ local }) => local === this.options.address),
+    );
+    return link?.flags?.includes('NOARP') ?? false;
+  }
+
   /** Returns undefined if no interface has the address. */
   async uplink(): Promise<Uplink | undefined> {
     const { address } = this.options;
@@ -120,7 +128,9 @@ export class RealPodRoutes implements PodRoutes {
     const { address, cluster } = this.options;
     const { device } = this;
     const existing = await this.vxlan();
-    const isNeeded = routes.some(({ how }) => how === 'vxlan');
+    // COMPAT(0.6.0): on a tunnel, a peer that has just been upgraded uses VXLAN before this node sees its version.
+    const isNeeded =
+      routes.some(({ how }) => how === 'vxlan') || (routes.length > 0 && (await this.isOnTunnel()));
     const id = vxlanIdentifier(cluster);
     const mtu = ((await this.uplink())?.mtu ?? DEFAULT_MTU) - VXLAN_OVERHEAD_BYTES;
     const data = existing?.linkinfo?.info_data;

@@ -1,6 +1,6 @@
-// VXLAN settings for reaching computers behind a router. Each node has one VXLAN device, without learning or flooding.
-// Peers exchange no state: a device's MAC address is derived from its computer's IP, and the VNI from the cluster name.
-// Pure.
+// VXLAN settings for reaching computers behind a router or a tunnel. Each node has one VXLAN device, without learning
+// or flooding. Peers exchange no state: a device's MAC address is derived from its computer's IP, and the VNI from the
+// cluster name. Pure.
 import { createHash } from 'node:crypto';
 
 /** The IANA port for VXLAN. This UDP port must be open between computers on different subnets. */
