@@ -1,16 +1,15 @@
 // Runs docs/guides/run-a-service.md under traffic, with real containers on three lab machines. They have no internet
 // access, Docker or systemd, so the spec provides the packages and the images, and starts members with --detach.
-import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { addressIn, registryUrl } from '../../lab/machines/plan.ts';
-import { buildImage, pushImage, writeOciArchive } from '../../lab/registry/image.ts';
+import { buildImage, writeOciArchive } from '../../lab/registry/image.ts';
 import { type BareLab, startBareLab } from '../support/bare-lab.ts';
 import { type ChatTraffic, startChatTraffic } from '../support/chat-traffic.ts';
-import { condaProgram } from '../support/conda-programs.ts';
 import { until } from '../support/real-cluster.ts';
+import { step } from '../support/steps.ts';
+import { addProgram, pushTraefik } from '../support/traefik.ts';
 
-const TRAEFIK = condaProgram('traefik');
 const GUIDE = readFileSync('docs/guides/run-a-service.md', 'utf8');
 const RECOVERY_MS = 120_000;
 jest.setTimeout(600_000);
@@ -37,20 +36,11 @@ async function run(command: string, token = ''): Promise<string> {
   return output;
 }
 
-/** A root directory with a program and Node.js' libraries, which include the loader that Traefik needs. */
-function rootWith(name: string, program: string): string {
-  const root = join(home, `${name}-root`);
-  for (const library of String(execFileSync('ldd', [process.execPath])).match(/\/\S+/g) ?? [])
-    cpSync(library, join(root, library), { dereference: true });
-  cpSync(program, join(root, 'usr/bin', name), { dereference: true });
-  return root;
-}
-
 async function buildImages(): Promise<void> {
   const Env = ['PATH=/usr/bin'];
-  const traefik = await buildImage(rootWith('traefik', TRAEFIK), { Env, Entrypoint: ['traefik'] });
-  await pushImage(registryUrl(lab.plan), 'library/traefik', 'v3', traefik);
-  const root = rootWith('node', process.execPath);
+  await pushTraefik(lab.plan);
+  const root = join(home, 'node-root');
+  addProgram(root, 'node', process.execPath);
   const dockerfile = readFileSync(join(home, 'assistant/Dockerfile'), 'utf8');
   const [, target, command] = /^FROM node:\S+\nCOPY \. (\S+)\nCMD (.+)\n$/.exec(dockerfile)!;
   cpSync(join(home, 'assistant'), join(root, target!), { recursive: true });
@@ -110,17 +100,6 @@ async function checkTraffic(step: string): Promise<string[]> {
   const longest = (Math.max(...waits) / 1_000).toFixed(1);
   report.push(`${step}: ${waits.length} requests, ${failures.length} retries, longest wait ${longest} s`);
   return failures;
-}
-
-let hasFailed = false;
-/** Each step needs the cluster that the previous one left. */
-function step(title: string, body: () => Promise<void>): void {
-  test(title, async () => {
-    if (hasFailed) throw new Error('an earlier step failed');
-    hasFailed = true;
-    await body();
-    hasFailed = false;
-  });
 }
 
 beforeAll(async () => {
