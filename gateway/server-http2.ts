@@ -159,6 +159,7 @@ class Http2Connection {
   private adapt(request: Http2ServerRequest, response: Http2ServerResponse): void {
     // Node gives each stream its own proxy of the socket, but a certificate and a user belong to the connection.
     Object.defineProperty(request, 'socket', { value: this.socket });
+    request.headers.host = request.authority;
     // Node would end a truncated body as if it were complete.
     request.once('aborted', () => request.destroy());
     // The response to HEAD emits `close` only once it has been ended.

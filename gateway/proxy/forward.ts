@@ -104,7 +104,6 @@ function http1Headers(request: IncomingMessage): Headers {
   const isChunked = !stream.endAfterHeaders && headers['content-length'] === undefined;
   return {
     ...without(headers, /^:/),
-    host: String(headers[':authority'] ?? headers.host),
     ...(isChunked && { 'transfer-encoding': 'chunked' }),
   };
 }

@@ -96,6 +96,11 @@ test('certificates and repeated impersonation headers give the user', async () =
   expect((await send(open(api, { cert: undefined, key: undefined }), { ':path': MAPS })).status).toBe(401);
 });
 
+test("Prometheus' targets have the address that the client used", async () => {
+  const { body } = await send(open(), { ':path': '/metrics/nodes', ':authority': 'api.example:6443' });
+  expect(JSON.parse(body)).toMatchObject([{ targets: ['api.example:6443'] }]);
+});
+
 test('beyond the limit on streams, a client is sent to a new connection, and its watches continue', async () => {
   const gateway = await limited({ multiplexedRequests: 1 });
   const [full, next] = [open(gateway), open(gateway)];
