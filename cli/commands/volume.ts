@@ -60,7 +60,8 @@ export const command: CommandDefinition<VolumeFlags> = {
     const restores = plan.flatMap(({ claim, snapshot }) => (snapshot ? [{ claim, snapshot }] : []));
     await checkClasses(session, restores);
     if (!dryRun && restores.length > 0) {
-      if (!yes) await confirmRestore(session, restores, node);
+      if (!yes) await confirmRestore(session);
+      await checkStillLost(session, restores, node);
       await restoreClaims(session, restores);
       session.print('Each claim is Bound once a pod needs it and its data is back: see "troupe get pvc -A".');
     }
@@ -97,13 +98,15 @@ async function checkClasses(session: Session, restores: readonly ClaimRestore[])
   }
 }
 
-async function confirmRestore(session: Session, restores: readonly ClaimRestore[], node: string | undefined) {
-  const { io } = session;
+async function confirmRestore({ io }: Session): Promise<void> {
   const effect = 'these claims go back to their snapshots, and their pods are deleted';
   if (!isInteractive(io)) throw new UsageError(`${effect}: pass --yes`, 'volume');
   if (!(await confirm(io, `Warning: ${effect}. The lost machines must be off. Continue?`)))
     throw new TroupeError('SETUP', 'nothing was restored');
-  // A node can return while the question is open.
+}
+
+/** A node can return while the repositories are read, or while the question is open. */
+async function checkStillLost(session: Session, restores: readonly ClaimRestore[], node: string | undefined) {
   const lost = new Set((await findLostClaims(session, node)).map(({ claim }) => claim.spec?.volumeName));
   const back = restores.find(({ claim }) => !lost.has(claim.spec?.volumeName));
   if (back)

@@ -135,6 +135,16 @@ test('[long] a snapshot that fails after its pause does not pause the pods again
   expect((await world.read('volumesnapshots', 'first')).status.readyToUse).toBe(true);
 });
 
+test('troupe volume restore --yes keeps a volume that returns while the repository is read', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.save('monday');
+  await world.write('unsaved');
+  jest.spyOn(MemoryStorage.prototype, 'isMissing').mockReturnValueOnce(true);
+  const text = expect.stringContaining('is no longer lost');
+  expect(await world.troupe('volume restore --yes')).toEqual({ code: 1, text });
+  expect(await world.database()).toBe('Running on n1: unsaved');
+});
+
 describe('[long] troupe volume restore', () => {
   let world: SnapshotWorld;
   let oldVolume: string;
