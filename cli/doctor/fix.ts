@@ -21,7 +21,7 @@ export interface FixOptions {
   readonly run?: ComputerProbe['run'];
 }
 
-/** Writes to standard error. Resolves to false if it was declined or a command failed. Errors: `SETUP`. */
+/** Writes to standard error. Resolves to false if it was declined or a required package failed. Errors: `SETUP`. */
 export async function installMissingPackages(options: FixOptions): Promise<boolean> {
   const { probe, io, uid, yes } = options;
   const log = (line: string) => io.stderr.write(`${line}\n`);
@@ -31,8 +31,13 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
     log('no program is missing');
     return true;
   }
-  if (!(await isDebianFamily(probe))) {
-    const names = packages.map(({ name }) => name).join(', ');
+  const names = packages.map(({ name }) => name).join(', ');
+  const isDebian = await isDebianFamily(probe);
+  if (packages.every(({ optional }) => optional) && !(isDebian && uid === 0)) {
+    log(`--fix needs root on Debian or Ubuntu to install these optional packages: ${names}`);
+    return true;
+  }
+  if (!isDebian) {
     throw new TroupeError(
       'SETUP',
       `--fix supports only Debian and Ubuntu. Install the equivalents of: ${names}`,
@@ -55,7 +60,7 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   const results: boolean[] = [];
   for (const group of groups) results.push(!io.signal.aborted && (await runUntilFailure(group, options)));
   // One broken package source fails the update, but not the installation.
-  return results.slice(1).every(Boolean);
+  return results.slice(1).every((isInstalled, index) => isInstalled || packages[index]!.optional);
 }
 
 async function runUntilFailure(

@@ -80,6 +80,8 @@ test.each([{}, { answer: 'y\n' }, { release: 'ID=linuxmint\nID_LIKE="ubuntu debi
 
 test.each([
   [{ absent: [] }, true],
+  [{ absent: ['restic'], uid: 1000 }, true],
+  [{ absent: ['restic', 'ssh'], release: 'ID=fedora\n' }, true],
   [{ answer: '\n' }, false],
   [{ uid: 1000 }, 'installing packages needs root; nothing was changed'],
   [
@@ -100,6 +102,12 @@ test('reports a package that cannot be installed, and installs the others', asyn
   const { result, ran, output } = await fix({ failing: install('containerd') });
   expect([result, ran.at(-1), ran.length]).toEqual([false, install('nftables'), 3]);
   expect(output).toContain('failed with exit code 100: E: no such package');
+});
+
+test('only reports an optional package that cannot be installed', async () => {
+  const { result, ran, output } = await fix({ absent: ['restic'], failing: install('restic') });
+  expect([result, ran.at(-1)]).toEqual([true, install('restic')]);
+  expect(output).toContain('failed with exit code 100');
 });
 
 test('starts apt-get without prompts', async () => {
