@@ -158,6 +158,8 @@ test('takes over a shard whose lease names a host that never saw that lease', as
 test('a host that stops while acquiring shards releases them with their finished flag unchanged', async () => {
   const world = new RuntimeWorld();
   await world.host('h1');
+  // A shard is finished only when its owner has looked for unfinished actors.
+  await world.clock.advance(1);
   const leaseHistory = new Map<string, string[]>();
   world.network.buckets.get('troupe_spec_leases')!.observe('>', {
     onEntry: ({ key, value }) => void leaseHistory.set(key, [...(leaseHistory.get(key) ?? []), text(value)]),
