@@ -53,7 +53,7 @@ async function namespace() {
     if (input !== undefined) written.push(...input.trim().split('\n'));
     return runProgram('nsenter', [`--net=/run/netns/${name}`, program, ...args], input);
   };
-  return { ip, run, written, close: () => must('ip', 'netns', 'delete', name) };
+  return { name, ip, run, written, close: () => must('ip', 'netns', 'delete', name) };
 }
 
 const sides: Record<string, () => Promise<Side>> = {
@@ -232,5 +232,60 @@ describeReal('in the kernel', () => {
     await routes.reconcile(OWN, [vxlanRoute(2, 3)]);
     expect(await routes.list()).toEqual([vxlanRoute(2, 3)]);
     expect(await space.ip('-d', 'link', 'show', 'dev', device)).toContain(`id ${vxlanIdentifier('dev')} `);
+  });
+});
+
+describeReal('on WireGuard', () => {
+  test('reads AllowedIPs, opens VXLAN only if a route needs it, and accepts it only from the tunnel', async () => {
+    const [a, b] = [await namespace(), await namespace()];
+    const [wgA, wgB] = [`wga${process.pid}`, `wgb${process.pid}`];
+    const sh = async (space: typeof a, script: string) => {
+      const result = await space.run('bash', ['-ec', script]);
+      expect(result).toMatchObject({ exitCode: 0 });
+      return result.stdout.trim();
+    };
+    const start = (device: string, last: number) =>
+      `wireguard-go ${device} &> /dev/null; wg set ${device} listen-port 51820 private-key <(wg genkey)
+       ip address add 10.8.0.${last}/24 dev ${device}; ip link set ${device} up; wg show ${device} public-key`;
+    try {
+      await b.ip('link', 'delete', 'up0');
+      await a.ip('link', 'set', 'far0', 'netns', b.name);
+      await sh(b, 'ip address add 192.0.2.2/24 dev far0; ip link set far0 up');
+      const [keyA, keyB] = [await sh(a, start(wgA, 1)), await sh(b, start(wgB, 2))];
+      await sh(a, `wg set ${wgA} peer ${keyB} allowed-ips 10.8.0.2/32,fd00::/64,10.244.1.0/24`);
+      await sh(b, `wg set ${wgB} peer ${keyA} allowed-ips 10.8.0.1/32 endpoint ${ADDRESS}:51820`);
+      const routesOf = ({ run }: typeof a, address: string) =>
+        new RealPodRoutes({ cluster: 'dev', bridge: 'br0', address, run });
+      const routes = routesOf(a, '10.8.0.1');
+      expect(await routes.allowedRanges()).toEqual(['10.8.0.2/32', '10.244.1.0/24']);
+      expect(await routesOf(a, ADDRESS).allowedRanges()).toBeUndefined();
+      const podCIDR = '10.244.1.0/24';
+      const reaches = async (from: string, via: string) => {
+        await routesOf(b, from).reconcile(podCIDR, [{ podCIDR: OWN, via, how: 'vxlan' }]);
+        await sh(
+          b,
+          `ip neigh replace 10.244.0.0 lladdr ${vxlanMac('10.8.0.1')} dev br0vx
+          bridge fdb replace ${vxlanMac('10.8.0.1')} dev br0vx dst ${via}`,
+        );
+        const received = async () =>
+          JSON.parse(await a.ip('-j', '-s', 'link', 'show', 'br0vx'))[0].stats64.rx.packets;
+        const before = await received();
+        await b.run('timeout', ['2', 'bash', '-c', ': < /dev/tcp/10.244.0.0/53']);
+        return (await received()) > before;
+      };
+
+      await routes.reconcile(OWN, [{ podCIDR, via: '10.8.0.2', how: 'vxlan' }]);
+      expect(await reaches('10.8.0.2', '10.8.0.1')).toBe(true);
+      expect(await reaches('192.0.2.2', ADDRESS)).toBe(false);
+      await routes.reconcile(OWN, [{ podCIDR, via: '192.0.2.2', how: 'vxlan' }]);
+      expect(await reaches('192.0.2.2', ADDRESS)).toBe(true);
+      await routes.reconcile(OWN, [{ podCIDR, via: '10.8.0.2', how: 'direct' }]);
+      expect(await sh(a, 'ip link show type vxlan; nft list tables')).toBe('');
+    } finally {
+      // wireguard-go exits when its device is deleted.
+      await a.run('ip', ['link', 'delete', wgA]);
+      await b.run('ip', ['link', 'delete', wgB]);
+      await Promise.all([a.close(), b.close()]);
+    }
   });
 });

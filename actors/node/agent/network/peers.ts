@@ -186,9 +186,9 @@ export class Peers {
     const problems: string[] = [];
     try {
       const segments = await routes.segments();
-      const isOnTunnel = routes.isOnTunnel && (await routes.isOnTunnel());
+      const allowedRanges = routes.allowedRanges && (await routes.allowedRanges());
       const { podNetwork } = routes;
-      const desired = desiredPodRoutes(nodes, { node, address, segments, isOnTunnel, podNetwork });
+      const desired = desiredPodRoutes(nodes, { node, address, segments, allowedRanges, podNetwork });
       this.routesByCidr = new Map(desired.map((route) => [route.podCIDR, route]));
       await this.options.saved?.save(desired);
       await routes.reconcile(this.podCIDR, desired);

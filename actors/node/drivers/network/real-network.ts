@@ -61,8 +61,8 @@ export class RealPodNetwork implements PodRoutes {
     return this.routes.segments();
   }
 
-  isOnTunnel(): Promise<boolean> {
-    return this.routes.isOnTunnel();
+  allowedRanges(): Promise<readonly string[] | undefined> {
+    return this.routes.allowedRanges();
   }
 
   async probe(podCIDR: string): Promise<boolean> {
@@ -85,7 +85,7 @@ export class RealPodNetwork implements PodRoutes {
   /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
     const { directory, bridge } = this.options;
-    const usesVxlan = routes.some(({ how }) => how === 'vxlan') || (await this.isOnTunnel());
+    const usesVxlan = routes.some(({ how }) => how === 'vxlan') || (await this.routes.tunnel()) !== undefined;
     const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (usesVxlan ? VXLAN_OVERHEAD_BYTES : 0);
     if (mtu === this.mtu) return;
     await writeCni({ directory, podCIDR: this.podCIDR!, bridge, mtu });

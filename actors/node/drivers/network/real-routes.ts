@@ -8,6 +8,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import { networkOf } from '../../../../schemas/ipv4-range.ts';
 import { type ProgramResult, runProgram } from '../runtime/programs.ts';
 import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
+import { removeTable } from './nftables/remove-table.ts';
 import { type PodRoute, type PodRoutes, sameRoute } from './routes.ts';
 import {
   VXLAN_OVERHEAD_BYTES,
@@ -17,6 +18,7 @@ import {
   vxlanIdentifier,
   vxlanMac,
 } from './vxlan.ts';
+import { vxlanFilterScript } from './vxlan-filter.ts';
 
 /** `ip route show proto 84` lists the routes of all Troupe nodes on a computer. */
 export const ROUTE_PROTOCOL = 84;
@@ -62,6 +64,7 @@ export class RealPodRoutes implements PodRoutes {
   private readonly device: string;
   private readonly metric: number;
   private readonly run: Run;
+  private lastAllowedRanges: readonly string[] | undefined;
 
   constructor(options: RealRoutesOptions) {
     this.options = options;
@@ -75,12 +78,23 @@ export class RealPodRoutes implements PodRoutes {
     return uplink ? [uplink.segment] : [];
   }
 
-  async isOnTunnel(): Promise<boolean> {
+  /** If `wg` fails, its last answer holds, so that routes which work do not change. */
+  async allowedRanges(): Promise<readonly string[] | undefined> {
+    const tunnel = await this.tunnel();
+    if (!tunnel) return undefined;
+    const { exitCode, stdout } = await this.run('wg', ['show', tunnel.device, 'allowed-ips']);
+    if (exitCode === 0)
+      this.lastAllowedRanges = stdout.split(/\s+/).filter((word) => /^[\d.]+\/\d+$/.test(word));
+    return this.lastAllowedRanges;
+  }
+
+  /** Returns the uplink if it is a tunnel without link-layer addresses, such as WireGuard's. */
+  async tunnel(): Promise<Uplink | undefined> {
     const links = await this.read<KernelLink>('ip', '-4', 'address', 'show');
     const link = links.find(({ addr_info }) =>
       addr_info?.some(({ local }) => local === this.options.address),
     );
-    return link?.flags?.includes('NOARP') ?? false;
+    return ['POINTOPOINT', 'NOARP'].every((flag) => link?.flags?.includes(flag)) ? this.uplink() : undefined;
   }
 
   /** Returns undefined if no interface has the address. */
@@ -119,6 +133,7 @@ export class RealPodRoutes implements PodRoutes {
   /** Removes this node's routes and VXLAN device, regardless of the cluster. */
   async remove(): Promise<void> {
     if (await this.vxlan()) await this.batch('ip', [`link delete dev ${this.device}`]);
+    await removeTable(this.device, this.run);
     const { others } = this.staleEntries({ ...(await this.readState()), neighbours: [], fdbEntries: [] }, []);
     await this.batch('ip', others);
   }
@@ -128,15 +143,17 @@ export class RealPodRoutes implements PodRoutes {
     const { address, cluster } = this.options;
     const { device } = this;
     const existing = await this.vxlan();
-    // COMPAT(0.6.0): on a tunnel, a peer that has just been upgraded uses VXLAN before this node sees its version.
-    const isNeeded =
-      routes.some(({ how }) => how === 'vxlan') || (routes.length > 0 && (await this.isOnTunnel()));
+    const isNeeded = routes.some(({ how }) => how === 'vxlan');
     const id = vxlanIdentifier(cluster);
     const mtu = ((await this.uplink())?.mtu ?? DEFAULT_MTU) - VXLAN_OVERHEAD_BYTES;
     const data = existing?.linkinfo?.info_data;
     const isOurs = data?.id === id && data.local === address && data.port === VXLAN_PORT;
-    if (existing && (!isNeeded || !isOurs)) await this.batch('ip', [`link delete dev ${device}`]);
+    if (existing && (!isNeeded || !isOurs)) {
+      await this.batch('ip', [`link delete dev ${device}`]);
+      await removeTable(device, this.run);
+    }
     if (!isNeeded) return;
+    await this.filterVxlan(id, routes);
     const lines: string[] = [];
     if (!existing || !isOurs) {
       const tunnel = `vxlan id ${id} local ${address} dstport ${VXLAN_PORT} nolearning`;
@@ -150,6 +167,19 @@ export class RealPodRoutes implements PodRoutes {
     if (!installed.includes(tunnelAddress)) lines.push(`address replace ${tunnelAddress} dev ${device}`);
     if (!existing?.flags?.includes('UP') || !isOurs) lines.push(`link set dev ${device} up`);
     await this.batch('ip', lines);
+  }
+
+  /** Runs before the device opens its port, and at each reconcile, because a firewall's reload can delete the table. */
+  private async filterVxlan(id: number, routes: readonly PodRoute[]): Promise<void> {
+    const tunnel = await this.tunnel();
+    if (!tunnel) return;
+    const { exitCode, stderr } = await this.run(
+      'nft',
+      ['-f', '-'],
+      vxlanFilterScript(this.device, id, tunnel, routes),
+    );
+    if (exitCode !== 0)
+      throw new TroupeError('SETUP', `cannot restrict VXLAN to ${tunnel.device}: ${stderr.trim()}`);
   }
 
   private async vxlan(): Promise<KernelLink | undefined> {

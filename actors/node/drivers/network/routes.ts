@@ -1,6 +1,6 @@
 // Computes the routes to the pods of other computers, and declares the port that installs them. A computer on the same
-// subnet is used as the gateway directly, and one behind a router or a tunnel is reached over VXLAN. Node objects are
-// untrusted input, so only valid addresses and pod CIDRs that do not overlap are used.
+// subnet is used as the gateway directly, unless WireGuard would drop that. Others are reached over VXLAN. Node
+// objects are untrusted input, so only valid addresses and pod CIDRs that do not overlap are used.
 
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { contains, networkOf, overlaps } from '../../../../schemas/ipv4-range.ts';
@@ -25,10 +25,10 @@ export interface PodRoutes {
   /** The CIDRs of the subnets that this computer reaches without a router. */
   segments(): Promise<string[]>;
   /**
-   * True if the node's address is on a link without link-layer addresses, such as WireGuard's. Such a link ignores a
-   * route's gateway, and picks the peer by the packet's destination. Default: false.
+   * The `AllowedIPs` of all peers, if the node's address is on a WireGuard interface. WireGuard ignores a route's
+   * gateway, and drops a packet to any other destination.
    */
-  isOnTunnel?(): Promise<boolean>;
+  allowedRanges?(): Promise<readonly string[] | undefined>;
   /** Resolves to true if the node with this pod CIDR answers a packet from this node's pod CIDR. Never rejects. */
   probe?(podCIDR: string): Promise<boolean>;
   /**
@@ -60,7 +60,8 @@ export interface LocalNodeNetwork {
   /** The node's InternalIP. */
   readonly address: string;
   readonly segments: readonly string[];
-  readonly isOnTunnel?: boolean;
+  /** The destinations that the link carries. Default: all. */
+  readonly allowedRanges?: readonly string[];
 }
 
 /**
@@ -80,7 +81,7 @@ export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork)
       continue;
     taken.push(podCIDR);
     const isOnSubnet = self.segments.some((segment) => contains(segment, `${via}/32`));
-    const isDirect = isOnSubnet && (!self.isOnTunnel || expectsDirectRoute(node));
+    const isDirect = isOnSubnet && (self.allowedRanges?.some((range) => overlaps(range, podCIDR)) ?? true);
     routes.push({ podCIDR, via, how: isDirect ? 'direct' : 'vxlan' });
   }
   return routes.sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
@@ -105,12 +106,6 @@ export function nodesWithSameAddress(
 
 export function sameRoute(left: PodRoute, right: PodRoute): boolean {
   return left.podCIDR === right.podCIDR && left.via === right.via && left.how === right.how;
-}
-
-// COMPAT(0.6.0): its agent has no VXLAN device for peers on its subnet.
-// Direct routes work if the tunnel's configuration lists the pod CIDRs.
-function expectsDirectRoute({ status }: Node): boolean {
-  return status?.nodeInfo?.kubeletVersion?.startsWith('v0.6.') ?? false;
 }
 
 function byAge({ metadata: left }: Node, { metadata: right }: Node): number {

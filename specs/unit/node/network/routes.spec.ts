@@ -26,13 +26,15 @@ function aNode(name: string, podCIDR: string | undefined, address: string, more:
 
 const n1 = aNode('n1', '10.244.0.0/24', '192.168.77.11');
 
-test('on a tunnel, uses VXLAN within the subnet too, except to an agent of 0.6', () => {
-  const peers = ['v0.7.0', 'v0.6.0'].map((kubeletVersion, at) => {
-    const node = aNode(`n${at + 2}`, `10.244.${at + 1}.0/24`, `192.168.77.${at + 12}`);
-    return { ...node, status: { ...node.status, nodeInfo: { kubeletVersion } } } as Node;
-  });
-  const routes = desiredPodRoutes([n1, ...peers], { ...SELF, isOnTunnel: true });
-  expect(routes.map(({ how }) => how)).toEqual(['vxlan', 'direct']);
+test.each([
+  [['192.168.77.12/32'], 'vxlan'],
+  [['192.168.77.12/32', '10.244.2.0/24'], 'vxlan'],
+  [['192.168.77.12/32', '10.244.1.0/24'], 'direct'],
+  [['10.244.0.0/16'], 'direct'],
+  [['0.0.0.0/0'], 'direct'],
+])('with the AllowedIPs %j, the route is %s', (allowedRanges, how) => {
+  const nodes = [n1, aNode('n2', '10.244.1.0/24', '192.168.77.12')];
+  expect(desiredPodRoutes(nodes, { ...SELF, allowedRanges })).toMatchObject([{ how }]);
 });
 
 test('routes directly to a node on the same segment, and over VXLAN to one behind a router', () => {

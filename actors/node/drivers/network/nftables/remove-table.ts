@@ -1,7 +1,6 @@
 // Deletes one of a node's nftables tables.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { runProgram } from '../../runtime/programs.ts';
-import type { Run } from '../real-routes.ts';
 
 /**
  * Returns the script that deletes a table. It adds the table first, so that it succeeds if the table does not exist.
@@ -11,7 +10,11 @@ export function deleteTableScript(table: string, family = 'ip'): string {
 }
 
 /** Idempotent. Errors: `SETUP`. */
-export async function removeTable(table: string, run: Run = runProgram, family = 'ip'): Promise<void> {
+export async function removeTable(
+  table: string,
+  run: typeof runProgram = runProgram,
+  family = 'ip',
+): Promise<void> {
   const { exitCode, stderr } = await run('nft', ['-f', '-'], deleteTableScript(table, family));
   // If nft is not installed or the kernel lacks this family, the table cannot exist.
   if (exitCode !== 0 && exitCode !== 127 && !stderr.includes('not supported')) {
