@@ -8,7 +8,9 @@
 // - Each earlier round flushes the source, because a write through mmap changes the ctime only if the page was clean.
 // - A recent ctime is not trusted, because the clock is coarse, and a write sets the ctime before it stores its data.
 import { mkdir } from 'node:fs/promises';
+import { setImmediate } from 'node:timers/promises';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import { copyWithoutFollowing } from './no-symlinks.ts';
 import { outputOf, runTool } from './tool.ts';
 
 export const COPY_LIMITS = { recentMs: 1_100 };
@@ -16,7 +18,19 @@ export const COPY_LIMITS = { recentMs: 1_100 };
 const LIST = ['find', '.', '-xdev', '-mindepth', '1', '-printf', '%C@ %i %y %s %T@ %p\\0'];
 const COPY = ['cp', '--archive', '--update', '--remove-destination', '--one-file-system', '--reflink=auto'];
 
-const entriesOf = (listing: string) => listing.split('\0').slice(0, -1);
+const ENTRIES_PER_TURN = 5_000;
+
+/** A listing can have a million entries, so the agent's other work runs in between. */
+export async function forEachEntry(listing: string, visit: (entry: string) => void): Promise<void> {
+  for (let start = 0, count = 1; ; count += 1) {
+    const end = listing.indexOf('\0', start);
+    if (end < 0) return;
+    visit(listing.slice(start, end));
+    start = end + 1;
+    if (count % ENTRIES_PER_TURN === 0) await setImmediate();
+  }
+}
+
 const pathOf = (entry: string) => entry.slice(entry.indexOf(' ./') + 1);
 
 /** The part of an entry that a complete copy shares with its source. For a directory, that is only the path. */
@@ -29,9 +43,9 @@ export class DirectoryCopy {
   private readonly source: string;
   private readonly target: string;
   /** The entries that the source had before the previous round, without the recent ones. */
-  private settled = new Set<string>();
-  /** The entries that the copy had after the previous round. */
-  private copied: readonly string[] = [];
+  private readonly settled = new Set<string>();
+  /** The listing of the copy after the previous round. */
+  private copied = '';
 
   constructor(source: string, target: string) {
     this.source = source;
@@ -42,39 +56,45 @@ export class DirectoryCopy {
   async approach(signal: AbortSignal): Promise<void> {
     await mkdir(this.target, { recursive: true });
     const settledBefore = (Date.now() - COPY_LIMITS.recentMs) / 1_000;
-    const entries = entriesOf((await runTool(LIST, { cwd: this.source, signal })).stdout);
-    await this.removeOutdated(entries, signal);
-    this.settled = new Set(entries.filter((entry) => Number.parseFloat(entry) < settledBefore));
+    const { stdout: listing } = await runTool(LIST, { cwd: this.source, signal });
+    await this.removeOutdated(listing, signal);
+    this.settled.clear();
+    await forEachEntry(listing, (entry) => {
+      if (Number.parseFloat(entry) < settledBefore) this.settled.add(entry);
+    });
     await syncFileSystem(this.source, signal);
     const result = await this.copyMissing(signal);
     if (result.stderr.includes('No space left on device')) outputOf('copying the volume', result);
-    this.copied = entriesOf(await list(this.target, signal));
+    this.copied = await list(this.target, signal);
   }
 
   /** The last round. Errors: VolumeProblem, also if the source changes during it. */
   async finish(signal: AbortSignal): Promise<void> {
     const listing = await list(this.source, signal);
-    await this.removeOutdated(entriesOf(listing), signal);
+    await this.removeOutdated(listing, signal);
     outputOf('copying the volume', await this.copyMissing(signal));
     if ((await list(this.source, signal)) !== listing)
       throw new VolumeProblem('a process that was not paused wrote to the volume during the snapshot');
   }
 
-  private async removeOutdated(entries: readonly string[], signal: AbortSignal): Promise<void> {
+  private async removeOutdated(listing: string, signal: AbortSignal): Promise<void> {
     const current = new Set<string>();
-    for (const entry of entries) {
+    await forEachEntry(listing, (entry) => {
       const signature = signatureOf(entry);
       const isDirectory = signature.startsWith('./');
       if (isDirectory || this.settled.has(entry)) current.add(signature);
-    }
-    const outdated = this.copied.filter((entry) => !current.has(signatureOf(entry))).map(pathOf);
+    });
+    const outdated: string[] = [];
+    await forEachEntry(this.copied, (entry) => {
+      if (!current.has(signatureOf(entry))) outdated.push(pathOf(entry));
+    });
     if (outdated.length === 0) return;
     const options = { cwd: this.target, input: outdated.join('\0'), signal };
     outputOf('updating the copy of the volume', await runTool(['xargs', '-0', 'rm', '-rf', '--'], options));
   }
 
   private copyMissing(signal: AbortSignal) {
-    return runTool([...COPY, `${this.source}/.`, this.target], { signal });
+    return copyWithoutFollowing(COPY, this.source, this.target, signal);
   }
 }
 

@@ -68,6 +68,8 @@ export class ResticSnapshots {
         const copy = await this.copyLive(path, folder);
         const takenAt = this.clock.now();
         const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
+        // A pod can have extended a file since the first check.
+        await checkApparentSize(join(folder, DATA), this.closed.signal);
         await restic.backUp(folder, DATA, { takenAt, tags: tagsOf(request, pausedMs) });
       });
     });
@@ -132,6 +134,7 @@ export class ResticSnapshots {
 
   private async copyLive(path: string, folder: string): Promise<DirectoryCopy> {
     const { signal } = this.closed;
+    await checkApparentSize(path, signal);
     await checkRoom(path, folder, signal);
     const copy = new DirectoryCopy(path, join(folder, DATA));
     for (let round = 0; round < MAX_LIVE_ROUNDS; round += 1) {
@@ -150,13 +153,28 @@ async function withWorkFolder(volume: string, work: (folder: string) => Promise<
   await work(folder).finally(() => removeUnmounted(folder));
 }
 
-async function checkRoom(volume: string, folder: string, signal: AbortSignal): Promise<void> {
-  if (await sharesBlocks(folder)) return;
-  const usage = await runTool(['du', '--summarize', '--one-file-system', '--block-size=1', volume], {
+async function measure(path: string, flags: readonly string[], signal: AbortSignal): Promise<number> {
+  const usage = await runTool(['du', '--summarize', '--one-file-system', '--block-size=1', ...flags, path], {
     signal,
   });
-  // du fails if a file is deleted meanwhile, but still prints the sum.
-  const neededBytes = Number.parseInt(usage.stdout || outputOf('measuring the volume', usage), 10);
+  // du fails if a file is deleted meanwhile, but still prints the sum. It prints `Infinity` if the sum overflows.
+  return Number.parseFloat(usage.stdout || outputOf('measuring the volume', usage));
+}
+
+/** restic reads and restores the holes of a sparse file, which take no space here. */
+export async function checkApparentSize(path: string, signal: AbortSignal): Promise<void> {
+  const sizeBytes = await measure(path, ['--apparent-size'], signal);
+  const { blocks, bsize } = await statfs(path);
+  if (sizeBytes <= blocks * bsize) return;
+  throw new VolumeProblem(
+    `the volume has ${Math.ceil(sizeBytes / MIB)} MiB with the holes of its sparse files, ` +
+      `but its whole disk has only ${Math.floor((blocks * bsize) / MIB)} MiB`,
+  );
+}
+
+async function checkRoom(volume: string, folder: string, signal: AbortSignal): Promise<void> {
+  if (await sharesBlocks(folder)) return;
+  const neededBytes = await measure(volume, [], signal);
   const { bavail, blocks, bsize } = await statfs(folder);
   const spareBytes = Math.max(0, (bavail - blocks * RESERVED_SHARE) * bsize);
   if (neededBytes <= spareBytes) return;
