@@ -28,6 +28,7 @@ interface VolumeFlags {
 
 interface PlannedClaim extends LostClaim {
   snapshot?: LastSnapshot;
+  mayHaveNewer?: boolean;
 }
 
 const EXAMPLES = `
@@ -54,9 +55,12 @@ export const command: CommandDefinition<VolumeFlags> = {
       throw new TroupeError('SETUP', `no claim has lost a volume of ${LOCAL_PATH} on node "${node}"`);
     if (plan.length === 0) return session.print(`no claim has lost a volume of ${LOCAL_PATH}`);
     await inParallel(plan, CLAIMS_AT_ONCE, async (one) => {
-      one.snapshot = await findLastSnapshot(session, one.claim);
+      const { last, isComplete } = await findLastSnapshot(session, one.claim);
+      one.snapshot = last;
+      one.mayHaveNewer = last !== undefined && !isComplete;
     });
     await printPlan(session, plan);
+    reportUncertain(session, plan, !!yes && !dryRun);
     const restores = plan.flatMap(({ claim, snapshot }) => (snapshot ? [{ claim, snapshot }] : []));
     await checkClasses(session, restores);
     if (!dryRun && restores.length > 0) {
@@ -85,6 +89,19 @@ async function printPlan(session: Session, plan: readonly PlannedClaim[]): Promi
     rows.push([pathOf(claim), `${node} ${loss}`, snapshot?.name ?? '<none>', age, names.join(', ') || '-']);
   }
   session.print(alignTabs(rows.map((cells) => cells.map(oneLine).join('\t')).join('\n'), TABLE_TABS));
+}
+
+/** Only a user who is asked can accept a snapshot that may not be the newest. */
+function reportUncertain(session: Session, plan: readonly PlannedClaim[], isUnattended: boolean): void {
+  const claims = plan.filter(({ mayHaveNewer }) => mayHaveNewer).map(({ claim }) => pathOf(claim));
+  if (claims.length === 0) return;
+  const risk = `a repository that cannot be read may have a newer snapshot of ${claims.join(', ')}`;
+  if (isUnattended)
+    throw new TroupeError(
+      'SETUP',
+      `nothing was restored: ${risk}. Repair it, or confirm in a terminal without --yes`,
+    );
+  session.warn(`Warning: ${risk}`);
 }
 
 async function checkClasses(session: Session, restores: readonly ClaimRestore[]): Promise<void> {

@@ -10,6 +10,7 @@ import {
   withoutCredentials,
 } from '../../daemon/store/lost-credentials.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
+import { withReadOnlyRepositories } from '../../daemon/store/restored-repositories.ts';
 import { nodeKind } from '../../schemas/node.ts';
 import { isLocalPathVolume } from '../../schemas/volume/local-path.ts';
 import { rotationAdvice } from '../access/rotation-advice.ts';
@@ -20,7 +21,7 @@ import type { Session } from '../session.ts';
 export const ANSWER_LIMITS = { withinMs: 30_000 };
 
 export interface LostNodes {
-  /** Without the Nodes that the user has agreed to remove, and without their credentials. */
+  /** Without the Nodes that the user has agreed to remove, or their credentials. Repositories are read-only. */
   readonly backup: Backup;
   /** The lines to show when the restore has succeeded. */
   readonly summary: readonly string[];
@@ -93,7 +94,13 @@ export async function offerToRemoveNodes(
       `  troupe volume restore${location}`,
     );
   const left = { ...backup, records: records.filter(({ key }) => !keys.has(key)) };
-  return { backup: withoutCredentials(left, revoked, session.clock.now()), summary };
+  const guarded = withReadOnlyRepositories(left);
+  if (guarded !== left)
+    summary.push(
+      'This cluster takes and deletes no snapshots of local volumes. If its original is gone, allow that again:',
+      `  troupe annotate volumesnapshotclasses --all troupe.dev/read-only-${location}`,
+    );
+  return { backup: withoutCredentials(guarded, revoked, session.clock.now()), summary };
 }
 
 function hasLocalVolumes({ records }: Backup): boolean {

@@ -10,6 +10,7 @@ import {
   CONTENT_SECRET,
   claimTag,
   formatHandle,
+  noSnapshotMessage,
   parseHandle,
   type ResticParameters,
   resticParameters,
@@ -37,18 +38,24 @@ export interface LastSnapshot extends Repository {
   readonly isKnown: boolean;
 }
 
+export interface SnapshotSearch {
+  readonly last: LastSnapshot | undefined;
+  /** False if a repository could not be read, which may have a newer snapshot. */
+  readonly isComplete: boolean;
+}
+
 /** Warns of each repository that cannot be read, or has no snapshot of the claim. */
-export async function findLastSnapshot(
-  session: Session,
-  claim: VolumeClaim,
-): Promise<LastSnapshot | undefined> {
+export async function findLastSnapshot(session: Session, claim: VolumeClaim): Promise<SnapshotSearch> {
   const client = await session.client();
   const known = await knownContents(client, claim);
   const found: LastSnapshot[] = [];
+  let isComplete = true;
   for (const repository of await repositoriesOf(session, known)) {
     const { snapshotHandle: handle, creationTime = 0, error } = await lookUp(session, repository, claim);
     if (handle === undefined) {
       session.warn(`Warning: claim ${pathOf(claim)}: ${error?.message}`);
+      const absence = noSnapshotMessage(repository.repository, claimTag(claim.metadata.uid!));
+      if (!error?.message?.includes(absence)) isComplete = false;
       continue;
     }
     const own = known.find(({ status }) => status?.snapshotHandle === handle)?.spec?.volumeSnapshotRef.name;
@@ -61,7 +68,7 @@ export async function findLastSnapshot(
       isKnown: own !== undefined,
     });
   }
-  return found.sort((left, right) => right.takenAt - left.takenAt)[0];
+  return { last: found.sort((left, right) => right.takenAt - left.takenAt)[0], isComplete };
 }
 
 /** Creates the VolumeSnapshot of a snapshot that the cluster does not know. Idempotent. */

@@ -4,6 +4,8 @@ import { parseDuration } from '../time.ts';
 
 /** The prefix of the two annotations with which a VolumeSnapshotContent names its Secret. */
 export const CONTENT_SECRET = 'snapshot.storage.kubernetes.io/deletion-secret';
+/** While a VolumeSnapshotClass has this annotation, the cluster adds and deletes no snapshot in its repository. */
+export const READ_ONLY = 'troupe.dev/read-only';
 
 const PARAMETERS = ['repository', 'secret', 'maxPause'];
 const DEFAULT_MAX_PAUSE = '10s';
@@ -57,6 +59,10 @@ export function resticParameters(parameters: Readonly<Record<string, string>>): 
 
 /** `REPOSITORY#ID` names one snapshot, and `REPOSITORY#KEY=VALUE` the newest with that tag. */
 export const formatHandle = (repository: string, selector: string): string => `${repository}#${selector}`;
+
+/** By this message, a repository that lacks a snapshot differs from one that cannot be read. */
+export const noSnapshotMessage = (repository: string, selector: string): string =>
+  `the repository ${repository} has no snapshot ${selector}`;
 
 export const isTag = (selector: string): boolean => selector.includes('=');
 

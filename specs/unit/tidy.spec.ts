@@ -145,6 +145,8 @@ const MESSAGE_READERS = [
 
   // A receiver of 0.5.0 gives no details for a message that a later one has overtaken.
   'actors/runtime/ledger/deliveries.ts',
+  // Kubernetes' VolumeSnapshotError has only a message and a time.
+  'cli/volumes/last-snapshot.ts',
   // nats-server and its client
   'messaging/nats/',
   'daemon/members/replica-guard.ts',

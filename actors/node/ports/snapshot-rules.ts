@@ -1,6 +1,6 @@
 // What the real and the simulated snapshots of local-path volumes share: the Secret's keys, tags and answers. Pure.
 import type { SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
-import { backendOf, claimTag, formatHandle } from '../../../schemas/volume/restic.ts';
+import { backendOf, claimTag, formatHandle, noSnapshotMessage } from '../../../schemas/volume/restic.ts';
 import type { PausePods } from './storage.ts';
 import { VolumeProblem } from './volumes.ts';
 
@@ -50,7 +50,7 @@ export function answerFor(repository: string, { id, takenAt, tags }: StoredSnaps
 }
 
 export function missingSnapshot(repository: string, selector: string): VolumeProblem {
-  return new VolumeProblem(`the repository ${repository} has no snapshot ${selector}`);
+  return new VolumeProblem(noSnapshotMessage(repository, selector));
 }
 
 /** For a volume that no pod writes to. */

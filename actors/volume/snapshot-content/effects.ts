@@ -8,6 +8,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer, type TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
+import { READ_ONLY } from '../../../schemas/volume/restic.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
 import { objectBucket, readPlainRecord } from '../../runtime/index.ts';
@@ -44,6 +45,25 @@ function claimOf({ object, view }: EffectScope<SnapshotContent>): TakeSnapshot['
   return namespace && name && uid ? { namespace, name, uid } : undefined;
 }
 
+/** Says why the cluster must not change the repository. Undefined if it may. */
+function readOnlyMessage(
+  repository: string | undefined,
+  { object, view }: EffectScope<SnapshotContent>,
+): string | undefined {
+  if (repository === undefined || contentSpecOf(object).driver !== LOCAL_PATH) return undefined;
+  const { volumeSnapshotClassName } = contentSpecOf(object);
+  const marked = [...storageTableOf(view).snapshots.allClasses()].find(
+    ({ metadata, parameters }) =>
+      metadata.annotations?.[READ_ONLY] !== undefined &&
+      (parameters?.repository === repository || metadata.name === volumeSnapshotClassName),
+  );
+  if (!marked) return undefined;
+  return (
+    'the repository is read-only: unless the original of this restored cluster still runs, ' +
+    `remove the annotation ${READ_ONLY} from VolumeSnapshotClass ${marked.metadata.name}`
+  );
+}
+
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
 const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: number }, scope) => {
@@ -61,6 +81,8 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
   const claim = claimOf(scope);
   // A node that returns must not store its old data as the claim's newest snapshot.
   if (claim?.uid === RELEASED_FOR_RESTORE) return failed('the claim was restored to another volume');
+  const refusal = source.volumeHandle && readOnlyMessage(snapshotParametersOf(object).repository, scope);
+  if (refusal) return failed(refusal);
   let secrets: object;
   try {
     secrets = await readDriverSecrets(secretOfContent(object), scope);
@@ -108,6 +130,8 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
   const target = pickSnapshotter(scope);
   if (target !== undefined && handle === undefined) return { type: 'content.removed' };
   if (target === undefined) return { type: 'content.stuck', message: noDriverMessage({ driver }) };
+  const refusal = readOnlyMessage(handle?.split('#')[0], scope);
+  if (refusal) return { type: 'content.stuck', message: refusal };
   try {
     const secrets = await readDriverSecrets(secretOfContent(object), scope);
     const body = { name: driverNameFor(object), driver, handle, ...secrets };

@@ -1,15 +1,19 @@
 // Snapshots of local-path volumes on simulated nodes: their parameters, their schedule, and `troupe volume restore`.
+import '../../../cli/commands/annotate.ts';
 import '../../../cli/commands/get.ts';
 import '../../../cli/commands/volume.ts';
 import '../../../cli/commands/why.ts';
+import { StorageRequestHandler } from '../../../actors/node/agent/storage/request-handler.ts';
 import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
 import { checkRepositorySecret } from '../../../actors/node/ports/snapshot-rules.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
+import { decodeRecord, encodeRecord } from '../../../actors/runtime/index.ts';
+import { offerToRemoveNodes } from '../../../cli/up/lost-nodes.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
-import { RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
+import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
 import { backendOf, formatHandle, parseHandle, resticParameters } from '../../../schemas/volume/restic.ts';
 import { CLAIM, PARAMETERS, SECRET, SnapshotWorld } from '../../support/snapshot-world.ts';
-import { claim, StorageWorld, snapshot } from '../../support/storage-world.ts';
+import { claim, StorageWorld, snapshot, snapshotClass } from '../../support/storage-world.ts';
 
 const SCHEDULE = 'troupe.dev/snapshot-schedule';
 const KEEP = 'troupe.dev/snapshot-keep';
@@ -135,6 +139,19 @@ test('[long] a snapshot that fails after its pause does not pause the pods again
   expect((await world.read('volumesnapshots', 'first')).status.readyToUse).toBe(true);
 });
 
+test('an abandoned operation keeps its place on the node only while it runs', async () => {
+  const { clock } = new StorageWorld();
+  const driver = { unsnapshot: () => clock.sleep(1_000) };
+  const limits = { maxStorageOperations: 1, storageReplyMs: 100 };
+  const handler = new StorageRequestHandler({ clock, limits, storage: { driver } } as any);
+  const ask = (name: string) =>
+    clock.until(handler.handle('unsnapshot', { name, driver: LOCAL_PATH, handle: name })!);
+  expect(await ask('a')).toEqual({ done: false });
+  await expect(ask('b')).rejects.toThrow('already in progress');
+  await clock.until(clock.sleep(2_000));
+  expect(await ask('b')).toEqual({ done: false });
+});
+
 test('troupe volume restore --yes keeps a volume that returns while the repository is read', async () => {
   const world = await new SnapshotWorld().open();
   await world.save('monday');
@@ -237,6 +254,44 @@ describe('[long] troupe volume restore', () => {
     const text = expect.stringMatching(/secret "default\/restic" not found.*unchanged: default\/data-db-0/s);
     expect(await world.troupe('volume restore --yes')).toEqual({ code: 1, text });
     expect(await world.stateOf(CLAIM)).toBe(`Bound ${oldVolume}`);
+  });
+
+  test('--yes accepts a second repository that is empty, but not one that cannot be read', async () => {
+    const parameters = { repository: '/second', secret: 'default/second' };
+    await world.create(snapshotClass('second', { driver: LOCAL_PATH, parameters }));
+    await world.loseNode('n1');
+    const text = expect.stringContaining('nothing was restored: a repository that cannot be read');
+    expect(await world.troupe('volume restore --yes')).toEqual({ code: 1, text });
+    expect((await world.troupe('volume restore', () => 'n')).text).toMatch(/may have a newer.*Continue/s);
+    expect(await world.stateOf(CLAIM)).toBe(`Bound ${oldVolume}`);
+    await world.create({ ...SECRET, metadata: { name: 'second' } });
+    expect(await restore()).toBe('Running on n2: tuesday');
+  });
+
+  test('a restored cluster only reads the repository, until the advised command is run', async () => {
+    const key = 'volumesnapshotclasses._.offsite';
+    const value = encodeRecord(world.firstHost.kernel.view.get(key)!.record);
+    const session: any = { io: { env: { HOME: '/nonexistent' } }, clock: world.clock };
+    const saved: any = { cluster: 'dev', revision: 1, records: [{ key, value, revision: 1 }] };
+    const { backup, summary } = await offerToRemoveNodes(session, saved, {});
+    const { annotations } = decodeRecord(backup.records[0]!.value, key).object.metadata;
+    await world.patch('volumesnapshotclasses', 'offsite', { metadata: { annotations } });
+    await world.loseNode('n1');
+    expect(await restore()).toBe('Running on n2: tuesday');
+
+    const takes = jest.spyOn(MemoryStorage.prototype, 'snapshot').mockClear();
+    const removals = jest.spyOn(MemoryStorage.prototype, 'unsnapshot').mockClear();
+    await annotate(world, { [SCHEDULE]: '@every 1m', [KEEP]: '1' });
+    await world.remove('volumesnapshots', 'monday');
+    await world.save('trial');
+    await world.advanceSeconds(70);
+    expect([takes.mock.calls, removals.mock.calls]).toEqual([[], []]);
+    expect((await world.troupe('why volumesnapshot/trial')).text).toContain('read-only');
+
+    expect((await world.troupe(summary.at(-1)!.replace('  troupe ', ''))).code).toBe(0);
+    await world.advanceSeconds(130);
+    expect((await world.read('volumesnapshots', 'trial')).status.readyToUse).toBe(true);
+    expect(await world.read('volumesnapshots', 'monday')).toBeUndefined();
   });
 
   test('a claim whose restore fails gets no empty volume, and accepts another snapshot', async () => {

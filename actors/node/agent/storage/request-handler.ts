@@ -22,6 +22,7 @@ export class StorageRequestHandler {
   private readonly snapshots: SnapshotTaker;
   /** Operations whose result has not been returned yet, by verb and name. */
   private readonly operations = new Map<string, Promise<object>>();
+  private readonly finished = new WeakSet<Promise<object>>();
 
   constructor(node: NodeScope) {
     this.node = node;
@@ -77,10 +78,17 @@ export class StorageRequestHandler {
     }
   }
 
+  /** Operations are idempotent, so a caller that still wants the result gets it from another run. */
+  private dropOldestResult(): boolean {
+    for (const [key, done] of this.operations)
+      if (this.finished.has(done)) return this.operations.delete(key);
+    return false;
+  }
+
   private async runOperation(key: string, work: () => Promise<object>): Promise<object> {
     const { clock, limits } = this.node;
     const before = this.operations.get(key);
-    if (!before && this.operations.size >= limits.maxStorageOperations) {
+    if (!before && this.operations.size >= limits.maxStorageOperations && !this.dropOldestResult()) {
       throw new TroupeError(
         'TOO_MANY_REQUESTS',
         `${this.operations.size} volume operations are already in progress on this node`,
@@ -88,6 +96,7 @@ export class StorageRequestHandler {
     }
     const done = before ?? work().catch(rethrowAsRefused);
     this.operations.set(key, done);
+    if (!before) void Promise.allSettled([done]).then(() => this.finished.add(done));
     let timer: Timer | undefined;
     const timeout = new Promise<object>((resolve) => {
       timer = clock.after(limits.storageReplyMs, () => resolve(IN_PROGRESS));
