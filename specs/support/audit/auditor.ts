@@ -84,6 +84,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return holders.flatMap(livesOf).some(wasStoredIn) || (losesSends && wasStoredIn(sender)) || isErased;
   }
 
+  /** A process that dies just after it has got the error cannot tell anybody, and no protocol can change that. */
+  function hasGotError({ work, error, wasErrorSeen, answeredAt, ranUntil = Infinity }: Piece): boolean {
+    if (wasErrorSeen || /the call has failed/.test(error?.message)) return true;
+    if (work.conduct === 'succeed') return false;
+    if (work.via === 'dying client') return ranUntil <= answeredAt!;
+    return work.via === 'from a replica' && answeredAt === undefined && isDisturbed(ranUntil);
+  }
+
   /** After the last `retry`, only a refusal, or what `outbox.failed` has reported, may be kept. */
   const isListed = ({ work }: Piece) =>
     (work.conduct === 'refuse' || (has('outbox.failed') && /send/.test(work.via))) &&
@@ -114,7 +122,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       must('acknowledged work is applied', commit && commit.version.at <= answeredAt, name);
     if (
       !commit &&
-      (answer === 'accepted' || (answer === 'unknown' && keys.size > 0 && !piece.wasErrorSeen))
+      (answer === 'accepted' || (answer === 'unknown' && keys.size > 0 && !hasGotError(piece)))
     ) {
       // A Job's own code, or the operator, can give its invocation up.
       const isGivenUp = livesOf(work.to).some((life) => last(life).answers[work.token] === 'cancelled');

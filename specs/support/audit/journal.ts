@@ -21,6 +21,7 @@ export interface Piece {
   /** The idempotency keys of its runs. Work that has one has begun. */
   readonly keys: Set<string>;
   readonly runsAt: number[];
+  ranUntil?: number;
   /** The commits that have applied it. */
   readonly commits: { life: Life; version: Version; before: Version | undefined }[];
 }

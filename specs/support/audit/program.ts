@@ -171,6 +171,7 @@ export class Program {
       return answer;
     } finally {
       this.#running.delete(run);
+      journal.find(work.token, id).ranUntil = journal.now();
     }
   }
 
