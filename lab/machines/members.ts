@@ -99,5 +99,5 @@ async function runTroupe(
     throw signal.aborted ? new TroupeError('TIMEOUT', 'interrupted') : error;
   });
   if (child.exitCode === 0) return output;
-  throw new TroupeError('SETUP', `"troupe ${args.join(' ')}" failed on ${name}:\n${output}${errors}`.trim());
+  throw new TroupeError('SETUP', `the command "${args[0]}" failed on ${name}:\n${output}${errors}`.trim());
 }
