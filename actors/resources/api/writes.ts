@@ -31,6 +31,7 @@ import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkKindSize } from '../verbs/sizes.ts';
 import { checkDepth } from '../verbs/verbs.ts';
+import { throwConfirmed } from './confirmed-errors.ts';
 import { eventDefinition, writeEvent } from './event-writes.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
@@ -62,7 +63,9 @@ export async function handleWrite(
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   const isEvent = EVENT_VERBS.includes(verb);
   const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
-  const confirming = isEvent && message.headers[HEADER.prefer] === CONFIRMS_ERROR && { confirms: true };
+  const clientConfirms = isEvent && message.headers[HEADER.prefer] === CONFIRMS_ERROR;
+  const hostConfirms = verb === 'ask' && !clientConfirms && !kind.convertAll;
+  const confirming = (clientConfirms || hostConfirms) && { confirms: true };
   const named = isEvent && HEADER.caller in message.headers && { caller: callerIn(message.headers) };
   const target = { plural, namespace, name };
   const payload = options.patchType ? { patch: body } : { body };
@@ -102,6 +105,12 @@ export async function handleWrite(
     earlier = await finalizeRefusal(host.router, target, event.type, sender, error);
   }
   if (definition === eventDefinition) return send(await writeEvent(host, events, target, event, sender));
+  if (hostConfirms) {
+    const untilMs = host.world.clock.monotonic() + sender.withinMs;
+    return host
+      .ask(target, event, sender, send)
+      .catch((error) => throwConfirmed(host, target, untilMs, error));
+  }
   if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
   const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
   const shown = isStatus(value)

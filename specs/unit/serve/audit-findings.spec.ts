@@ -2,6 +2,7 @@
 import { assign, createMachine, fromPromise } from 'xstate';
 import { CREATE } from '../../../actors/runtime/index.ts';
 import { defineHandlers, defineKind, serve } from '../../../library/actors/index.ts';
+import { encode } from '../../../messaging/envelope.ts';
 import { meteredService } from '../../support/growth/service.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -97,4 +98,27 @@ test("an effect's result waits for room in a full mailbox", async () => {
   await run(letter.apply({}).then(() => Promise.all([0, 0.2, 0.4].map(add))));
   expect((await run<any>(letter.get())).status.phase).toBe('done');
   expect(mail).toHaveBeenCalledTimes(1);
+});
+
+test("a plain client's failed call is listed if the error does not reach the host that asks for it", async () => {
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    handlers: { pay: () => Promise.reject(new Error('no bank')) },
+  });
+  const Other = defineHandlers({ kind: 'Other', state: {}, mutations: { open() {} } });
+  const { client, network, run, start, world } = meteredService();
+  await run(start([Wallet]));
+  await run(start([Other]));
+  network.faults = {
+    onMessage: (from, to, subject) =>
+      from === 'r1' && to === 'r2' && subject.startsWith('_INBOX') ? 'drop' : 'deliver',
+  };
+  const { bus } = world('tool');
+  const pay = (id: string) =>
+    bus.request(`troupe.dev.api.ask.wallets.default.${id}`, encode({ type: 'pay' }), { timeoutMs: 60_000 });
+  const replies = await run(Promise.all([...'abcdefgh'].map(pay)));
+  network.faults = {};
+  const unanswered = replies.filter(({ headers }) => headers['Nats-Service-Error-Code'] === '504');
+  expect(await run(client.failures())).toMatchObject([{ messages: unanswered.length }]);
 });
