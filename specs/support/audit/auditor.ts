@@ -46,6 +46,18 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     );
   const wasCancelled = (id: string, since: number) => operated(['cancel'], id, since).length > 0;
 
+  /** An actor is idle between two handlers that share a commit, and before a handler that a bulk `send` starts. */
+  function wasIdle(selector: string, { id, versions }: Life, at: number): boolean {
+    const since = versions.filter((version) => version.at < at).at(-2)?.at ?? 0;
+    const hasEnded = ({ work, ranUntil = 0 }: Piece) => work.to === id && since <= ranUntil && ranUntil <= at;
+    const [before, after] = versions.filter((version) => version.at <= at).slice(-2);
+    const isShared = after && Object.keys(after.applied).length > Object.keys(before!.applied).length + 1;
+    return (
+      selector === 'by state' &&
+      (isShared || pieces.some(hasEnded) || (kindOf(id) === 'Wallet' && has('mutation becomes handler')))
+    );
+  }
+
   /** An actor is told something only if it commits that. Its sends and timers are accepted with its commit. */
   function answerTo({ work, parent, answer }: Piece): Answer {
     if (!parent) return answer ?? 'unknown';
@@ -87,9 +99,10 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   /** A process that dies just after it has got the error cannot tell anybody, and no protocol can change that. */
   function hasGotError({ work, error, wasErrorSeen, answeredAt, ranUntil = Infinity }: Piece): boolean {
     if (wasErrorSeen || /the call has failed/.test(error?.message)) return true;
-    if (work.conduct === 'succeed') return false;
-    if (work.via === 'dying client') return ranUntil <= answeredAt!;
-    return work.via === 'from a replica' && answeredAt === undefined && isDisturbed(ranUntil);
+    if (work.conduct === 'succeed' || ranUntil > (answeredAt ?? Infinity)) return false;
+    if (['dying client', 'closed HTTP request'].includes(work.via)) return true;
+    // For these, that process is a replica.
+    return ['from a replica', 'NATS', "app's handle"].includes(work.via) && isDisturbed(ranUntil);
   }
 
   /** After the last `retry`, only a refusal, or what `outbox.failed` has reported, may be kept. */
@@ -235,11 +248,10 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       counts.phase !== 'Succeeded' || counts.failed === 0,
       name,
     );
-    for (const { before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : []) {
-      // A commit can also have the work that made the actor match. Between two calls, an actor is idle.
-      const isShared = before && Object.keys(version.applied).length > Object.keys(before.applied).length + 1;
+    for (const { life, before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : []) {
+      // A commit can also have the work that made the actor match.
       const matches =
-        before && ([before, version].some(MATCHES[selector]!) || (isShared && selector === 'by state'));
+        before && ([before, version].some(MATCHES[selector]!) || wasIdle(selector, life, version.at));
       must('a bulk operation changes only what matches', matches, name);
     }
   }

@@ -46,7 +46,11 @@ async function operate({ journal }: Service, given: Omit<Operation, 'startedAt'>
     operation.counts = result?.phase ? result : undefined;
     // A bulk operation counts a request without an answer as failed.
     operation.answer = result?.failed > 0 ? 'unknown' : 'applied';
-    const hasSkippedAll = result?.phase === 'Succeeded' && result.actors === result.skipped;
+    // An erasure also removes what tells a repeated request that it was applied.
+    const isErased = journal.operations.some(
+      (one) => one !== operation && one.verb === 'erase' && (one.endedAt ?? Infinity) >= operation.startedAt,
+    );
+    const hasSkippedAll = !isErased && result?.phase === 'Succeeded' && result.actors === result.skipped;
     if (hasSkippedAll || (given.verb === 'cancel' && result.work === 0)) operation.answer = 'declined';
     journal.note(`${given.verb} ${given.token} has ended ${result?.metadata ? '' : JSON.stringify(result)}`);
   } catch (error: any) {
