@@ -62,11 +62,9 @@ export async function handleWrite(
     addressed;
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   const isEvent = EVENT_VERBS.includes(verb);
-  const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
-  const clientConfirms = isEvent && message.headers[HEADER.prefer] === CONFIRMS_ERROR;
-  const hostConfirms = verb === 'ask' && !clientConfirms && !kind.convertAll;
-  const confirming = (clientConfirms || hostConfirms) && { confirms: true };
-  const named = isEvent && HEADER.caller in message.headers && { caller: callerIn(message.headers) };
+  const hostConfirms =
+    verb === 'ask' && message.headers[HEADER.prefer] !== CONFIRMS_ERROR && !kind.convertAll;
+  const ofEvent = isEvent && eventOptionsOf(message, hostConfirms);
   const target = { plural, namespace, name };
   const payload = options.patchType ? { patch: body } : { body };
   const event = isEvent
@@ -80,15 +78,7 @@ export async function handleWrite(
     identity: isMutation(verb, given, options) ? requestIdentityOf(message.headers) : undefined,
     user,
     traceparent,
-    options: {
-      ...options,
-      ...deletion,
-      ...custom,
-      ...named,
-      ...confirming,
-      condition: message.headers[HEADER.condition],
-      ...(isMinimal && { wants: 'nothing' }),
-    },
+    options: { ...options, ...deletion, ...custom, ...ofEvent, condition: message.headers[HEADER.condition] },
     withinMs: actorTimeoutMs(host, message),
     onNoResponders: isEvent ? checkHasHost : undefined,
   };
@@ -117,6 +107,14 @@ export async function handleWrite(
     ? value
     : await converted(value as KubeObject, kind).catch(throwConversionFailed);
   send({ value: shown, headers });
+}
+
+function eventOptionsOf({ headers }: Message, hostConfirms: boolean): object {
+  return {
+    ...(HEADER.caller in headers && { caller: callerIn(headers) }),
+    ...((hostConfirms || headers[HEADER.prefer] === CONFIRMS_ERROR) && { confirms: true }),
+    ...(headers[HEADER.prefer] === MINIMAL_REPLY && { wants: 'nothing' }),
+  };
 }
 
 function throwConversionFailed(error: unknown): never {
