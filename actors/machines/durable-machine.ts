@@ -342,7 +342,9 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   handlerMessages(run: HandlerRun): HandlerMessages {
-    return handlerMessages(this, this.outbox ?? this.openOutbox(), run);
+    return handlerMessages(this, this.outbox ?? this.openOutbox(), run, () => {
+      for (const ref of wantedInvocations(this.followed?.record)) this.invocations?.repeat(ref, true);
+    });
   }
 
   readLog(started: ActorRecord, log: object, query: LogQuery): Promise<LogRange> {
@@ -406,10 +408,12 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
         if (this.actor.current) reportFailedCall(this, call, this.actor.current);
       },
       handlesFailure: (message, refusal) =>
-        orElse(false, () => {
+        orElse(undefined, () => {
           const { stepper, layout } = this.definition;
           const event = failureEvent(this, message, refusal);
-          return stepper.step(layout.stateOf(this.observed[0]!), event, this.host.world.clock.now()).changed;
+          const record = this.observed[0]!;
+          const { changed } = stepper.step(layout.stateOf(record), event, this.host.world.clock.now());
+          return changed || (isOutdated(record, this.definition) ? undefined : false);
         }),
     });
     this.outbox.observe(...this.observed);

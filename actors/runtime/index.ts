@@ -139,6 +139,7 @@ export {
   isPending,
   KEPT_KEY,
   type KeptValue,
+  type LateCall,
   type LoadedRecord,
   type NewMessage,
   type ObjectIn,

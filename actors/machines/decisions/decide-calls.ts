@@ -18,6 +18,7 @@ import { failureIdOf, redeliveryMark } from '../handlers/confirmations.ts';
 import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
 import { withoutCallsOf } from '../handlers/timed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
+import { withOpenCalls } from '../outbox/late-calls.ts';
 import { recordLimitsOn } from '../outbox/progress.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
@@ -244,7 +245,7 @@ function failedRunOf(record: ActorRecord): string {
     ref,
     uid: record.object.metadata.uid,
     cause: actors![ref]!.cause,
-    calls: calls && withoutFailedCalls(calls),
+    calls: calls && withoutFailedCalls(withOpenCalls(calls, outboxOf(record)!, runOfInvocation(ref))),
   };
   return JSON.stringify(run);
 }

@@ -20,6 +20,8 @@ import {
   UPGRADE,
 } from '../../runtime/index.ts';
 import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
+import { cycleError } from '../outbox/call-cycles.ts';
+import { lateCallsAfter, withRestoredCalls } from '../outbox/late-calls.ts';
 import { applyProgress, type Progress, recordLimitsOn } from '../outbox/progress.ts';
 import { ownRefusalMessage, receiverOf } from '../outbox/refusals.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
@@ -58,10 +60,11 @@ const MAX_SHARED_BYTES = 256 * 1024;
 /** The share of the outbox that dead letters may take, so that they leave room for a handler's sends. */
 const LETTERS_SHARE = 0.5;
 
-/** An event that would create the next actor is retried, unless two deleted actors could wait for each other. */
+/** An event that would create the next actor is retried, unless its sender and this actor could wait for each other. */
 export function deletedError({ message, before, actor: { id }, definition }: DurableTurn): TroupeError {
   if (!definition.initialSpec || (message.options?.isSenderDeleted && outboxOf(before)?.messages))
     return notFound(id);
+  if (message.options?.refuseIfBusy) return cycleError(String(message.options.refuseIfBusy));
   const text = `${definition.kind.kind} "${id.name}" is being deleted, and its outbox is not empty yet`;
   return new TroupeError('UNAVAILABLE', text);
 }
@@ -79,10 +82,11 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
   )
     outbox = upgradedOutbox(outbox ?? { sequence: 0 }, decision, turn);
   const restored = effects.find(({ type }) => type === RESTORE_RUNS)?.params as RestoredRuns | undefined;
-  if (restored) {
-    const calls = { ...outbox?.calls, ...restored.calls };
-    outbox = { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots, calls };
-  }
+  if (restored)
+    outbox = withRestoredCalls(
+      { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots },
+      restored.calls,
+    );
   return withSends(decision, outbox, headroomFor(turn), turn, traceOfStep(turn, record));
 }
 
@@ -172,11 +176,20 @@ function withSends(
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0 && !hasRoom(added, sent, headroom))
     throw busyError(`the actor's outbox is full (${OUTBOX_LIMITS}); try again later`);
+  if (before?.calls || before?.lateCalls)
+    added.lateCalls = lateCallsAfter(added, failedRuns(record, before, sent), nowMs);
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
   if (!decision.remove && !outbox.isDeleted) return stored;
   if (isPending(outbox)) return retained(stored, nowMs);
   return record.object.metadata.finalizers?.length ? stored : { ...stored, remove: true, fact: 'deleted' };
+}
+
+/** The runs with calls that a decision ends, and that `retry` can continue. */
+function failedRuns(record: ActorRecord, { calls }: StoredOutbox, sent: readonly NewMessage[]): string[] {
+  const hasFailed =
+    record.actor.machine?.status === 'error' || sent.some((one) => 'to' in one && one.failure?.run);
+  return hasFailed ? Object.keys(calls ?? {}) : [];
 }
 
 /** A dead letter of any size waits only for other dead letters, since it is the only copy of its event. */
@@ -243,7 +256,7 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
   }
   const built = failed && ownRefusalMessage(turn.actor.key, failed.message, fromStatus(failed.refusal));
   if (built) return withProgress({ ...storing(before), effects: [{ type: SEND, params: { built } }] });
-  if (failed && !callOf(failed.message) && mayStep) {
+  if (failed && !failed.isUnhandled && !callOf(failed.message) && mayStep) {
     try {
       const decision = stepWith(failureEvent(turn, failed.message, failed.refusal), { type: 'result', uid });
       if (decision.record) return withProgress(decision);

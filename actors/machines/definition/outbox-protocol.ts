@@ -28,6 +28,8 @@ export interface NewCall {
   readonly isResumed: boolean;
   /** For a handler: the names of the calls that this run of it has made (outbox/handler-calls.ts). */
   readonly made?: ReadonlySet<string>;
+  /** For a handler: the stored state with which this run of it has started. */
+  readonly state?: unknown;
   /** It was made within the limit of calls and results, and then held. Results that arrive meanwhile do not count. */
   readonly wasWithinLimit?: boolean;
   readonly onStored?: () => void;
@@ -44,6 +46,8 @@ export interface HandlerRun {
   readonly uid: string;
   /** The same for all runs and attempts of the handler. */
   readonly run: string;
+  /** The stored state at the start of this attempt. */
+  readonly state: unknown;
   readonly signal: AbortSignal;
   readonly traceparent?: string;
 }

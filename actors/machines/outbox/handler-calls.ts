@@ -18,7 +18,7 @@ import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
 import { callName } from './calls.ts';
 import type { Outbox } from './outbox.ts';
-import { UNREPEATED } from './progress-writer.ts';
+import { STATE_EDITED, UNREPEATED } from './progress-writer.ts';
 import { eventMessage } from './targets.ts';
 
 /** How long a call waits for the run to repeat the next of its earlier calls. */
@@ -30,6 +30,7 @@ export class HandlerCalls {
   private readonly owner: DurableOwner;
   private readonly outbox: Outbox;
   private readonly run: HandlerRun;
+  private readonly restart: () => void;
   /** The names of this run's calls. */
   readonly made = new Set<string>();
   /** By a name without its number, how many calls have had it. */
@@ -38,15 +39,16 @@ export class HandlerCalls {
   private readonly waits: AbortController[] = [];
   private readonly unstored = new Set<Promise<void>>();
 
-  constructor(owner: DurableOwner, outbox: Outbox, run: HandlerRun) {
+  constructor(owner: DurableOwner, outbox: Outbox, run: HandlerRun, restart: () => void) {
     this.owner = owner;
     this.outbox = outbox;
     this.run = run;
+    this.restart = restart;
   }
 
   async call(to: Target, event: AnyEventObject, key?: string): Promise<unknown> {
     const { actor } = this.owner;
-    const { run, traceparent } = this.run;
+    const { run, state, traceparent } = this.run;
     const given = eventMessage(to, event, actor.id);
     if (given.to === actor.key) throw cycleError(cycleText(event.type, [actor.key]));
     const stem = stemOf(given, key);
@@ -68,7 +70,9 @@ export class HandlerCalls {
       this.outbox.openCycles().watch();
       settle();
     };
-    const response = await this.ask({ message, isResumed: true, made: this.made, onStored }).finally(settle);
+    const response = await this.ask({ message, isResumed: true, made: this.made, state, onStored }).finally(
+      settle,
+    );
     return isReply(response) ? withValues(response.value) : undefined;
   }
 
@@ -85,6 +89,11 @@ export class HandlerCalls {
       signal.throwIfAborted();
       const count = this.made.size;
       const response = await this.outbox.call(uid, call);
+      if (response === STATE_EDITED) {
+        // A call cannot be undone, and the run on the edited state may not want it.
+        if (!signal.aborted) this.restart();
+        throw new TroupeError('GONE', 'the state was edited, so the handler runs again');
+      }
       if (response !== UNREPEATED) return response;
       if (this.made.size === count) await this.nextCall();
       if (this.made.size === count && !signal.aborted) throw changedInput(call.message);

@@ -4,7 +4,7 @@ import type { AnyActorRef } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
-import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
+import { refOfWork, scopeOfInvocation, startOfInvocation } from '../invocations/live-actor.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { CallSends } from './call-sends.ts';
 import { HandlerCalls } from './handler-calls.ts';
@@ -20,11 +20,18 @@ export function messagesOfInvocation(
   if (!scope?.handlerMessages)
     throw new TroupeError('UNSUPPORTED', 'call and send work only in a served kind');
   const run = runOfInvocation(refOfWork(self));
-  return scope.handlerMessages({ uid: scope.uid, run, signal });
+  const state = startOfInvocation(self)?.record.actor.context.state;
+  return scope.handlerMessages({ uid: scope.uid, run, state, signal });
 }
 
-export function handlerMessages(owner: DurableOwner, outbox: Outbox, run: HandlerRun): HandlerMessages {
-  const calls = new HandlerCalls(owner, outbox, run);
+/** `restart` aborts this attempt, and runs it again on the current state. */
+export function handlerMessages(
+  owner: DurableOwner,
+  outbox: Outbox,
+  run: HandlerRun,
+  restart: () => void,
+): HandlerMessages {
+  const calls = new HandlerCalls(owner, outbox, run, restart);
   const sends = new CallSends(owner.actor.id);
   return {
     get callLimit() {

@@ -56,8 +56,11 @@ export interface OutboxHooks {
   isConfirmed(failureId: string): Promise<boolean>;
   /** Such a call has become a dead letter instead. */
   onUnconfirmed(message: EventMessage): void;
-  /** True if the machine would take a transition on `outbox.failed`, and so may compensate for the message. */
-  handlesFailure(message: OutboxMessage, refusal: Status): boolean;
+  /**
+   * True if the machine would take a transition on `outbox.failed`, and so may compensate for the message. Undefined if
+   * only the step can tell.
+   */
+  handlesFailure(message: OutboxMessage, refusal: Status): boolean | undefined;
 }
 
 export interface LaneState {
@@ -160,8 +163,12 @@ export class Outbox {
       probe: (to, probe) => this.transport.probe(to, probe),
       refuseIfBusy: (call, reason) => {
         const lane = this.lanes.get(call.to);
+        const head = lane && this.head(lane);
+        // A receiver that is being deleted also holds up the events before the call.
+        const isHeldUp = lane?.error?.code === 'UNAVAILABLE' && !isDeferral(lane.error);
         // The lane's own copy gets the same outcome. If this one fails, the next probe repeats it.
-        if (lane && this.head(lane) === call) this.deliver(lane, call, reason).catch(() => {});
+        if (head && callOf(call) && (head === call || isHeldUp))
+          this.deliver(lane, head, reason).catch(() => {});
       },
     });
     return this.cycles;
@@ -169,6 +176,9 @@ export class Outbox {
 
   /** The first call in each lane in which running work waits for one. It can be that of work which has ended. */
   private waitingCalls(): Waiting[] {
+    // A deletion waits for every lane.
+    if (this.outbox?.isDeleted)
+      return [...this.heads.values()].filter((one): one is Waiting => 'to' in one && !one.failure);
     const calls = (this.outbox?.messages ?? []).filter((one): one is Waiting => callOf(one) !== undefined);
     const awaited = new Set(calls.filter(({ call }) => isRunActive(this.record!, call!.run)).map(laneOf));
     return calls.filter(({ to }) => awaited.delete(to));
@@ -248,7 +258,7 @@ export class Outbox {
     const { acks, view } = this.host;
     const { epoch } = view;
     let { sequence } = message;
-    const following = this.eventsBehind(message);
+    const following = refuseIfBusy ? [] : this.eventsBehind(message);
     const applied: number[] = [];
     const attempt = () => this.attempt(lane, message, uid, refuseIfBusy);
     const attemptAll = async () => {
@@ -277,9 +287,15 @@ export class Outbox {
     const { refusal, response } = receipt;
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
-    if (refusal) await this.deadLetter(message, uid, receipt);
+    const isReported = refusal && !callOf(message) && this.hooks.handlesFailure(message, refusal);
+    if (refusal) await this.deadLetter(message, uid, refusal, isReported);
     const mayLoseAck = receipt.isNamed && acks.isOpen;
-    const update = { delivered: sequence, isHeld: receipt.isHeld && !mayLoseAck, result };
+    const update = {
+      delivered: sequence,
+      isHeld: receipt.isHeld && !mayLoseAck,
+      result,
+      isUnhandled: isReported === false,
+    };
     await this.writer.update(uid, update, callOf(message), receipt);
     // The update also ends if the activation closes, so only a later record without the message proves its commit.
     if (mayLoseAck && this.revision > queuedAt && (this.head(lane)?.sequence ?? Infinity) > sequence)
@@ -418,8 +434,13 @@ export class Outbox {
   }
 
   /** Stored and published before the commit, so a crash can repeat a dead letter but not skip it. */
-  private async deadLetter(message: OutboxMessage, uid: string, { refusal }: Receipt): Promise<void> {
-    const error = fromStatus(refusal!);
+  private async deadLetter(
+    message: OutboxMessage,
+    uid: string,
+    refusal: Status,
+    isReported = false,
+  ): Promise<void> {
+    const error = fromStatus(refusal);
     // A refusal, or what a handler has thrown, is an ordinary answer to a caller that waits.
     if (callOf(message) && (error.code === 'CONFLICT' || isThrownByHandler(error))) return;
     // A replay of its dead letter would apply it again.
@@ -433,7 +454,6 @@ export class Outbox {
         : [actor.id, { type: 'publish', ...publication }];
     const failed = { event, id: `${uid}-${sequence}`, from: actor.key };
     const content = 'to' in message ? { to, event } : { publication: publication as Publication };
-    const isReported = !callOf(message) && this.hooks.handlesFailure(message, refusal!);
     const isRefused = error.details.refused === true;
     await storeDeadLetter(this.host, {
       final: this.isAwaited(message) ? 'Answered' : isReported && !isRefused ? 'Reported' : undefined,

@@ -28,6 +28,8 @@ import type { Receipt, Transport } from './transport.ts';
 
 /** The response to a call with the verdict `unrepeated`. */
 export const UNREPEATED = Symbol('unrepeated');
+/** The response to a call with the verdict `edited`. */
+export const STATE_EDITED = Symbol('edited');
 
 /** Each commit writes the whole outbox, so one takes the outcomes of a full one. */
 const MAX_BATCH = 2_000;
@@ -263,6 +265,7 @@ export class ProgressWriter {
       this.waiting.add(caller);
       call.onStored?.();
     } else if (verdict === 'unrepeated') this.answer(caller, UNREPEATED);
+    else if (verdict === 'edited') this.answer(caller, STATE_EDITED);
     else if (verdict === 'gone') this.answer(caller, this.transport.sendDirectly(call.message));
     else {
       const maxBytes = maxCallBytes(this.delivery.record, recordLimitsOn(this.host));
@@ -292,8 +295,13 @@ export class ProgressWriter {
     if (refusal) throw fromStatus(refusal);
     if (receipt?.response !== undefined) return receipt.response;
     if (result) return { kind: 'Reply', ...result };
-    if (!receipt && !callLogOf(logs, message.call.name))
-      throw new TroupeError('TIMEOUT', 'another host has delivered the event');
+    const log = callLogOf(logs, message.call.name);
+    if (!receipt && log?.wasOpen)
+      throw new TroupeError(
+        'TIMEOUT',
+        'a failed run has made this call, and its outcome is no longer retained',
+      );
+    if (!receipt && !log) throw new TroupeError('TIMEOUT', 'another host has delivered the event');
     const lost = appliedWithoutResult('its result is no longer retained');
     if (message.wants !== 'object') throw lost;
     // The event was applied by an earlier run, so an outage of the receiver must not fail this one.

@@ -2,6 +2,7 @@
 // from effects. Pure. Applying a batch again changes nothing, so one whose commit has an unknown outcome can be
 // repeated.
 import type { Status } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type {
   ActorRecord,
   Call,
@@ -14,6 +15,7 @@ import type { NewCall } from '../definition/outbox-protocol.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { ACTOR_HEADROOM, callId, callOf, laneOf, OutboxSize } from '../record/stored-outbox.ts';
 import { bytesBesideCalls, CallDraft, maxCallBytes, type RecordLimits } from './call-draft.ts';
+import { withLateResult } from './late-calls.ts';
 import { isRunActive } from './runs.ts';
 
 /** Room in a NATS message for headers and for the smallest outcome table. */
@@ -30,6 +32,8 @@ export type Update =
       /** The record must keep that the receiver is owed an ack. */
       readonly isHeld: boolean;
       readonly result?: DeliveryResult;
+      /** Its dead letter says that the machine has not handled the refusal, so a later state must not do so. */
+      readonly isUnhandled?: boolean;
     }
   | { readonly forgotten: number; readonly to: string };
 
@@ -46,8 +50,9 @@ export interface Progress extends RecordLimits {
  * `stored`: the message is in the outbox, or was delivered before. `gone`: the object was deleted. `abandoned`: the
  * resumed effect's state was left, and its earlier calls are forgotten. `tooMany`: see `CALL_LIMITS`.
  * `tooLarge`: the record would exceed the NATS message limit. `unrepeated`: see `mayReplaceEarlier`.
+ * `edited`: an operator has changed the state since the handler started.
  */
-export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge' | 'unrepeated';
+export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge' | 'unrepeated' | 'edited';
 
 export interface Applied {
   readonly outbox: StoredOutbox | undefined;
@@ -55,7 +60,11 @@ export interface Applied {
   readonly verdicts: readonly Verdict[];
   /** The first call whose reply the batch has stored. */
   readonly answered?: { readonly call: Call; readonly value: unknown };
-  readonly failed?: { readonly message: OutboxMessage; readonly refusal: Status };
+  readonly failed?: {
+    readonly message: OutboxMessage;
+    readonly refusal: Status;
+    readonly isUnhandled?: boolean;
+  };
 }
 
 export function applyProgress(
@@ -85,6 +94,7 @@ function withUpdates(
   const queued = new Map<number, OutboxMessage>();
   for (const message of before.messages ?? []) queued.set(message.sequence, message);
   const owed = new Map(Object.entries(before.unreleased ?? {}));
+  let { lateCalls } = before;
   let isChanged = false;
   let failed: Applied['failed'];
   let answered: Applied['answered'];
@@ -98,14 +108,18 @@ function withUpdates(
     isChanged = queued.delete(message.sequence);
     if (update.isHeld) owed.set(laneOf(message), message.sequence);
     const call = callOf(message);
-    if (call && update.result) draft.addResult(call, update.result);
-    if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
+    if (call && update.result) {
+      draft.addResult(call, update.result);
+      lateCalls = withLateResult(lateCalls, call, update.result);
+    }
+    if (update.result?.refusal)
+      failed = { message, refusal: update.result.refusal, isUnhandled: update.isUnhandled };
     else if (call && update.result) answered ??= { call, value: update.result.value };
   }
   if (!isChanged) return { outbox: before };
   const messages = queued.size > 0 ? [...queued.values()] : undefined;
   const unreleased = owed.size > 0 ? Object.fromEntries(owed) : undefined;
-  return { outbox: { ...before, messages, unreleased }, answered, failed };
+  return { outbox: { ...before, messages, unreleased, lateCalls }, answered, failed };
 }
 
 /** Adds calls until the outbox is full. */
@@ -123,7 +137,8 @@ function withCalls(
   let sequence = outbox?.sequence ?? 0;
   let size: OutboxSize | undefined;
   let roomBytes: number | undefined;
-  const add = ({ message, isResumed, made, wasWithinLimit }: NewCall): Verdict | undefined => {
+  let unedited: unknown;
+  const add = ({ message, isResumed, made, state, wasWithinLimit }: NewCall): Verdict | undefined => {
     const { call } = message;
     const log = draft.logOf(call);
     const id = callId(call);
@@ -131,6 +146,8 @@ function withCalls(
     if (call.index < (log?.count ?? 0) || queued.has(id)) return 'stored';
     const isActive = isRunActive(record, call.run);
     if (isResumed && !isActive) return 'abandoned';
+    if (state && state !== unedited && !sameJson(state, record.actor.context.state)) return 'edited';
+    unedited = state;
     if (made && draft.mayReplaceEarlier(call, made)) return 'unrepeated';
     if (isActive && !wasWithinLimit && draft.excessBytes > 0) return 'tooMany';
     const numbered = { ...message, sequence: sequence + 1 };

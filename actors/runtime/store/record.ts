@@ -276,6 +276,8 @@ export interface StoredOutbox {
   readonly slots?: Readonly<Record<string, string>>;
   /** By run and name: the calls of the effects that can run again. Read them with machines/record/stored-calls.ts. */
   readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
+  /** Oldest first (machines/outbox/late-calls.ts). */
+  readonly lateCalls?: readonly LateCall[];
   /** The object is deleted, and its record is removed as soon as the outbox is empty. */
   readonly isDeleted?: true;
   /** It is part of the outbox because earlier releases keep the outbox's unknown fields, and drop the actor's. */
@@ -379,10 +381,19 @@ export interface Call {
   readonly index: number;
 }
 
+/** A call that had no outcome yet when its run failed. */
+export interface LateCall {
+  readonly call: Call;
+  readonly untilMs: number;
+  readonly result?: DeliveryResult;
+}
+
 export interface CallLog {
   readonly count: number;
   /** Ranges of indexes whose calls were too large to store. */
   readonly skipped?: readonly (readonly [from: number, before: number])[];
+  /** Its run failed before the call had an outcome. Without a result, it may not have been applied. */
+  readonly wasOpen?: true;
   /** By index: the refusals and the declared replies. */
   readonly results?: Readonly<Record<number, DeliveryResult>>;
 }

@@ -230,17 +230,22 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     must('an actor is deleted only if that was asked for in its state', hasReason, id);
   }
 
-  for (const { verb, token, actors, selector, counts, endedAt } of operations) {
+  for (const { verb, token, actors, selector, counts, startedAt, endedAt } of operations) {
     must('every operation ends', endedAt, `${verb} ${token}`);
     if (!counts || !['send', 'edit'].includes(verb)) continue;
     const shares = actors.map((id) => journal.find(token, id));
     const commits = shares.flatMap(({ work }) => commitsOf(work));
     const name = `${verb} ${token} ${selector}: ${JSON.stringify(counts)}, and ${commits.length} applied`;
+    // An erasure also removes what tells a repeated request that it was applied.
+    const provable = commits.filter(
+      ({ life }) =>
+        (life.endedAt ?? Infinity) > endedAt! || operated(['erase'], life.id, startedAt).length === 0,
+    );
     const done = commits.filter(({ version }) => version.at <= endedAt!);
     must(
       'a bulk operation counts what it has applied',
       counts.succeeded - (counts.unconfirmed ?? 0) <= done.length &&
-        commits.length <= counts.succeeded + counts.failed,
+        provable.length <= counts.succeeded + counts.failed,
       name,
     );
     must(

@@ -1,7 +1,7 @@
 // The smallest forms of faults that need several features at once. The audit's seeds change, and these do not.
-import { assign, createMachine, fromPromise } from 'xstate';
+import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { CREATE } from '../../../actors/runtime/index.ts';
-import { defineHandlers, defineKind, serve } from '../../../library/actors/index.ts';
+import { actorOf, askActor, defineHandlers, defineKind, serve } from '../../../library/actors/index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { meteredService } from '../../support/growth/service.ts';
 
@@ -121,4 +121,177 @@ test("a plain client's failed call is listed if the error does not reach the hos
   network.faults = {};
   const unanswered = replies.filter(({ headers }) => headers['Nats-Service-Error-Code'] === '504');
   expect(await run(client.failures())).toMatchObject([{ messages: unanswered.length }]);
+});
+
+const Till: any = defineHandlers({
+  kind: 'Till',
+  state: { cents: 0 },
+  mutations: {
+    take({ state, refuse }, cents: number) {
+      if (cents < 0) refuse('not an amount');
+      state.cents += cents;
+      return state.cents;
+    },
+  },
+});
+
+describe.each([undefined, { attempts: 2 }])('with the retry policy %j', (retry) => {
+  test.each([
+    [0, 'CONFLICT', [0, 0]],
+    [50, undefined, [20, 30]],
+  ])('a handler that calls after an edit to %d cents decides again', async (cents, code, balances) => {
+    const { client, clock, run, start } = meteredService();
+    const Wallet: any = defineHandlers({
+      kind: 'Wallet',
+      state: { cents: 100 },
+      retry,
+      handlers: {
+        async pay({ state, call, refuse }: any) {
+          if (state.cents < 30) refuse('too poor');
+          await clock.sleep(1_000);
+          await call(Till, 't').take(30);
+          state.cents -= 30;
+        },
+      },
+    });
+    await run(start([Wallet, Till]));
+    const wallet: any = client.actor(Wallet, 'a');
+    const edited = clock.sleep(500).then(() => wallet.edit({ context: { state: { cents } } }));
+    const paid = Wallet.of(client, 'a')
+      .pay()
+      .catch((error: any) => error.code);
+    expect(await run(edited.then(() => paid))).toBe(code);
+    const { status } = await run<any>(wallet.get());
+    expect([status.state.cents, await run(Till.of(client, 't').take(0))]).toEqual(balances);
+  });
+});
+
+describe('work that fails while its call is on its way', () => {
+  let hasFailed = false;
+  const KINDS: Record<string, any> = {
+    handler: defineHandlers({
+      kind: 'Wallet',
+      state: { told: '' },
+      retry: { attempts: 1, timeoutMs: 1_000 },
+      handlers: {
+        async pay({ state, call }: any, cents: number) {
+          state.told = await call(Till, 't')
+            .take(cents)
+            .then(
+              () => 'paid',
+              ({ code }: any) => code,
+            );
+        },
+      },
+    }),
+    machine: defineKind({
+      kind: 'Wallet',
+      status: ({ context }: any) => ({ state: context }),
+      machine: createMachine({
+        context: { told: '' },
+        initial: 'idle',
+        states: {
+          idle: { on: { pay: 'paying' } },
+          paying: {
+            invoke: [
+              {
+                src: askActor(Till),
+                input: ({ event }: any) => ({ id: 't', event: { type: 'take', input: event.input } }),
+                onDone: { actions: assign({ told: 'paid' }) },
+                onError: { actions: assign({ told: ({ event }: any) => event.error.code }) },
+              },
+              { src: fromPromise(async () => hasFailed || Promise.reject(new Error('no receipt'))) },
+            ],
+          },
+        },
+      } as any),
+    } as any),
+  };
+
+  test.each(
+    Object.keys(KINDS).flatMap((sort) => [[sort, 30, 'paid'] as const, [sort, -1, 'CONFLICT'] as const]),
+  )('as a %s that pays %d, gets the outcome after retry', async (sort, input, told) => {
+    hasFailed = false;
+    await using app = await serve({ kinds: [KINDS[sort], Till], time: 'virtual', logger });
+    const [wallet, till]: any[] = [app.actor(KINDS[sort], 'a'), app.actor(Till, 't')];
+    await till.apply({});
+    await till.pause();
+    await wallet.send({ type: 'pay', input });
+    await app.advance('5s');
+    hasFailed = true;
+    await till.resume();
+    await app.advance('30s');
+    expect((await wallet.get()).status.state).toEqual({ told: '' });
+    await wallet.retry();
+    await app.advance('5s');
+    expect((await wallet.get()).status.state).toEqual({ told });
+    expect(await Till.of(app, 't').take(0)).toBe(Math.max(0, input));
+  });
+});
+
+test('retry never applies a message whose failure a later state has handled', async () => {
+  const { client, clock, replicas, run, start } = meteredService();
+  let isFixed = false;
+  const take = assign(() => (isFixed ? { paid: 1 } : JSON.parse('no bank')));
+  const Bank: any = defineKind({
+    kind: 'Bank',
+    machine: createMachine({ context: { paid: 0 }, on: { take: { actions: take } } } as any),
+  } as any);
+  const Order: any = defineKind({
+    kind: 'Order',
+    machine: createMachine({
+      initial: 'paying',
+      states: {
+        paying: { entry: sendTo(actorOf(Bank, 'b') as any, { type: 'take' }), after: { 500: 'waiting' } },
+        waiting: { on: { 'outbox.failed': 'refunded' } },
+        refunded: {},
+      },
+    } as any),
+  } as any);
+  await run(start([Bank, Order]));
+  const { router } = replicas[0]!.replica.source as any;
+  const ask = router.ask.bind(router);
+  jest.spyOn(router, 'ask').mockImplementation(async (to: any, ...rest: unknown[]) => {
+    if (to.plural.startsWith('deadletters')) await clock.sleep(1_000);
+    return ask(to, ...rest);
+  });
+  await run(
+    client
+      .actor(Order, 'o')
+      .apply({})
+      .then(() => clock.sleep(3_000)),
+  );
+  isFixed = true;
+  expect(await run(client.actor(Bank, 'b').retry())).toMatchObject({ messages: 1 });
+  expect((await run<any>(client.actor(Order, 'o').get())).status.phase).toBe('waiting');
+});
+
+test.each([0, 1])('a cycle through a deleted actor ends, with %d sends before the call', async (sends) => {
+  const { client, clock, run, start } = meteredService();
+  const Peer: any = defineHandlers({
+    kind: 'Peer',
+    state: { told: '' },
+    mutations: { note() {} },
+    handlers: {
+      greet: ({ call }: any) => call(Peer, 'b').answer(),
+      async work({ send }: any) {
+        await clock.sleep(2_000);
+        if (sends) send(Peer, 'a').note();
+      },
+      async answer({ state, call }: any) {
+        state.told = await call(Peer, 'a')
+          .note()
+          .catch(({ code }: any) => code);
+      },
+    },
+  });
+  await run(start([Peer]));
+  const [a, b]: any[] = [client.actor(Peer, 'a'), client.actor(Peer, 'b')];
+  const deleted = Promise.all([b.send({ type: 'work' }), a.send({ type: 'greet' })])
+    .then(() => clock.sleep(500))
+    .then(() => a.delete());
+  await run(deleted.then(() => clock.sleep(30_000)));
+  expect((await run<any>(b.get())).status).toMatchObject({ phase: 'idle', state: { told: 'CONFLICT' } });
+  expect(await run(client.failures())).toHaveLength(sends);
+  await expect(run(a.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
