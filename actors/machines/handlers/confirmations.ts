@@ -23,6 +23,7 @@ import {
 import type { DurableOwner } from '../definition/definition.ts';
 import { deadLetterIdOf } from '../failures/dead-letters.ts';
 import { storeFailedCall } from '../failures/failed-calls.ts';
+import { finishStoring } from '../failures/letters-under-way.ts';
 import { READ } from '../outbox/transport.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { isRedelivery } from '../xstate/causes.ts';
@@ -129,6 +130,7 @@ export class Confirmations {
     if (queued && this.isUnstored(queued)) return true;
     const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
     if (message) await storeFailedCall(host, actor, message as EventMessage, record!.object.metadata.uid!);
+    else await finishStoring(host, id);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
     try {
       await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: actor.key });

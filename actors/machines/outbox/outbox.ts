@@ -27,6 +27,7 @@ import {
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { storeFailedCall } from '../failures/failed-calls.ts';
+import { whileStoring } from '../failures/letters-under-way.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callId, callOf, isPlainEvent, laneOf } from '../record/stored-outbox.ts';
@@ -361,15 +362,7 @@ export class Outbox {
     refuseIfBusy?: string,
   ): Promise<Receipt> {
     if ('to' in message && message.failure) {
-      const { id, isAwaited } = message.failure;
-      // The caller may have confirmed the error to a later owner.
-      if (
-        isAwaited &&
-        ((await this.hooks.isConfirmed(id)) || this.actor.closed || !(await this.isStillQueued(message, uid)))
-      )
-        return { isHeld: false };
-      await storeFailedCall(this.host, this.actor, message, uid);
-      if (isAwaited) this.hooks.onUnconfirmed(message);
+      await this.storeFailure(message, uid);
       return { isHeld: false };
     }
     const send = (since: number) =>
@@ -391,6 +384,19 @@ export class Outbox {
       if (line) line.horizon = Math.max(line.horizon, horizon);
       return send(await this.renew(lane, message, uid, horizon));
     }
+  }
+
+  private async storeFailure(message: EventMessage & OutboxMessage, uid: string): Promise<void> {
+    const { id, isAwaited } = message.failure!;
+    const store = () => storeFailedCall(this.host, this.actor, message, uid);
+    if (!isAwaited) return store();
+    if ((await this.hooks.isConfirmed(id)) || this.actor.closed) return;
+    await whileStoring(this.host, id, store, async () => {
+      // The caller may have confirmed the error to a later owner.
+      if (!(await this.isStillQueued(message, uid))) return;
+      await store();
+      this.hooks.onUnconfirmed(message);
+    });
   }
 
   /** A former owner must not renew the stamp of a message that its successor has delivered and acked. */

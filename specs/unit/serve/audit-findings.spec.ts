@@ -295,3 +295,30 @@ test.each([0, 1])('a cycle through a deleted actor ends, with %d sends before th
   expect(await run(client.failures())).toHaveLength(sends);
   await expect(run(a.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
+
+test('a dead letter that is on its way at a forced deletion is not kept if its caller gets the error', async () => {
+  const { client, clock, replicas, run, start } = meteredService();
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    handlers: { pay: () => clock.sleep(500).then(() => Promise.reject(new Error('no bank'))) },
+  });
+  await run(start([Wallet]));
+  const { router } = replicas[0]!.replica.source as any;
+  const ask = router.ask.bind(router);
+  const delays = [4_000];
+  jest.spyOn(router, 'ask').mockImplementation(async (to: any, ...rest: unknown[]) => {
+    if (to.plural.startsWith('deadletters')) await clock.sleep(delays.pop() ?? 0);
+    return ask(to, ...rest);
+  });
+  const pay = (withinMs: number) =>
+    Wallet.of(client, 'a')
+      .pay(undefined, { requestId: 'p', withinMs })
+      .catch(({ code }) => code);
+  const repeated = pay(100)
+    .then(() => clock.sleep(2_000))
+    .then(() => client.actor(Wallet, 'a').forceDelete())
+    .then(() => pay(1_000));
+  expect(await run(repeated)).toBe('STEP_FAILED');
+  expect(await run(clock.sleep(5_000).then(() => client.failures()))).toEqual([]);
+});
