@@ -18,7 +18,7 @@ import { failureIdOf, redeliveryMark } from '../handlers/confirmations.ts';
 import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
 import { withoutCallsOf } from '../handlers/timed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
-import { withOpenCalls } from '../outbox/late-calls.ts';
+import { callsAtFailure } from '../outbox/late-calls.ts';
 import { recordLimitsOn } from '../outbox/progress.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
@@ -240,12 +240,12 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
 function failedRunOf(record: ActorRecord): string {
   const { children, actors } = record.actor.machine!;
   const ref = children![HANDLER]!;
-  const calls = outboxOf(record)?.calls?.[runOfInvocation(ref)];
+  const calls = callsAtFailure(outboxOf(record))?.[runOfInvocation(ref)];
   const run: FailedRun = {
     ref,
     uid: record.object.metadata.uid,
     cause: actors![ref]!.cause,
-    calls: calls && withoutFailedCalls(withOpenCalls(calls, outboxOf(record)!, runOfInvocation(ref))),
+    calls: calls && withoutFailedCalls(calls),
   };
   return JSON.stringify(run);
 }

@@ -15,6 +15,7 @@ import { shortMessageOf } from '../effects/user-code.ts';
 import { policyOf } from '../invocations/retry.ts';
 import { workNameOf, workRefOf } from '../invocations/work.ts';
 import { isExpiry, isKernelTimer } from '../lifecycle/kernel-timers.ts';
+import { callsAtFailure } from '../outbox/late-calls.ts';
 import { RECALL } from '../record/stored-deferred.ts';
 import { compact, outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
 import { framesOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
@@ -62,7 +63,7 @@ function failureOf({ record, effects }: Commit, turn: DurableTurn): FailedMachin
 /** `before` is the last version in which the machine was running, and `nowMs` the time of its failure. */
 export function beforeFailure(before: ActorRecord, failed: ActorRecord, nowMs: number): BeforeFailure {
   const { machine, release, value } = before.actor;
-  const { slots, calls } = outboxOf(before) ?? {};
+  const outbox = outboxOf(before);
   const deadlines = Object.entries(localDeadlines(before.actor, nowMs));
   const timers = deadlines.filter(([id]) => !isKernelTimer(id) && id !== RECALL);
   const schedules = deadlines.filter(([id]) => isKernelTimer(id) && !isExpiry(id));
@@ -71,8 +72,8 @@ export function beforeFailure(before: ActorRecord, failed: ActorRecord, nowMs: n
     remaining: Object.fromEntries(timers.map(([id, at]) => [id, Math.max(0, at - nowMs)])),
     schedules: schedules.length > 0 ? Object.fromEntries(schedules) : undefined,
     release,
-    slots,
-    calls,
+    slots: outbox?.slots,
+    calls: callsAtFailure(outbox),
     hasMoved: sameJson(value, failed.actor.value) ? undefined : true,
   };
 }

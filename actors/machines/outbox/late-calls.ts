@@ -3,9 +3,8 @@
 
 import { statusOf } from '../../../messaging/envelope.ts';
 import { acceptedWithoutResult } from '../../../messaging/outcome.ts';
-import { fromStatus } from '../../../schemas/errors.ts';
 import type { Call, DeliveryResult, LateCall, StoredOutbox } from '../../runtime/index.ts';
-import { type CallLogs, callLogOf } from '../record/stored-calls.ts';
+import { callLogOf, withoutFailedCalls } from '../record/stored-calls.ts';
 import { bytesOf, callId, callOf } from '../record/stored-outbox.ts';
 
 /** Each commit writes them. A call whose outcome is not kept is still not made again. */
@@ -13,7 +12,7 @@ const MAX_BYTES = 32 * 1024;
 /** As long as a dead letter is kept by default. */
 const RETENTION_MS = 30 * 24 * 3_600_000;
 
-const KEPT = 'it failed while no caller waited, and has become a dead letter';
+const KEPT = 'it failed after its caller and became a dead letter of its own, so no retry gets its result';
 
 type LateCalls = StoredOutbox['lateCalls'];
 
@@ -32,26 +31,29 @@ export function lateCallsAfter(
   return newest([...(lateCalls ?? []).filter(({ untilMs }) => untilMs > nowMs), ...added]);
 }
 
-export function withLateResult(lateCalls: LateCalls, call: Call, result: DeliveryResult): LateCalls {
+/** A call that `isKept` is applied by the `retry` of its own dead letter, so its work must not make it again. */
+export function withLateResult(
+  lateCalls: LateCalls,
+  call: Call,
+  result: DeliveryResult,
+  isKept = false,
+): LateCalls {
   const late = lateCalls?.find((one) => callId(one.call) === callId(call));
   if (!late) return lateCalls;
-  const outcome = isKept(result) ? { refusal: statusOf(acceptedWithoutResult(KEPT)) } : result;
+  const outcome = isKept ? { refusal: statusOf(acceptedWithoutResult(KEPT)) } : result;
   const kept = bytesOf(outcome) <= MAX_BYTES / 2 ? [{ ...late, result: outcome }] : [];
   return newest(lateCalls!.flatMap((one) => (one === late ? kept : one)));
 }
 
-/** True if the call has become a dead letter that `retry` applies, so that its work must not make it again. */
-function isKept({ refusal }: DeliveryResult): boolean {
-  if (!refusal) return false;
-  const { code, details } = fromStatus(refusal);
-  return code === 'CONFLICT' ? details.cancelled === true : !details.applied;
-}
-
-/** Marks the calls of a failed run that are still in the outbox. */
-export function withOpenCalls(logs: CallLogs, { messages = [] }: StoredOutbox, run: string): CallLogs {
-  const marked = { ...logs };
-  for (const call of messages.map(callOf))
-    if (call?.run === run && logs[call.name]) marked[call.name] = { ...logs[call.name]!, wasOpen: true };
+/** The calls for a failure to store. Those that still wait for a reply are marked. */
+export function callsAtFailure({ calls, messages = [] }: Partial<StoredOutbox> = {}): StoredOutbox['calls'] {
+  if (!calls) return undefined;
+  const marked = Object.fromEntries(Object.entries(calls).map(([run, logs]) => [run, { ...logs }]));
+  for (const message of messages) {
+    const call = 'to' in message && message.wants === 'reply' && message.call;
+    const log = call && marked[call.run]?.[call.name];
+    if (log) marked[call.run]![call.name] = { ...log, wasOpen: true };
+  }
   return marked;
 }
 
@@ -65,6 +67,7 @@ export function withRestoredCalls(outbox: StoredOutbox, restored: StoredOutbox['
     const results = { ...log.results, [call.index]: result };
     calls[call.run] = { ...calls[call.run], [call.name]: { ...log, results } };
   }
+  for (const run in restored) if (calls[run] !== restored[run]) calls[run] = withoutFailedCalls(calls[run]!);
   return { ...outbox, calls, lateCalls: newest(lateCalls.filter(({ call }) => !restored[call.run])) };
 }
 

@@ -277,11 +277,8 @@ export class Outbox {
     };
     const send = following.length > 0 ? attemptAll : attempt;
     let receipt = await (this.windowOf(message)?.run(send) ?? send());
-    if (
-      receipt.letter &&
-      this.isAwaited(message) &&
-      !(await this.transport.confirm(lane.name, receipt.letter))
-    )
+    const isAwaited = this.isAwaited(message);
+    if (receipt.letter && isAwaited && !(await this.transport.confirm(lane.name, receipt.letter)))
       receipt = { ...receipt, refusal: statusOf(redeliveredError()) };
     if (applied.length > 0) this.host.checkEpoch(epoch);
     for (const delivered of applied) void this.writer.update(uid, { delivered, isHeld: false });
@@ -289,13 +286,15 @@ export class Outbox {
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
     const isReported = refusal && !callOf(message) && this.hooks.handlesFailure(message, refusal);
-    if (refusal) await this.deadLetter(message, uid, refusal, isReported);
+    const isStored = refusal && (await this.deadLetter(message, uid, refusal, { isAwaited, isReported }));
+    const isKept = Boolean(isStored || receipt.letter) && !isAwaited && !fromStatus(refusal!).details.refused;
     const mayLoseAck = receipt.isNamed && acks.isOpen;
     const update = {
       delivered: sequence,
       isHeld: receipt.isHeld && !mayLoseAck,
       result,
-      isUnhandled: isReported === false,
+      isKept,
+      isUnhandled: isKept && isReported === false,
     };
     await this.writer.update(uid, update, callOf(message), receipt);
     // The update also ends if the activation closes, so only a later record without the message proves its commit.
@@ -439,19 +438,19 @@ export class Outbox {
     await this.writer.update(uid, { forgotten: sequence, to });
   }
 
-  /** Stored and published before the commit, so a crash can repeat a dead letter but not skip it. */
+  /** Stored and published before the commit, so a crash can repeat a dead letter but not skip it. False if none is due. */
   private async deadLetter(
     message: OutboxMessage,
     uid: string,
     refusal: Status,
-    isReported = false,
-  ): Promise<void> {
+    { isAwaited, isReported }: Partial<Record<'isAwaited' | 'isReported', boolean>>,
+  ): Promise<boolean> {
     const error = fromStatus(refusal);
     // A refusal, or what a handler has thrown, is an ordinary answer to a caller that waits.
-    if (callOf(message) && (error.code === 'CONFLICT' || isThrownByHandler(error))) return;
+    if (callOf(message) && (error.code === 'CONFLICT' || isThrownByHandler(error))) return false;
     // A replay of its dead letter would apply it again.
-    if (error.details.applied) return;
-    if (ownRefusalMessage(this.actor.key, message, error)) return;
+    if (error.details.applied) return false;
+    if (ownRefusalMessage(this.actor.key, message, error)) return false;
     const { actor } = this;
     const { sequence, ...publication } = message;
     const [to, event] =
@@ -462,7 +461,7 @@ export class Outbox {
     const content = 'to' in message ? { to, event } : { publication: publication as Publication };
     const isRefused = error.details.refused === true;
     await storeDeadLetter(this.host, {
-      final: this.isAwaited(message) ? 'Answered' : isReported && !isRefused ? 'Reported' : undefined,
+      final: isAwaited ? 'Answered' : isReported && !isRefused ? 'Reported' : undefined,
       handled: (isReported && isRefused) || undefined,
       ...content,
       id: failed.id,
@@ -473,6 +472,7 @@ export class Outbox {
       error,
     });
     actor.deadLetter(to, failed, error);
+    return true;
   }
 }
 

@@ -32,7 +32,9 @@ export type Update =
       /** The record must keep that the receiver is owed an ack. */
       readonly isHeld: boolean;
       readonly result?: DeliveryResult;
-      /** Its dead letter says that the machine has not handled the refusal, so a later state must not do so. */
+      /** It has become a dead letter that `retry` applies. */
+      readonly isKept?: boolean;
+      /** It is kept because the machine does not handle its failure, so a later state must not do so either. */
       readonly isUnhandled?: boolean;
     }
   | { readonly forgotten: number; readonly to: string };
@@ -110,7 +112,7 @@ function withUpdates(
     const call = callOf(message);
     if (call && update.result) {
       draft.addResult(call, update.result);
-      lateCalls = withLateResult(lateCalls, call, update.result);
+      lateCalls = withLateResult(lateCalls, call, update.result, update.isKept);
     }
     if (update.result?.refusal)
       failed = { message, refusal: update.result.refusal, isUnhandled: update.isUnhandled };

@@ -189,7 +189,9 @@ function handlerWarnings({ peers }: ResourceHost, { plural }: ActorId, after: Ac
   // COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
   if (oldest?.release === 6)
     return [`the handler "${running.type}" can undo this edit, because ${oldest.process} runs Troupe 0.6`];
-  return [`the handler "${running.type}" is running, and runs again if it changes an edited field`];
+  return [
+    `the handler "${running.type}" is running, and runs again if it changes an edited field or calls another actor`,
+  ];
 }
 
 function shown({ operation, kind }: OperationRequest, { record, revision }: LoadedRecord): unknown {

@@ -47,14 +47,16 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   const wasCancelled = (id: string, since: number) => operated(['cancel'], id, since).length > 0;
 
   /** An actor is idle between two handlers that share a commit, and before a handler that a bulk `send` starts. */
-  function wasIdle(selector: string, { id, versions }: Life, at: number): boolean {
+  function wasIdle(verb: string, selector: string, { id, versions }: Life, at: number): boolean {
     const since = versions.filter((version) => version.at < at).at(-2)?.at ?? 0;
     const hasEnded = ({ work, ranUntil = 0 }: Piece) => work.to === id && since <= ranUntil && ranUntil <= at;
     const [before, after] = versions.filter((version) => version.at <= at).slice(-2);
     const isShared = after && Object.keys(after.applied).length > Object.keys(before!.applied).length + 1;
     return (
       selector === 'by state' &&
-      (isShared || pieces.some(hasEnded) || (kindOf(id) === 'Wallet' && has('mutation becomes handler')))
+      (isShared ||
+        pieces.some(hasEnded) ||
+        (verb === 'send' && kindOf(id) === 'Wallet' && has('mutation becomes handler')))
     );
   }
 
@@ -98,7 +100,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
 
   /** A process that dies just after it has got the error cannot tell anybody, and no protocol can change that. */
   function hasGotError({ work, error, wasErrorSeen, answeredAt, ranUntil = Infinity }: Piece): boolean {
-    if (wasErrorSeen || /the call has failed/.test(error?.message)) return true;
+    if (wasErrorSeen || /the call has failed(?!.*has expired)/.test(error?.message)) return true;
     if (work.conduct === 'succeed' || ranUntil > (answeredAt ?? Infinity)) return false;
     if (['dying client', 'closed HTTP request'].includes(work.via)) return true;
     // For these, that process is a replica.
@@ -152,6 +154,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       const hasReason =
         isOwnError ||
         isUnprovable ||
+        // A fault can keep a caller from confirming its error before an operator retries the call.
+        (/an operator has retried it/.test(error?.message) && isDisturbed(startedAt, answeredAt)) ||
         /no running service|no responders/.test(error?.message) ||
         hasEndedWithActor(piece);
       if (error && !hasReason)
@@ -256,7 +260,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     for (const { life, before, version } of counts.failed === 0 && !counts.unconfirmed ? commits : []) {
       // A commit can also have the work that made the actor match.
       const matches =
-        before && ([before, version].some(MATCHES[selector]!) || wasIdle(selector, life, version.at));
+        before && ([before, version].some(MATCHES[selector]!) || wasIdle(verb, selector, life, version.at));
       must('a bulk operation changes only what matches', matches, name);
     }
   }

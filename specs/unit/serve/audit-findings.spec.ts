@@ -322,3 +322,28 @@ test('a dead letter that is on its way at a forced deletion is not kept if its c
   expect(await run(repeated)).toBe('STEP_FAILED');
   expect(await run(clock.sleep(5_000).then(() => client.failures()))).toEqual([]);
 });
+
+test('two calls that fail at about the same time are each applied once by retry', async () => {
+  const { client, clock, run, start } = meteredService();
+  let isFixed = false;
+  const Wallet: any = defineHandlers({
+    kind: 'Wallet',
+    state: { runs: 0 },
+    handlers: {
+      async credit({ state }: any, ms: number) {
+        await clock.sleep(100 + ms);
+        state.runs += isFixed ? 1 : JSON.parse('no bank');
+      },
+      pay: ({ call }: any, ms: number) =>
+        Promise.all([call(Wallet, `a${ms}`).credit(0), call(Wallet, `b${ms}`).credit(ms)]),
+    },
+  });
+  await run(start([Wallet]));
+  const gaps = [0, 2, 3, 4, 5, 500];
+  for (const input of gaps) await run(client.actor(Wallet, `w${input}`).send({ type: 'pay', input }));
+  isFixed = true;
+  await run(client.actors(Wallet, { all: true }).retry());
+  const { items } = await run<any>(client.resource(Wallet).list());
+  const receivers = items.filter(({ metadata }: any) => !metadata.name.startsWith('w'));
+  expect(receivers.map(({ status }: any) => status.state.runs)).toEqual(gaps.flatMap(() => [1, 1]));
+});
