@@ -3,13 +3,14 @@
 
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
+import { diskSpace } from '../messaging/nats-server/disk-space.ts';
+import { StoreProbe } from '../messaging/nats-server/store-probe.ts';
 import { spawnTracked } from '../messaging/nats-server/tracked-process.ts';
 import type { Member } from '../messaging/permissions.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { readMembership } from './members/list.ts';
 import type { MemberSupervision } from './members/supervision.ts';
-import { diskSpace } from './nats-server/disk-space.ts';
 import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
@@ -17,7 +18,6 @@ import { DiskGuard } from './store/disk-guard.ts';
 import type { PrivateStore } from './store/maintenance.ts';
 import { ensurePrepared } from './store/private-store.ts';
 import { CheckpointRecorder } from './store/recorder.ts';
-import { StoreProbe } from './store-probe.ts';
 
 const POLL_MS = 200;
 /** How often the server's certificate is checked for renewal. */
@@ -191,7 +191,9 @@ export class SupervisedNatsServer implements SupervisedProcess {
       }
       const restart = signal.aborted ? undefined : await this.#member.poll(this.#server!);
       if (restart !== undefined) return this.#server!.stop().then(() => restart);
-      if (signal.aborted || !(await store.isDead(this.#server!, replica))) continue;
+      const { url, credentials } = this.#server!;
+      const system = { creds: this.#server!.creds('system') };
+      if (signal.aborted || !(await store.isDead({ url, credentials, system }, replica))) continue;
       await this.#server!.stop();
       return 'was terminated: its store stopped working, possibly after a full disk';
     }

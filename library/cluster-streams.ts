@@ -2,6 +2,7 @@
 
 import { consumerOf, isCatchingUp } from '../actors/machines/index.ts';
 import type { ActorDefinition } from '../actors/resources/index.ts';
+import { diskBytesFor, diskFull, MIN_DISK_BYTES } from '../messaging/buckets.ts';
 import { checkPattern } from '../messaging/checks.ts';
 import { encode } from '../messaging/envelope.ts';
 import { checkStreamName, type JetStream, subjectsOverlap } from '../messaging/jetstream.ts';
@@ -19,6 +20,8 @@ interface StreamsOptions {
   readonly clock: Clock;
   readonly definitions?: readonly ActorDefinition[];
   readonly replicas?: number;
+  /** @internal */
+  readonly freeDiskBytes?: () => number;
 }
 
 /** Errors: `BAD_REQUEST`, `CONFLICT`. */
@@ -70,10 +73,11 @@ export class ClusterStreams {
 
   /**
    * Resolves when a stream has stored the message. A string or bytes are published as they are, and any other value as
-   * JSON. While the stream elects a leader, it retries for 12 seconds.
+   * JSON. While the stream is busy or elects a leader, it retries for 12 seconds.
    *
-   * Errors: `NOT_FOUND` if no stream has the subject; `UNAVAILABLE` if the stream has no leader; `TIMEOUT` if the
-   * message may have been stored. With a `Nats-Msg-Id` header, a timeout in a NATS cluster is retried too.
+   * Errors: `NOT_FOUND` if no stream has the subject; `UNAVAILABLE` if the stream stays busy or has no leader, or the
+   * disk of `directory` is full; `TIMEOUT` if the message may have been stored. With a `Nats-Msg-Id` header, a timeout
+   * in a NATS cluster is retried too.
    */
   async publish(
     subject: string,
@@ -83,6 +87,9 @@ export class ClusterStreams {
     checkArgument(fields({ headers: mapOf(ofType('string')) }), options, 'options');
     const body =
       typeof data === 'string' ? Buffer.from(data) : ArrayBuffer.isView(data) ? bytesOf(data) : encode(data);
+    const freeBytes = this.#options.freeDiskBytes?.() ?? Number.POSITIVE_INFINITY;
+    // Messages are refused before commits are, so that actors can still process those that are stored.
+    if (freeBytes < MIN_DISK_BYTES + diskBytesFor(body.length)) throw diskFull(freeBytes);
     return publishToStream(this.#options, { subject, data: body, headers: options.headers });
   }
 

@@ -71,6 +71,22 @@ export function storeFull(advice: string, cause?: unknown): TroupeError {
   return new TroupeError('UNAVAILABLE', `the store is full: ${advice}`, { details: { causes }, cause });
 }
 
+/** nats-server cannot write again after its disk has been full, so only deletions are accepted with less free space. */
+export const MIN_DISK_BYTES = 2 * 2 ** 20;
+
+/**
+ * The free disk space that a write needs. Large values are rejected first, because several may be in flight and a
+ * cluster needs its small writes to start.
+ */
+export function diskBytesFor(valueBytes: number): number {
+  return MIN_DISK_BYTES + 8 * valueBytes;
+}
+
+export function diskFull(freeBytes: number): TroupeError {
+  const free = `${(freeBytes / 2 ** 20).toFixed(1)} MiB`;
+  return storeFull(`the disk of the state directory has ${free} left. Free space on it, or delete objects`);
+}
+
 /** True for {@link storeFull} and its Status. An immediate retry cannot succeed. */
 export function isStoreFull(error: unknown): boolean {
   const causes = error instanceof TroupeError || isStatus(error) ? error.details?.causes : undefined;

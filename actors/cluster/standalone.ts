@@ -39,7 +39,7 @@ import { OwnerKinds } from './owner-kinds.ts';
 
 export type StandaloneOptions = Pick<
   HostOptions,
-  'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal' | 'limits' | 'replicas'
+  'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal' | 'freeDiskBytes' | 'limits' | 'replicas'
 > & {
   readonly historyRetention?: Retention;
   readonly factRetention?: Retention | false;

@@ -10,7 +10,7 @@ import {
 } from '../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
 import { OVERDUE_MS } from '../../schemas/custom/failures.ts';
-import { type ActorCounts, succeedsWithin, type ViewEntry } from '../runtime/index.ts';
+import { type ActorCounts, succeedsWithin, type ViewEntry, WriteFailures } from '../runtime/index.ts';
 import { ActorStates, firstDeadline, type Summary, summaryOf } from './actor-states.ts';
 import { addSharedFailures, expiryFamily } from './failure-metrics.ts';
 import type { Host } from './host.ts';
@@ -71,6 +71,7 @@ export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
     addSharedFailures(hosts[0]!, served, failures),
   ]);
   const failed = family('gauge', 'failures', 'Failed work, by its sort.', failures.samples);
+  const isFailing = WriteFailures.of(hosts[0]!).warning !== undefined;
   const audit = hosts[0]!.world.audit?.families() ?? [];
   return [
     ...hosts.flatMap(kernelFamilies),
@@ -78,6 +79,12 @@ export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
     ...hosts.flatMap(upgradeFamilies),
     ...actors.flat(),
     failed,
+    single(
+      'gauge',
+      'store_writes_failing',
+      'Whether the writes of this process keep failing.',
+      Number(isFailing),
+    ),
     ...store,
     ...audit,
     ...processFamilies(),

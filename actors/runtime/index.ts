@@ -200,6 +200,7 @@ export {
 } from './store/versions.ts';
 export { View } from './store/view.ts';
 export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
+export { WriteFailures } from './store/write-failures.ts';
 export { ActorCounts } from './telemetry/actor-counts.ts';
 export { effectSpan, objectAttributes, stateName } from './telemetry/actor-spans.ts';
 export { MessageLog } from './telemetry/message-log.ts';

@@ -4,10 +4,10 @@
 
 import { createServer } from 'node:net';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import { exponential, retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { diskSpace } from '../nats-server/disk-space.ts';
 import { serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { usableCheckpoint } from '../store/checkpoint.ts';
 import { compareReplicas } from '../store/comparison.ts';

@@ -10,8 +10,8 @@ export {
   serverPaths,
   writePrivate,
 } from '../../messaging/nats-server/configuration.ts';
+export { hasFreeDiskSpace } from '../../messaging/nats-server/disk-space.ts';
 export { fetchServerInfo } from '../../messaging/nats-server/process.ts';
-export { hasFreeDiskSpace } from './disk-space.ts';
 export { type GeneratedServerFiles, generateServerFiles } from './generate-servers.ts';
 export { type KeyFiles, readKeyFiles, saveKeyFiles } from './key-files.ts';
 export { checkCanServeLeafNodes } from './leaf-nodes.ts';

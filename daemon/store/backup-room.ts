@@ -1,7 +1,7 @@
 // Keeps the streams of a backup from filling the disk of the running store, where scheduled backups are by default.
 import { statSync } from 'node:fs';
+import { diskSpace, reserveBytes } from '../../messaging/nats-server/disk-space.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { diskSpace, reserveBytes } from '../nats-server/disk-space.ts';
 import type { Append } from './backup-file.ts';
 import type { Chunks } from './backup-frames.ts';
 

@@ -4,10 +4,11 @@
 //
 // An account quota cannot do this. Streams that feed actors share the store's account, and a quota also counts each
 // `max_bytes` in full, so nats-server would refuse streams that use little space.
+
+import { type DiskSpace, reserveBytes } from '../../messaging/nats-server/disk-space.ts';
 import { describePause, pausedBy, pausedSubjects, resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { imageStreamOf, subjectsOf } from '../../messaging/subjects.ts';
 import { peerId } from '../members/replication.ts';
-import { type DiskSpace, reserveBytes } from '../nats-server/disk-space.ts';
 import { describeStream, isUserStream, StoreAccounts, type StoredStream } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
 

@@ -4,11 +4,11 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
+import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { syncPath, syncTree } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
 import { changeStore, startPrevious } from '../members/store-change.ts';
-import { diskSpace } from '../nats-server/disk-space.ts';
 import {
   type EncryptionKey,
   previousStoreKey,

@@ -16,12 +16,12 @@ import {
   limitError,
 } from '../../messaging/nats/jetstream-errors.ts';
 import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
 import { resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { quorumOf } from '../members/list.ts';
-import { diskSpace } from '../nats-server/disk-space.ts';
 import { startNatsServer } from '../nats-server/index.ts';
 import type { Backup } from './backup-file.ts';
 import { checkHasRoom } from './copy.ts';

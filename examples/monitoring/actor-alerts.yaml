@@ -45,6 +45,13 @@ groups:
         annotations:
           summary: '{{ $value }} actors of {{ $labels.resource }} have a timer that is more than a minute late.'
           description: Check the load and the log of the replicas, and whether the store is full.
+      - alert: TroupeWritesFailing
+        expr: max(troupe_store_writes_failing) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: Writes to the store keep failing.
+          description: The log of the replicas has the cause. Check the disks and the quotas of the NATS servers.
       - alert: TroupeIndexRepaired
         expr: sum(increase(troupe_index_repairs_total{fault!="orphaned"}[1h])) > 0
         for: 1m

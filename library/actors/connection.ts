@@ -1,5 +1,6 @@
 // Connects an app to its store: in memory, in a directory, or on NATS.
 import { subscriptionsNeeded } from '../../actors/cluster/subscription-count.ts';
+import { diskFull, MIN_DISK_BYTES } from '../../messaging/buckets.ts';
 import { memoryNetwork } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
@@ -16,7 +17,8 @@ type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
 export type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> &
   Partial<Pick<PodConnection, 'cluster' | 'namespace'>> & {
     /** The faults of a private server, for `health()`. */
-    readonly warnings?: readonly string[];
+    readonly warnings?: () => readonly string[];
+    readonly freeDiskBytes?: () => number;
   };
 
 const NOT_SYNCED =
@@ -51,16 +53,19 @@ async function connectLocally(
   name: string,
 ): Promise<Connection> {
   const local = await openLocalStore({ ...ports, directory, cluster, environment: process.env });
-  const { url: servers, credentials, syncAlways } = local;
+  const { url: servers, credentials, syncAlways, freeDiskBytes } = local;
   try {
-    const warnings = syncAlways ? [] : [NOT_SYNCED];
-    for (const warning of warnings) ports.trace.log('warn', warning);
+    const warnings = () => [
+      ...(syncAlways ? [] : [NOT_SYNCED]),
+      ...(freeDiskBytes() < MIN_DISK_BYTES ? [diskFull(freeDiskBytes()).message] : []),
+    ];
+    for (const warning of warnings()) ports.trace.log('warn', warning);
     // A server that stops just now is restarted.
     const policy = { clock: ports.clock, delayMs: 250, withinMs: 10_000, retryIf: onCodes('UNAVAILABLE') };
     const nats = await retry(policy, undefined, () =>
       connectNats({ ...ports, ...credentials, servers, syncAlways, name }),
     );
-    return { ...nats, warnings, close: () => nats.close().finally(local.close) };
+    return { ...nats, warnings, freeDiskBytes, close: () => nats.close().finally(local.close) };
   } catch (error) {
     await local.close();
     throw error;

@@ -55,11 +55,13 @@ export async function openApp(options: ServeOptions, start: StartTier, slot: Slo
   try {
     await earlier?.tier.stop().catch((error) => ports.trace.log('warn', 'the handover failed', { error }));
     connection ??= await connect(options, ports, name);
-    const { bus, store, credential } = connection;
+    const { bus, store, credential, freeDiskBytes } = connection;
     const cluster = options.cluster ?? connection.cluster ?? 'dev';
     const tracing = await applicationTracing(cluster, ports.trace);
     const world: World = { ...ports, bus, store, tracer: tracing?.tracerOf(name), isSimulated: time && true };
-    const tier = await inTime(start({ world, cluster, name, definitions: options.kinds, credential }));
+    const tier = await inTime(
+      start({ world, cluster, name, definitions: options.kinds, credential, freeDiskBytes }),
+    );
     earlier?.retire();
     return appOf(options, { ...surroundings, connection, cluster, tracing, tier }, slot);
   } catch (error) {
@@ -97,7 +99,7 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const reader = time && clientOf({ ...ports, cluster });
   const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
   const forStreams = { clock: client.clock, jetStream: jetStreamOf(store), definitions: kinds, replicas };
-  const streams = new ClusterStreams({ ...requests, ...forStreams });
+  const streams = new ClusterStreams({ ...requests, ...forStreams, freeDiskBytes: connection.freeDiskBytes });
   const projections = new Projections({ world: ports, cluster, inTime, credential: connection.credential });
   let closed: Promise<void> | undefined;
   const close = (): Promise<void> => {
@@ -134,8 +136,9 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
   const records = { source: () => current().source, opened: () => current().opened() };
   const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
+  const ofServers = () => slot.newest?.durability?.warnings() ?? connection.warnings?.();
   const probes = {
-    health: () => inTime(withWarnings(check(), slot.newest?.durability?.warnings() ?? connection.warnings)),
+    health: () => inTime(withWarnings(check(), ofServers(), current().warnings?.())),
     metrics: () => inTime(metricsOf([current(), projections], check())),
   };
   const { namespace } = connection;

@@ -5,6 +5,7 @@ import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
 import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
+import { WriteFailures } from '../../actors/runtime/index.ts';
 import type { Family } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
@@ -78,6 +79,11 @@ export class Replica implements Tier {
     await this.source.view.freshness.confirm();
     if (!this.#hosts.every((host) => host.hasRecentHeartbeat))
       throw new TroupeError('UNAVAILABLE', 'the replica does not receive its own heartbeats');
+  }
+
+  async warnings(): Promise<string[]> {
+    const host = this.#hosts[0]!;
+    return [WriteFailures.of(host).warning].filter((one) => one !== undefined);
   }
 
   families(): Promise<Family[]> {

@@ -18,6 +18,8 @@ export interface Tier {
   opened(): Promise<void>;
   /** Rejects with the reason why it cannot serve now. */
   confirm(): Promise<void>;
+  /** The faults of the store that it has seen. */
+  warnings?(): Promise<string[]>;
   families(): Promise<Family[]>;
   stop(): Promise<void>;
 }
@@ -29,7 +31,7 @@ export interface Health {
   readonly ready: boolean;
   /** Why it is not ready. */
   readonly reason?: string;
-  /** Faults of NATS that put writes at risk. Absent if there are none. */
+  /** Faults of the store: it puts writes at risk, keeps failing them, or has lost some. Absent if there are none. */
   readonly warnings?: readonly string[];
 }
 
@@ -49,9 +51,10 @@ export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: bo
 
 export async function withWarnings(
   check: Promise<Health>,
-  found: Promise<readonly string[]> | readonly string[] | undefined,
+  ...sources: (Promise<readonly string[]> | readonly string[] | undefined)[]
 ): Promise<Health> {
-  const [health, warnings = []] = await Promise.all([check, found]);
+  const [health, ...found] = await Promise.all([check, ...sources]);
+  const warnings = found.flatMap((one) => one ?? []);
   return warnings.length > 0 ? { ...health, warnings } : health;
 }
 

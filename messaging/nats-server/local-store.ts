@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { hasCode, orElse, TroupeError } from '../../schemas/errors.ts';
-import { featuresOf } from '../nats/features.ts';
+import { compareVersions, featuresOf } from '../nats/features.ts';
 import type { Clock, Trace } from '../ports.ts';
 import { exponential, keepRunning, poll } from '../retry.ts';
 import { findServer, natsServerVersion } from './binary.ts';
@@ -15,7 +15,9 @@ import {
   SYNC_ALWAYS_SETTING,
   writeConfiguration,
 } from './configuration.ts';
+import { diskGauge } from './disk-space.ts';
 import { isLocalStore, prepareLocalStore, recordServerVersion } from './local-directory.ts';
+import { stopWhenDead } from './local-recovery.ts';
 import { freePort, isPortFree, runningServerPid, sendSignal } from './process.ts';
 import { isLocked, ServerHold, spawnLocked } from './server-lock.ts';
 import { becomesReady } from './spawn.ts';
@@ -24,6 +26,9 @@ const HOST = '127.0.0.1';
 const CHECK_MS = 250;
 /** Longer than an earlier server can take to stop. */
 const JOIN_MS = 20_000;
+const SYSTEM_USER = 'system';
+/** Older servers disable JetStream on a full disk, which every user can see. They get no system account. */
+const SYSTEM_USER_SINCE = '2.11';
 
 export interface LocalStoreOptions {
   readonly directory: string;
@@ -40,6 +45,7 @@ export interface LocalStore {
   readonly url: string;
   readonly credentials: Password;
   readonly syncAlways: boolean;
+  freeDiskBytes(): number;
   /** If no other process uses the store, resolves when its server has exited. */
   close(): Promise<void>;
 }
@@ -76,6 +82,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       url: `nats://${HOST}:${joined.port}`,
       credentials: joined.credentials,
       syncAlways: configurationOf(joining.paths).includes(SYNC_ALWAYS_SETTING),
+      freeDiskBytes: diskGauge(joining.paths.store, options.clock),
       close: supervise(joining, joined),
     };
   } catch (cause) {
@@ -96,7 +103,10 @@ function supervise(joining: Joining, first: Joined): () => Promise<void> {
     trace.log('error', 'the nats-server of the local store cannot be restarted', { directory, error });
   const policy = { clock, delayMs: exponential(CHECK_MS, 5_000), onError };
   const running = keepRunning(policy, signal, async (progressed) => {
-    if (!(await poll({ clock, delayMs: CHECK_MS }, signal, () => !hold.isValid()))) return;
+    const gone = new AbortController();
+    watchStore(joining, first, gone.signal).catch(onError);
+    await poll({ clock, delayMs: CHECK_MS }, signal, () => !hold.isValid()).finally(() => gone.abort());
+    if (signal.aborted) return;
     // This also stops a server whose directory was deleted, which would go on acknowledging writes.
     hold.drop();
     ({ hold } = await join({ ...joining, required: first }, signal));
@@ -108,6 +118,16 @@ function supervise(joining: Joining, first: Joined): () => Promise<void> {
     await running;
     await hold.release(clock);
   };
+}
+
+function watchStore(joining: Joining, { port, credentials }: Access, signal: AbortSignal): Promise<void> {
+  const hasSystemUser = configurationOf(joining.paths).includes(`user: "${SYSTEM_USER}"`);
+  const system = hasSystemUser ? { ...credentials, user: SYSTEM_USER } : undefined;
+  const program = orElse('', () => findServer(joining.environment));
+  return stopWhenDead(
+    { ...joining, program, server: { url: `nats://${HOST}:${port}`, credentials, system } },
+    signal,
+  );
 }
 
 async function join(joining: Joining, signal?: AbortSignal): Promise<Joined> {
@@ -170,7 +190,10 @@ async function start(joining: Joining): Promise<Joined | undefined> {
     recordServerVersion(paths, program, version);
     // With a relative path, a server whose directory was moved or deleted cannot write to a new store in its place.
     const store = basename(paths.store);
-    writeConfiguration({ ...paths, store }, { ...access, name: 'troupe', host: HOST, syncAlways, version });
+    const system =
+      compareVersions(version, SYSTEM_USER_SINCE) < 0 ? undefined : { ...credentials, user: SYSTEM_USER };
+    const settings = { ...access, name: 'troupe', host: HOST, syncAlways, version, system };
+    writeConfiguration({ ...paths, store }, settings);
   });
   if (!spawned) return undefined;
   const { server, hold } = spawned;

@@ -73,6 +73,12 @@ export function isRefusal(error: unknown, code: number): boolean {
   return isJetStreamError(error, code) || isJetStreamError((error as Error | undefined)?.cause, code);
 }
 
+/** True if a queue of the server was full, also for an error that this has caused. The request had no effect. */
+export function isBusy(error: unknown): boolean {
+  const refusal = error instanceof TroupeError ? error.cause : error;
+  return refusal instanceof JetStreamError && refusal.apiError.code === 429;
+}
+
 /** True if the stream may exist. A server can check the account's limits before the name. */
 export function mayExist(error: unknown): boolean {
   const { streamNameInUse, maxStreams, maxStreamBytes, storageExceeded, noTier } = JS_ERROR;
@@ -134,7 +140,7 @@ export function fromJetStreamError(error: unknown, what: string): unknown {
         cause: error,
       });
     default: {
-      const code = apiError.code >= 500 ? 'UNAVAILABLE' : 'INTERNAL';
+      const code = apiError.code >= 500 || isBusy(error) ? 'UNAVAILABLE' : 'INTERNAL';
       return limitError(error, what) ?? new TroupeError(code, `${what}: ${error.message}`, { cause: error });
     }
   }

@@ -1,4 +1,4 @@
-// Publishes one message to a user's stream, also while that stream elects a leader.
+// Publishes one message to a user's stream, also while that stream is busy or elects a leader.
 //
 // A subject has no responders both when no stream stores it and when its stream has no leader, so JetStream is asked
 // which it is. A message is sent again only if it was certainly not stored, or if it has a `Nats-Msg-Id`. It is
@@ -10,7 +10,7 @@ import type { JetStream } from '../jetstream.ts';
 import type { Bus, Clock, Headers } from '../ports.ts';
 import { exponential, retry } from '../retry.ts';
 import { ELECTION_MS } from './failover.ts';
-import { type ApiError, isNoLeaderError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import { type ApiError, isBusy, isNoLeaderError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 
 const REQUEST_MS = 5_000;
 const INFO_MS = 1_000;
@@ -43,9 +43,14 @@ interface Ack {
 /** Errors: `TIMEOUT` if the message may be stored; `NOT_FOUND`, `UNAVAILABLE` and `CONFLICT` if it is not. */
 export function publishToStream(ports: Ports, message: StreamMessage): Promise<Stored> {
   if (ports.jetStream.hasElections) return publishWithRetries(ports, message);
-  return send(ports, message).catch((cause) => {
+  return whileBusy(ports.clock, () => send(ports, message)).catch((cause) => {
     throw hasNoResponders(cause) ? noStream(message, cause) : cause;
   });
+}
+
+/** Repeats a publication while the stream's inbound queue is full. */
+function whileBusy<T>(clock: Clock, publish: () => Promise<T>): Promise<T> {
+  return retry({ clock, delayMs: RETRY_DELAY, withinMs: ELECTION_MS, retryIf: isBusy }, undefined, publish);
 }
 
 async function publishWithRetries(ports: Ports, message: StreamMessage): Promise<Stored> {
@@ -58,7 +63,7 @@ async function publishWithRetries(ports: Ports, message: StreamMessage): Promise
   const attempt = () =>
     send(ports, message).catch(async (cause) => {
       if (hasCode(cause, 'TIMEOUT')) timeout = cause;
-      if (!mayLookUp || !retryIf(cause)) throw cause;
+      if (!mayLookUp || isBusy(cause) || !retryIf(cause)) throw cause;
       const isStored = await jetStream.storesSubject?.(message.subject).catch((error) => {
         mayLookUp = !hasCode(error, 'FORBIDDEN');
       });
@@ -88,6 +93,8 @@ async function send({ bus }: Ports, { subject, data, headers }: StreamMessage): 
   if (duplicate || error?.err_code === JS_ERROR.duplicateInProgress)
     throw new TroupeError('TIMEOUT', `${subject}: a message with this ID is still being stored`);
   const text = `${subject}: ${error?.description ?? 'no stream has stored the message'}`;
+  const cause = error && new JetStreamError(error);
+  if (isBusy(cause)) throw new TroupeError('UNAVAILABLE', text, { cause });
   throw new TroupeError(error && isFromFormerLeader(error) ? 'UNAVAILABLE' : 'CONFLICT', text);
 }
 

@@ -2,7 +2,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeFull } from '../buckets.ts';
 import { decode } from '../envelope.ts';
-import { type ApiError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import { type ApiError, isBusy, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { NoReply } from './reply-mux.ts';
 
 export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account ("max_file" or "max_mem")';
@@ -64,7 +64,7 @@ function rejection(error: ApiError, { key, stream, mayBeReplicated }: Write): Er
   // Older servers check their own limit again after a write is replicated, when the other replicas may store it.
   if (code === JS_ERROR.serverResourcesExceeded && !mayBeReplicated)
     return full('raise max_file_store and max_memory_store of nats-server');
-  if (error.code === 429) return new TroupeError('UNAVAILABLE', `${key}: ${cause.message}`, { cause });
+  if (isBusy(cause)) return new TroupeError('UNAVAILABLE', `${key}: ${cause.message}`, { cause });
   if (error.code >= 400 && error.code < 500) return cause;
   // An I/O error or a change of leader can be reported after the write reached a file or another replica.
   return new TroupeError('UNSURE', `${key}: the outcome of the write is unknown: ${cause.message}`, {

@@ -15,6 +15,7 @@ const ALERTS = {
   TroupeActorsStuck: /sort="stuck"/,
   TroupeDeadLetters: /sort="deadLetter"/,
   TroupeTimersOverdue: /sort="overdue"/,
+  TroupeWritesFailing: /store_writes_failing/,
   TroupeKindUnserved: /sort="unserved"/,
   TroupeUpgradeSlow: /upgrade_in_progress/,
   TroupeUpgradeIncomplete: /upgrade_skipped/,
@@ -45,7 +46,7 @@ test('each alert fires for its sort of failure, and none for a healthy app', asy
   await run(start([release({ cents: 0 })]));
   const text = await run(metricsOf([replicas[0]!.replica], Promise.resolve({ live: true, ready: true })));
   const lines = text.matchAll(
-    /^(troupe_(?:failures|ready|shards|index_repairs_total|upgrade_\w+)\b\S*) (\d+)$/gm,
+    /^(troupe_(?:failures|ready|shards|store_\w+|index_repairs_total|upgrade_\w+)\b\S*) (\d+)$/gm,
   );
   const healthy = [...lines].map(([, series, value]) => [series!, value!] as const);
   const changed = (pattern: RegExp, to: string) =>

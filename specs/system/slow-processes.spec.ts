@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@nats-io/transport-node';
 import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
-import { StoreProbe } from '../../daemon/store-probe.ts';
+import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { userNats } from '../support/user-nats.ts';
@@ -33,7 +33,7 @@ async function verdictsOn(answer: { readonly delayMs: number; readonly body: obj
   let aheadMs = 0;
   const probe = new StoreProbe({ ...clock, monotonic: () => clock.monotonic() + aheadMs });
   const verdicts: boolean[] = [];
-  const target = { url: server.url, credentials: {}, creds: () => undefined } as never;
+  const target = { url: server.url, credentials: {} };
   while (verdicts.length < 4) {
     aheadMs += 10_000;
     verdicts.push(await probe.isDead(target));

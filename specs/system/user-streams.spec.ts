@@ -2,13 +2,13 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { reserveBytes } from '../../daemon/nats-server/disk-space.ts';
 import { readKeyFile, recordStoreKey, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkCopy, folderOf } from '../../daemon/store/copy.ts';
 import { DiskGuard } from '../../daemon/store/disk-guard.ts';
 import { readInventory } from '../../daemon/store/inventory.ts';
 import { prepareStore } from '../../daemon/store/private-store.ts';
+import { reserveBytes } from '../../messaging/nats-server/disk-space.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';

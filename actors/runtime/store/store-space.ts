@@ -1,6 +1,12 @@
 // Lets a full object store recover. A write that does not fit first triggers removal of the history. A write that frees
 // space, such as a deletion, may then use the reserve, and other writes are rejected until the reserve is restored.
-import { isStoreFull, storeFull } from '../../../messaging/buckets.ts';
+import {
+  diskBytesFor,
+  diskFull,
+  isStoreFull,
+  MIN_DISK_BYTES,
+  storeFull,
+} from '../../../messaging/buckets.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -13,16 +19,12 @@ import { freeReserve, holdReserve, isFreed, type ManagedBucket, RESERVE_KEY } fr
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 import { pluralOf } from './view-entry.ts';
+import { WriteFailures } from './write-failures.ts';
 
 /** How long a write waits for each step that frees space. The step keeps running after this timeout. */
 const WAIT_MS = 1_500;
 /** The index of the history is reused by writes that follow within this time. */
 const INDEX_MS = 60_000;
-/**
- * nats-server cannot write again after its disk has been full, so writes are rejected below these amounts of free
- * space. Deletions have the lower threshold.
- */
-const MIN_DISK_BYTES = 2 * 2 ** 20;
 const MIN_DISK_BYTES_TO_DELETE = 2 ** 19;
 
 export interface StoreSpaceOptions extends CompactionOptions {
@@ -99,6 +101,14 @@ class StoreSpace {
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */
   private write(key: string, value: Uint8Array | undefined, send: () => Promise<number>): Promise<number> {
     if (key === MARK_KEY) return send();
+    return WriteFailures.of(this.options).observe(this.writeIfItFits(key, value, send), value?.length ?? 0);
+  }
+
+  private writeIfItFits(
+    key: string,
+    value: Uint8Array | undefined,
+    send: () => Promise<number>,
+  ): Promise<number> {
     if (this.isReserveInUse || this.freeDiskBytes < diskBytesFor(value?.length ?? 0))
       return this.writeWhenFull(key, value, send);
     return send().catch((error) => {
@@ -157,9 +167,7 @@ class StoreSpace {
 
   private checkDisk(neededBytes: number): void {
     const { freeDiskBytes } = this;
-    if (freeDiskBytes >= neededBytes) return;
-    const free = `${(freeDiskBytes / 2 ** 20).toFixed(1)} MiB`;
-    throw storeFull(`the disk of the state directory has ${free} left. Free space on it, or delete objects`);
+    if (freeDiskBytes < neededBytes) throw diskFull(freeDiskBytes);
   }
 
   private restoreReserve(spareBytes: number): Promise<void> {
@@ -225,12 +233,4 @@ class StoreSpace {
     done.abort();
     if (isLate) throw new TroupeError('UNAVAILABLE', `the store is short of space: waiting to ${name}`);
   }
-}
-
-/**
- * The free disk space that a write needs. Large values are rejected first, because several may be in flight and a
- * cluster needs its small writes to start.
- */
-function diskBytesFor(valueBytes: number): number {
-  return MIN_DISK_BYTES + 8 * valueBytes;
 }

@@ -16,6 +16,7 @@ const REPLIES = {
   deposed: { error: { code: 503, description: 'raft: not leader' } },
   leaderless: { error: { code: 503, err_code: 10008 } },
   full: { error: { code: 503, err_code: 10077 } },
+  busy: { error: { code: 429, err_code: 10167 } },
   timeout: new TroupeError('TIMEOUT', 'no response'),
   staged: { error: { code: 409, err_code: 10158 } },
   stagedOnOlder: { stream: 'S', seq: 0, duplicate: true },
@@ -109,3 +110,19 @@ test('a lost connection does not show that the application account is missing', 
   const request = (subject: string) => respond(subject === '$JS.API.INFO' ? {} : REPLIES.offline);
   await expect(importsApplicationApi({ request }, 1)).rejects.toBe(REPLIES.offline);
 });
+
+test.each([true, false])(
+  'retries a busy stream, and adds no lookup to its load (elections: %s)',
+  async (hasElections) => {
+    expect(await publish(['busy', 'busy', 'stored'], { hasElections })).toEqual({
+      outcome: 'stored',
+      sent: 3,
+      lookups: 0,
+    });
+    expect(await publish(['busy'], { hasElections })).toMatchObject({ outcome: 'UNAVAILABLE' });
+    expect(await publish(['busy', 'timeout'], { hasElections })).toMatchObject({
+      outcome: 'TIMEOUT',
+      sent: 2,
+    });
+  },
+);

@@ -1,7 +1,7 @@
 // Measures the free disk space for a server's store. A clustered server that cannot write is worse than one that is
 // down: nats-server 2.9 remains the leader of its streams without storing anything, and does not report it.
 import { statfsSync } from 'node:fs';
-import type { Clock } from '../../messaging/ports.ts';
+import type { Clock } from '../ports.ts';
 
 /** Below this the disk counts as full. */
 const MIN_FREE_BYTES = 1024 ** 2;

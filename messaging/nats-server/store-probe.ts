@@ -1,11 +1,11 @@
 // Checks whether the store of a private nats-server still works, over a connection of its own. After a full disk the
 // process keeps running, but JetStream is disabled or a stream rejects every write until the server is restarted.
-import { encode } from '../messaging/envelope.ts';
-import { connectNats } from '../messaging/nats/index.ts';
-import type { Login } from '../messaging/nats/options.ts';
-import type { Clock } from '../messaging/ports.ts';
-import { silentTrace, systemRandom } from '../messaging/system/index.ts';
-import type { NatsServer } from './nats-server/index.ts';
+import { encode } from '../envelope.ts';
+import { connectNats } from '../nats/index.ts';
+import type { Login } from '../nats/options.ts';
+import type { Clock } from '../ports.ts';
+import { silentTrace, systemRandom } from '../system/index.ts';
+import type { Credentials } from './configuration.ts';
 
 const PROBE_INTERVAL_MS = 5_000;
 /** It doubles with each failed probe, so a server that answers within 24 s is slow and is not restarted. */
@@ -14,7 +14,12 @@ const MAX_FAILED_PROBES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';
 
-type Server = Pick<NatsServer, 'url' | 'credentials' | 'creds'>;
+export interface ProbedServer {
+  readonly url: string;
+  readonly credentials: Credentials;
+  /** A user of the system account. Without one, the write error of a stream is not seen. */
+  readonly system?: Login;
+}
 
 interface Reply {
   readonly error?: unknown;
@@ -32,12 +37,12 @@ export class StoreProbe {
   }
 
   /** Probes the store if a probe is due. Returns true after a reported write error or too many failed probes. */
-  async isDead(server: Server, replica?: string): Promise<boolean> {
+  async isDead(server: ProbedServer, replica?: string): Promise<boolean> {
     if (this.#clock.monotonic() < this.#nextProbeAtMs) return false;
     if (replica !== undefined) return this.#isReplicaDead(server, replica);
     const [info, health] = await Promise.all([
       this.#request(server, INFO),
-      this.#request(server, HEALTH, { creds: server.creds('system') }),
+      server.system && this.#request(server, HEALTH, server.system),
     ]);
     this.#failures = info && !info.error ? 0 : this.#failures + 1;
     this.#nextProbeAtMs = this.#clock.monotonic() + PROBE_INTERVAL_MS;
@@ -45,13 +50,8 @@ export class StoreProbe {
   }
 
   /** JetStream's API also fails without a quorum, which a restart does not help. So only the named server is asked. */
-  async #isReplicaDead(server: Server, name: string): Promise<boolean> {
-    const health = await this.#request(
-      server,
-      HEALTH,
-      { creds: server.creds('system') },
-      { server_name: name },
-    );
+  async #isReplicaDead(server: ProbedServer, name: string): Promise<boolean> {
+    const health = await this.#request(server, HEALTH, server.system, { server_name: name });
     const error = health?.data?.error ?? '';
     this.#failures = health && !/not enabled/i.test(error) ? 0 : this.#failures + 1;
     this.#nextProbeAtMs = this.#clock.monotonic() + PROBE_INTERVAL_MS;
@@ -60,7 +60,7 @@ export class StoreProbe {
 
   /** Resolves to undefined if there is no reply. */
   async #request(
-    { url, credentials }: Server,
+    { url, credentials }: ProbedServer,
     subject: string,
     login?: Login,
     body?: object,
