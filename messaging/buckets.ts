@@ -93,6 +93,22 @@ export function isStoreFull(error: unknown): boolean {
   return causes?.[0]?.reason === STORE_FULL;
 }
 
+export interface RemovedLimit {
+  readonly maxRemoved: number;
+  /** Names the server process that leads the stream. */
+  readonly leader: string;
+}
+
+/** The error of `lostBytes` while the server cannot be asked. */
+export function tooManyRemoved(removedLimit: RemovedLimit): TroupeError {
+  const text = `the stream has more than ${removedLimit.maxRemoved} removed messages`;
+  return new TroupeError('TOO_LARGE', text, { details: { removedLimit } });
+}
+
+export function removedLimitIn(error: unknown): RemovedLimit | undefined {
+  return error instanceof TroupeError ? (error.details.removedLimit as RemovedLimit | undefined) : undefined;
+}
+
 /** KV clients expect a delete marker to have an empty body, so its value goes in a header, whose size NATS limits. */
 export const MAX_MARKER_BYTES = 60 * 1024;
 

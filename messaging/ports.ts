@@ -306,7 +306,7 @@ export interface Bucket {
    */
   recordRemovals?(revision: number, deletedKeys: ReadonlySet<string>): Promise<number>;
   usage(): Promise<BucketUsage>;
-  /** @internal The bytes that the server has found damaged and dropped since its start. 0 if it does not tell. */
+  /** @internal The bytes that the server has found damaged and dropped since its start. Errors: `tooManyRemoved`. */
   lostBytes?(): Promise<number>;
   /** The newest revision of the bucket, from a leader that a quorum has confirmed. */
   lastRevision(): Promise<number>;

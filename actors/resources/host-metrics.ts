@@ -197,11 +197,18 @@ async function unfollowedStates(host: Host): Promise<[plural: string, ActorState
   return found.filter(([plural]) => !view.follows(plural));
 }
 
-async function storeFamilies({ bucket, world, view, hostedKind, auditCounts }: Host): Promise<Family[]> {
+async function storeFamilies({
+  bucket,
+  world,
+  view,
+  hostedKind,
+  auditCounts,
+  losses,
+}: Host): Promise<Family[]> {
   if (hostedKind) return [];
   const done = new AbortController();
   const usage = await Promise.race([
-    bucket.usage().catch(() => undefined),
+    Promise.all([bucket.usage().catch(() => undefined), losses.refresh()]).then(([found]) => found),
     world.clock.sleep(USAGE_MS, done.signal),
   ]);
   done.abort();
@@ -209,6 +216,7 @@ async function storeFamilies({ bucket, world, view, hostedKind, auditCounts }: H
   const always = [
     single('gauge', 'store_up', 'Whether the store responded during this scrape.', usage ? 1 : 0),
     single('gauge', 'store_revision', 'The newest revision that this host has seen.', view.revision),
+    single('gauge', 'store_lost_bytes', 'Bytes that the NATS server has dropped as damaged.', losses.bytes),
     single('counter', 'index_audits_total', 'Audits of the index that have finished.', auditCounts.audits),
     family('counter', 'index_repairs_total', 'Entries of the index that an audit has repaired.', repairs),
   ];

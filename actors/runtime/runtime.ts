@@ -33,6 +33,7 @@ import { type HostViewOptions, hostView, observeStoredVersions } from './store/h
 import { AuditCounts } from './store/index-audit.ts';
 import { IndexReader } from './store/index-reader.ts';
 import { type IndexRules, WAKE_RULES } from './store/index-terms.ts';
+import { Losses } from './store/losses.ts';
 import { ObjectBucket } from './store/object-bucket.ts';
 import type { ActorRecord } from './store/record.ts';
 import type { ManagedBucket } from './store/reserve.ts';
@@ -78,6 +79,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly leaseBucket: Bucket;
   /** @internal */
   readonly auditCounts = new AuditCounts();
+  /** @internal */
+  readonly losses: Losses = new Losses(this);
   /** @internal */
   readonly mail: ReplicaMail | undefined;
   readonly router: Router;

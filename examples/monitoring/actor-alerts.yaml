@@ -52,6 +52,14 @@ groups:
         annotations:
           summary: Writes to the store keep failing.
           description: The log of the replicas has the cause. Check the disks and the quotas of the NATS servers.
+      # A server forgets its loss when it restarts.
+      - alert: TroupeRecordsLost
+        expr: max(max_over_time(troupe_store_lost_bytes[1h])) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The store has lost {{ $value }} bytes, so actors may be missing or outdated.
+          description: Check the disks of the NATS servers, and restore a backup if data is missing.
       - alert: TroupeIndexRepaired
         expr: sum(increase(troupe_index_repairs_total{fault!="orphaned"}[1h])) > 0
         for: 1m

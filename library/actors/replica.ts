@@ -5,12 +5,14 @@ import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
 import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
-import { WriteFailures } from '../../actors/runtime/index.ts';
+import { succeedsWithin, WriteFailures } from '../../actors/runtime/index.ts';
 import type { Family } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
 import type { RecordSource } from '../http/records.ts';
 import type { Tier } from './tier.ts';
+
+const LOSSES_MS = 500;
 
 export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
@@ -83,7 +85,9 @@ export class Replica implements Tier {
 
   async warnings(): Promise<string[]> {
     const host = this.#hosts[0]!;
-    return [WriteFailures.of(host).warning].filter((one) => one !== undefined);
+    // A limited credential cannot read the answer, so the cluster's hosts report it.
+    if (host.objects) await succeedsWithin(host.world.clock, LOSSES_MS, host.losses.refresh());
+    return [WriteFailures.of(host).warning, host.losses.warning].filter((one) => one !== undefined);
   }
 
   families(): Promise<Family[]> {

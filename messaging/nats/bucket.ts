@@ -20,6 +20,7 @@ import { AtomicBatches, type BucketWrite } from './atomic-batches.ts';
 import { duringFailover, isFailoverError, READ_MS } from './failover.ts';
 import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
+import type { LostMessages } from './lost-messages.ts';
 import type { OwnWrites } from './own-writes.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
@@ -38,9 +39,6 @@ import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
 import { revisionIn, unacknowledged } from './write-outcome.ts';
 
-/** Their list takes less than 1 MB. */
-const MAX_LISTED_REMOVALS = 100_000;
-
 const DELETION: Headers = { 'KV-Operation': 'DEL' };
 /** The most that JetStream stores with an entry besides its subject, headers and value. */
 const FRAMING_BYTES = 64;
@@ -50,6 +48,7 @@ export interface BucketInput {
   readonly link: Link;
   readonly api: StreamApi;
   readonly quota: QuotaGuard;
+  readonly lost: LostMessages;
   /** Undefined for a memory bucket. */
   readonly removals: RemovalRecords | undefined;
   readonly config: StreamConfig;
@@ -164,13 +163,8 @@ export class NatsBucket implements Bucket {
     return this.#read(async () => usageOf(await api.info(stream), await api.account()));
   }
 
-  /** The server reports a loss only beside the list of all removed sequences, which it cannot page. */
   lostBytes(): Promise<number> {
-    const { api, stream } = this.#input;
-    return this.#read(async () => {
-      if (((await api.info(stream)).state.num_deleted ?? 0) > MAX_LISTED_REMOVALS) return 0;
-      return (await api.info(stream, { deleted_details: true })).state.lost?.bytes ?? 0;
-    });
+    return this.#read(() => this.#input.lost.bytes());
   }
 
   lastRevision(): Promise<number> {

@@ -30,6 +30,7 @@ import {
   withOneReplicaFewer,
 } from './leaderless-recovery.ts';
 import type { Link } from './link.ts';
+import { LostMessages } from './lost-messages.ts';
 import type { NatsOptions } from './options.ts';
 import { QuotaGuard } from './quota-guard.ts';
 import { RemovalRecords } from './removal-list.ts';
@@ -86,6 +87,7 @@ export class NatsStore implements Store {
       link: this.#link,
       api: this.#api,
       quota: this.#quota,
+      lost: new LostMessages(this.#link, this.#api, this.#options.connection, streamOf(name)),
       removals: this.#removals.get(name),
       config: info.config,
       name,

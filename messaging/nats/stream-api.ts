@@ -44,6 +44,7 @@ export interface StreamInfo {
     /** Only with `deleted_details`. */
     readonly lost?: { readonly bytes: number };
   };
+  readonly domain?: string;
   /** Absent on a standalone server. */
   readonly cluster?: ClusterInfo;
 }
@@ -90,6 +91,8 @@ export interface AccountInfo {
 export interface ClusterInfo {
   readonly name?: string;
   readonly leader?: string;
+  /** Older servers omit it. */
+  readonly leader_since?: string;
   readonly replicas?: readonly Follower[];
 }
 

@@ -16,6 +16,7 @@ const ALERTS = {
   TroupeDeadLetters: /sort="deadLetter"/,
   TroupeTimersOverdue: /sort="overdue"/,
   TroupeWritesFailing: /store_writes_failing/,
+  TroupeRecordsLost: /store_lost_bytes/,
   TroupeKindUnserved: /sort="unserved"/,
   TroupeUpgradeSlow: /upgrade_in_progress/,
   TroupeUpgradeIncomplete: /upgrade_skipped/,

@@ -11,7 +11,9 @@ import { clusterId, preferredHost } from '../../actors/runtime/index.ts';
 import { connectNats, silentTrace, systemClock, systemRandom } from '../../index.ts';
 import { type App, defineKind, serve } from '../../library/actors/index.ts';
 import { shardOf } from '../../messaging/identity.ts';
+import { LIST_LIMITS } from '../../messaging/nats/lost-messages.ts';
 import type { Bucket } from '../../messaging/ports.ts';
+import { injectLimits } from '../support/limits.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
@@ -89,6 +91,17 @@ function damage(directory: string, bucket: string, text: string): string {
   throw new Error(`no block has "${text}"`);
 }
 
+async function storeAt(servers: string, options = {}) {
+  const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace, name: 'spec' };
+  const { store, close } = await connectNats({ ...ports, ...options, servers });
+  return Object.assign(store, { [Symbol.asyncDispose]: close });
+}
+
+async function replace(bucket: Bucket, key: string, length: number) {
+  const { value } = (await bucket.get(key))!;
+  await Promise.all(Array.from({ length }, () => bucket.put(key, value)));
+}
+
 describe.each([
   ['nats', () => process.env],
   ['newer nats', () => newerServer],
@@ -124,9 +137,8 @@ describe.each([
   test('a bucket tells when its server reports lost messages', async () => {
     await using server = await userNats(JETSTREAM, {}, environment());
     const withBucket = async (work: (bucket: Bucket) => Promise<unknown>) => {
-      const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace, name: 'spec' };
-      const connection = await connectNats({ ...ports, servers: server.url });
-      return await work(await connection.store.bucket('spec')).finally(() => connection.close());
+      await using store = await storeAt(server.url);
+      return await work(await store.bucket('spec'));
     };
     await withBucket(async (bucket) => {
       for (const key of ['one', 'two', 'three']) await bucket.put(key, Buffer.alloc(64));
@@ -138,6 +150,22 @@ describe.each([
       for (const name of readdirSync(folder)) if (!name.endsWith('.blk')) rmSync(join(folder, name));
     });
     expect(await withBucket((bucket) => bucket.lostBytes!())).toBeGreaterThan(0);
+  });
+
+  test('a list of removed messages that exceeds max_payload is not requested through a leaf node', async () => {
+    const start = (config: string) => userNats(`max_payload: 4096\n${config}`, {}, environment());
+    await using hub = await start(
+      'jetstream { store_dir: store, domain: hub }\nleafnodes { host: "127.0.0.1", port: -1 }',
+    );
+    const remote = await hub.logged(/leafnode connections on (\S+)\n/);
+    await using leaf = await start(`leafnodes { remotes: [{ url: "nats://${remote}" }] }`);
+    await using near = await storeAt(hub.url);
+    const bucket = await near.bucket('spec');
+    for (const key of ['first', 'busy']) await bucket.put(key, Buffer.from('1'));
+    await replace(bucket, 'busy', 1_200);
+    expect(await bucket.lostBytes!()).toBe(0);
+    await using far = await storeAt(leaf.url, { jsDomain: 'hub' });
+    await expect((await far.bucket('spec')).lostBytes!()).rejects.toThrow(/more than 737 removed messages/);
   });
 });
 
@@ -186,3 +214,38 @@ test('timers fire while the last release is the compactor, after a rollback, and
     old.kill('SIGKILL');
   }
 });
+
+test.each([0, 300])(
+  'a loss reaches the log, health and metrics after %i replaced values',
+  async (replaced) => {
+    injectLimits(LIST_LIMITS, { short: 100 });
+    await using site = await fixture(JETSTREAM, newerServer);
+    const errors: string[] = [];
+    const logger = {
+      debug() {},
+      info() {},
+      warn() {},
+      error: (_: unknown, text: string) => errors.push(text),
+    };
+    await using first = await site.start('first', { logger });
+    await using store = await storeAt(site.url);
+    await replace(await store.bucket('troupe_dev'), 'clusters._.dev', replaced);
+    await set(first, 'a', 2, 86_400_000);
+    expect(await (await store.bucket('troupe_dev')).lostBytes!()).toBe(0);
+    expect([errors, await first.health()]).toEqual([[], { live: true, ready: true }]);
+    await first.close();
+    await site.server.restart(() => {
+      const folder = damage(site.server.directory, 'troupe_dev', `${PLURAL}.default.a1`);
+      for (const name of readdirSync(folder)) if (!name.endsWith('.blk')) rmSync(join(folder, name));
+    });
+    await using second = await site.start('second', { logger });
+    await until('the loss is logged', () => errors.find((text) => text.includes('has lost messages')));
+    await using third = await site.start('third', { logger });
+    for (const app of [second, third]) {
+      expect(await app.health()).toMatchObject({
+        warnings: [expect.stringContaining('has lost messages')],
+      });
+      expect(await app.metrics()).toMatch(/^troupe_store_lost_bytes\S* [1-9]/m);
+    }
+  },
+);

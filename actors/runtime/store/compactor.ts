@@ -10,6 +10,7 @@ import { readCheckpoint } from './index-checkpoint.ts';
 import type { IndexReader } from './index-reader.ts';
 import { Indexer } from './indexer.ts';
 import { LogSweep } from './log-removal.ts';
+import type { Losses } from './losses.ts';
 import { removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
@@ -25,6 +26,7 @@ interface CompactorHost extends CompactionOptions, AuditHost {
   readonly view: View;
   readonly bucket: ManagedBucket;
   readonly index: IndexReader;
+  readonly losses: Losses;
   hasLease(id: ActorId): boolean;
   owns(id: ActorId): boolean;
 }
@@ -67,6 +69,7 @@ export class Compactor {
 
   private reset(): void {
     this.resets += 1;
+    this.host.losses.reset();
     this.indexer?.stop();
     this.indexer = undefined;
     this.compaction?.stop();
@@ -130,6 +133,7 @@ export class Compactor {
     if (this.compaction?.index.secretsOnly !== secretsOnly || this.indexer?.isStopped || this.ignoresCursor)
       await this.begin(secretsOnly);
     const { compaction, indexer } = this;
+    this.host.losses.check();
     indexer?.check();
     if (!compaction || !(indexer?.isCurrent || indexer?.isStalled)) return false;
     this.ignoresCursor = await compaction.hasUntrackedHistory();

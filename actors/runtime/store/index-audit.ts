@@ -7,6 +7,7 @@
 //
 // Its progress is in the bucket of the leases, which is in memory. So a restart of the store, after which damage to
 // its files first shows, makes an audit due, and a restart of this process does not.
+import { removedLimitIn } from '../../../messaging/buckets.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
 import { orElse } from '../../../schemas/errors.ts';
@@ -126,7 +127,12 @@ export class IndexAudit {
   private async beginIfDue(revision: number): Promise<void> {
     const { bucket, leaseBucket, world } = this.host;
     if (!this.isAuditing) this.progress = progressIn(await leaseBucket.get(AUDIT_KEY));
-    const lostBytes = (await bucket.lostBytes?.()) ?? 0;
+    let lostBytes = this.progress?.lostBytes ?? 0;
+    try {
+      lostBytes = (await bucket.lostBytes?.()) ?? 0;
+    } catch (error) {
+      if (!removedLimitIn(error)) throw error;
+    }
     if (this.signal.aborted) return;
     const isLost = lostBytes > 0 && lostBytes !== this.progress?.lostBytes;
     const fresh = { startedAt: world.clock.now(), after: 0, until: revision, lostBytes };
