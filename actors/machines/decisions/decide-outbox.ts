@@ -21,7 +21,7 @@ import {
 } from '../../runtime/index.ts';
 import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
 import { cycleError } from '../outbox/call-cycles.ts';
-import { lateCallsAfter, withRestoredCalls } from '../outbox/late-calls.ts';
+import { callsOfRepeatedHandler, lateCallsAfter, withRestoredCalls } from '../outbox/late-calls.ts';
 import { applyProgress, type Progress, recordLimitsOn } from '../outbox/progress.ts';
 import { ownRefusalMessage, receiverOf } from '../outbox/refusals.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
@@ -87,6 +87,8 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
       { sequence: 0, ...outbox, slots: restored.slots ?? outbox?.slots },
       restored.calls,
     );
+  const repeated = outbox?.lateCalls && turn.definition.handlers && callsOfRepeatedHandler(outbox, record);
+  if (repeated) outbox = withRestoredCalls(outbox!, repeated);
   return withSends(decision, outbox, headroomFor(turn), turn, traceOfStep(turn, record));
 }
 
@@ -176,20 +178,12 @@ function withSends(
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0 && !hasRoom(added, sent, headroom))
     throw busyError(`the actor's outbox is full (${OUTBOX_LIMITS}); try again later`);
-  if (before?.calls || before?.lateCalls)
-    added.lateCalls = lateCallsAfter(added, failedRuns(record, before, sent), nowMs);
+  if (before?.calls || before?.lateCalls) added.lateCalls = lateCallsAfter(added, record, sent, nowMs);
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
   if (!decision.remove && !outbox.isDeleted) return stored;
   if (isPending(outbox)) return retained(stored, nowMs);
   return record.object.metadata.finalizers?.length ? stored : { ...stored, remove: true, fact: 'deleted' };
-}
-
-/** The runs with calls that a decision ends, and that `retry` can continue. */
-function failedRuns(record: ActorRecord, { calls }: StoredOutbox, sent: readonly NewMessage[]): string[] {
-  const hasFailed =
-    record.actor.machine?.status === 'error' || sent.some((one) => 'to' in one && one.failure?.run);
-  return hasFailed ? Object.keys(calls ?? {}) : [];
 }
 
 /** A dead letter of any size waits only for other dead letters, since it is the only copy of its event. */

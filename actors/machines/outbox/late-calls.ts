@@ -1,34 +1,75 @@
-// The outcomes of calls that were still in the outbox when their handler or machine failed. The failure has stored its
-// calls by then, so the record keeps these outcomes until `retry` continues that work. Pure.
+// The calls of failed work that its stored failure lacks. The record keeps them until `retry` continues that work. Pure.
+//
+// A call that was still in the outbox gets its outcome after the failure. A handler whose error a calling actor has got
+// has no stored failure at all, and the `retry` of that caller starts it again with the same ref.
 
 import { statusOf } from '../../../messaging/envelope.ts';
 import { acceptedWithoutResult } from '../../../messaging/outcome.ts';
-import type { Call, DeliveryResult, LateCall, StoredOutbox } from '../../runtime/index.ts';
-import { callLogOf, withoutFailedCalls } from '../record/stored-calls.ts';
+import type {
+  ActorRecord,
+  Call,
+  DeliveryResult,
+  LateCall,
+  NewMessage,
+  StoredOutbox,
+} from '../../runtime/index.ts';
+import { callLogOf, withoutFailedCalls, withoutPacks } from '../record/stored-calls.ts';
 import { bytesOf, callId, callOf } from '../record/stored-outbox.ts';
+import { isRunActive } from './runs.ts';
 
-/** Each commit writes them. A call whose outcome is not kept is still not made again. */
+/** Each commit writes them. */
 const MAX_BYTES = 32 * 1024;
 /** As long as a dead letter is kept by default. */
 const RETENTION_MS = 30 * 24 * 3_600_000;
 
 const KEPT = 'it failed after its caller and became a dead letter of its own, so no retry gets its result';
 
+type Calls = NonNullable<StoredOutbox['calls']>;
 type LateCalls = StoredOutbox['lateCalls'];
 
-/** Adds the queued calls of the runs that have just failed, and drops those that have expired. */
+/** Adds the calls of the work that fails in the commit of `record`, and drops those that have expired. */
 export function lateCallsAfter(
-  outbox: StoredOutbox,
-  failedRuns: readonly string[],
+  { lateCalls, messages = [], calls = {} }: StoredOutbox,
+  record: ActorRecord,
+  sent: readonly NewMessage[],
   nowMs: number,
 ): LateCalls {
-  const { lateCalls, messages = [] } = outbox;
-  if (failedRuns.length === 0 && !(lateCalls && lateCalls[0]!.untilMs <= nowMs)) return lateCalls;
-  const added = messages
+  const [failure] = sent.flatMap((one) => ('to' in one && one.failure?.run ? one.failure : []));
+  const hasFailed = failure !== undefined || record.actor.machine?.status === 'error';
+  if (!hasFailed && !(lateCalls && lateCalls[0]!.untilMs <= nowMs)) return lateCalls;
+  const isCalled = failure?.isAwaited && failure.from === 'actor' && !failure.isRefusal;
+  const queued = messages
     .flatMap((message) => callOf(message) ?? [])
-    .filter(({ run }) => failedRuns.includes(run))
-    .map((call) => ({ call, untilMs: nowMs + RETENTION_MS }));
-  return newest([...(lateCalls ?? []).filter(({ untilMs }) => untilMs > nowMs), ...added]);
+    .filter(({ run }) => hasFailed && calls[run]);
+  const added = isCalled ? callsOfHandler(calls) : queued.map((call) => ({ call }));
+  return newest([
+    ...(lateCalls ?? []).filter(({ untilMs }) => untilMs > nowMs),
+    ...added.map((one) => ({ ...one, untilMs: nowMs + RETENTION_MS })),
+  ]);
+}
+
+/** Each call of a handler has a name of its own. */
+function callsOfHandler(calls: Calls): Omit<LateCall, 'untilMs'>[] {
+  return Object.entries(calls).flatMap(([run, logs]) =>
+    Object.entries(withoutFailedCalls(withoutPacks(logs))).map(([name, { results }]) => ({
+      call: { run, name, index: 0 },
+      result: ifSmall(results?.[0]),
+    })),
+  );
+}
+
+function ifSmall(result: DeliveryResult | undefined): DeliveryResult | undefined {
+  return result && bytesOf(result) <= MAX_BYTES / 2 ? result : undefined;
+}
+
+/** The calls to restore if the handler of `record` has failed before, and its caller has called it again. */
+export function callsOfRepeatedHandler(
+  { lateCalls = [] }: StoredOutbox,
+  record: ActorRecord,
+): Calls | undefined {
+  const own = lateCalls.filter(({ call }) => isRunActive(record, call.run));
+  const logs = own.map(({ call }) => [call.name, { count: 1, wasOpen: true }]);
+  return own[0] && { [own[0].call.run]: Object.fromEntries(logs) };
 }
 
 /** A call that `isKept` is applied by the `retry` of its own dead letter, so its work must not make it again. */
@@ -41,8 +82,7 @@ export function withLateResult(
   const late = lateCalls?.find((one) => callId(one.call) === callId(call));
   if (!late) return lateCalls;
   const outcome = isKept ? { refusal: statusOf(acceptedWithoutResult(KEPT)) } : result;
-  const kept = bytesOf(outcome) <= MAX_BYTES / 2 ? [{ ...late, result: outcome }] : [];
-  return newest(lateCalls!.flatMap((one) => (one === late ? kept : one)));
+  return newest(lateCalls!.map((one) => (one === late ? { ...late, result: ifSmall(outcome) } : one)));
 }
 
 /** The calls for a failure to store. Those that still wait for a reply are marked. */

@@ -381,7 +381,7 @@ export interface Call {
   readonly index: number;
 }
 
-/** A call that had no outcome yet when its run failed. */
+/** A call of a run that has failed. */
 export interface LateCall {
   readonly call: Call;
   readonly untilMs: number;

@@ -72,7 +72,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
 
   /** A request ID is forgotten after two minutes by default, and with an erasure. Its repeat is then new work. */
   function mayRepeat({ work, parent, startedAt }: Piece): boolean {
-    if (parent && mayRepeat(journal.find(parent.token, parent.to))) return true;
+    const sender = parent && journal.find(parent.token, parent.to);
+    if (sender && (mayRepeat(sender) || isNewCall(sender))) return true;
     const hasId = /request ID|page|app's handle/.test(work.via);
     return (
       (hasId && operated(['erase'], work.to, startedAt).length > 0) ||
@@ -80,6 +81,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         !has('requestIds') &&
         runsOf(parent!).at(-1)! - runsOf(parent!)[0]! > MINUTE_MS)
     );
+  }
+
+  /** A call whose error its caller has got has ended. If a retry makes it again after a deletion, it is new work. */
+  function isNewCall({ work, parent, wasErrorSeen, startedAt, runsAt }: Piece): boolean {
+    if (!parent) return false;
+    const ends = [work.to, parent.to].flatMap(livesOf).map(({ endedAt }) => endedAt ?? Infinity);
+    const hasNewActor = ends.some((at) => at >= startedAt && at <= runsAt.at(-1)!);
+    return wasErrorSeen === true && hasNewActor;
   }
 
   function hasEndedWithActor({ work, parent, startedAt }: Piece): boolean {
@@ -127,7 +136,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const name = `${nameOf(piece)}, told ${answer}${error ? `: ${error.code} ${error.message}` : ''}`;
     if (!mayRepeat(piece)) {
       must('work is applied at most once', commits.length <= 1, name);
-      must('work keeps its idempotency key', keys.size <= 1, `${name}: ${[...keys]}`);
+      must('work keeps its idempotency key', keys.size <= 1 || isNewCall(piece), `${name}: ${[...keys]}`);
       if (answer === 'declined') must('declined work is never applied', !commit, name);
       // The dead letter of a timer that has failed outlasts `cancel`.
       if (answer === 'cancelled' && work.conduct === 'succeed')

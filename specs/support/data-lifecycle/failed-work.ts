@@ -18,7 +18,7 @@ export const noFailedWork = () => ({
 const loadOf = (name: string) =>
   createHash('shake256', { outputLength: 780_000 }).update(name).digest('base64');
 
-async function compareLettersOfPurse({ troupe, model }: Round) {
+async function compareLettersOfPurse({ troupe, service, model }: Round) {
   const { paid } = model.records;
   const specsOf = async (type: string) =>
     (await troupe.list('deadletters', { fieldSelector: `spec.type=${type}` })).items.map(
@@ -27,6 +27,8 @@ async function compareLettersOfPurse({ troupe, model }: Round) {
   const refusals = (await specsOf('credit')).map(({ final, event }) => `${final} ${JSON.parse(event).input}`);
   expect(refusals.sort()).toEqual(paid.map((number) => `Refused ${number}`).sort());
   expect((await specsOf('settle')).map(({ dueAt }) => dueAt)).toEqual(paid.slice(-1));
+  expect((await specsOf('order')).map(({ event }) => JSON.parse(event).input)).toEqual(paid.slice(-1));
+  expect((await service.call('Purse', 'till', 'read')).settled).toEqual(paid);
 }
 
 export const FAILED_WORK: Record<string, Data> = {
@@ -77,7 +79,7 @@ export const FAILED_WORK: Record<string, Data> = {
     },
   },
 
-  'refusals and due times': {
+  'refusals, due times and the calls of a failed handler': {
     // A delayed send with `onRefused` is pending during the operation.
     async write(round) {
       const { service, model, number, isIndexed } = round;

@@ -179,10 +179,20 @@ const Purse = defineHandlers({
       send(Purse, 'full', { delay: '8s', onRefused: 'refund' }).credit(number);
       send(Purse, 'full').credit(number);
       timers.set('settle', new Date(number)).settle(number);
+      send(Purse, 'main').order(number);
     },
+    count: ({ state }, number) => void state.settled.push(number),
     credit: ({ refuse }) => refuse('the purse is full'),
     refund: ({ state }, { input }) => void state.refunded.push(input),
     settle: ({ state, dueAt }, number) => (fixed.has(number) ? state.settled.push(dueAt) : fail()),
+  },
+  // The shop keeps its call until the order is retried.
+  handlers: {
+    order: ({ call }, number) => call(Purse, 'shop').charge(number),
+    async charge({ call }, number) {
+      await call(Purse, 'till').count(number);
+      if (!fixed.has(number)) fail();
+    },
   },
   queries: { fix: (_, number) => void fixed.add(number), read: ({ state }) => state },
 });

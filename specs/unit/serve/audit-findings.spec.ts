@@ -347,3 +347,26 @@ test('two calls that fail at about the same time are each applied once by retry'
   const receivers = items.filter(({ metadata }: any) => !metadata.name.startsWith('w'));
   expect(receivers.map(({ status }: any) => status.state.runs)).toEqual(gaps.flatMap(() => [1, 1]));
 });
+
+test.each([1, 2])('retry repeats no call of a handler that has failed %d calls deep', async (depth) => {
+  let failures = 2;
+  const Step: any = defineHandlers({
+    kind: 'Step',
+    state: { receipt: 0 },
+    handlers: {
+      async pay({ state, call }: any, left: number) {
+        state.receipt = await call(Till, 't').take(10);
+        if (left > 0) await call(Step, `s${left}`).pay(left - 1);
+        else if (failures-- > 0) throw new Error('no printer');
+      },
+    },
+  });
+  await using app = await serve({ kinds: [Step, Till], time: 'virtual', logger });
+  const first: any = app.actor(Step, 'first');
+  await first.send({ type: 'pay', input: depth });
+  for (let round = 0; round < 3; round += 1) await app.advance('5s').then(() => first.retry());
+  const cents = 10 * (depth + 1);
+  expect(await Till.of(app, 't').take(0)).toBe(cents);
+  expect(await app.actor(Step, 's1').get()).toMatchObject({ status: { state: { receipt: cents } } });
+  expect(await app.failures()).toEqual([]);
+});
