@@ -11,14 +11,21 @@ import {
   credentialKey,
   isCredentialId,
 } from '../../access/credentials.ts';
-import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../runtime/index.ts';
+import {
+  deletePlainRecord,
+  listPlainRecords,
+  readPlainRecord,
+  writePlainRecord,
+} from '../../runtime/index.ts';
 import { serveAddressedRequests } from './first-responder.ts';
 import { NEVER, revokeSelfIssued, type SelfIssuedSelector } from './key-holder.ts';
 import { memberKey, memberOf, readTokenRequest } from './member.ts';
 import { revocationsOf, revokedKey } from './revocation.ts';
 import { applyRevocation } from './revoker.ts';
 import { type SigningOptions, serversOf } from './signing-options.ts';
-import { tokenKey, tokenRecord } from './token.ts';
+import { tokenKey, tokenOf, tokenRecord } from './token.ts';
+
+const KEEP_EXPIRED_MS = 7 * 86_400_000;
 
 /** Reply to a token request. */
 export interface SignedToken {
@@ -34,6 +41,7 @@ export interface RevocationReply {
 export class TrustHandler {
   private readonly options: SigningOptions;
   private readonly subscription: Pick<Subscription, 'unsubscribe'>;
+  private pruning: Promise<void> | undefined;
 
   constructor(options: SigningOptions) {
     this.options = options;
@@ -73,7 +81,22 @@ export class TrustHandler {
       // A retry after a lost reply has the same ID, since the ID is derived from the public key.
       if (!hasCode(error, 'STALE_REVISION')) throw error;
     }
+    this.pruning ??= this.deleteExpiredTokens()
+      .catch((error) => trace.log('warn', 'cannot delete expired join tokens', { message: String(error) }))
+      .finally(() => {
+        this.pruning = undefined;
+      });
     return { jwt, servers: serversOf(this.options) };
+  }
+
+  private async deleteExpiredTokens(): Promise<void> {
+    const { bucket, clock } = this.options;
+    for (const { id, expiresAt } of (await listPlainRecords(bucket, 'tokens')).map(tokenOf)) {
+      if (expiresAt + KEEP_EXPIRED_MS > clock.now()) continue;
+      await deletePlainRecord(bucket, tokenKey(id), id).catch((error) => {
+        if (!hasCode(error, 'NOT_FOUND')) throw error;
+      });
+    }
   }
 
   /** The JWT is useless without the credential's record, which the administrator stores. */

@@ -81,6 +81,16 @@ test("signs a token for the client's key without storing the key, and a retry re
   expect(JSON.stringify(record)).not.toContain(publicKey);
 });
 
+test('a new token removes those that expired over a week ago', async () => {
+  const { clock, send, stored } = await setup();
+  const ids = [...'abc'].map((digit) => digit.repeat(16));
+  for (const id of ids) {
+    await send('token', { id, publicKey: newKey(), spec: { ...TOKEN, expiresAt: clock.now() + HOUR_MS } });
+    await clock.advance(4 * 24 * HOUR_MS);
+  }
+  for (const id of ids) expect((await stored(tokenKey(id))) === undefined).toBe(id === ids[0]);
+});
+
 test.each([
   [{ id: 'x' }, 'id: must be 16 hexadecimal digits'],
   [{ publicKey: 'SUA' }, 'publicKey: must be the public key of a NATS user'],
