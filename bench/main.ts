@@ -1,5 +1,6 @@
 // `npm run bench [-- NAME…]`: runs the named benchmarks, or all, and prints one tab-separated line per figure.
 import { actorSoak } from './actor-soak.ts';
+import { ageing } from './ageing.ts';
 import { bulk } from './bulk.ts';
 import { claimsBound, claimsBoundToExisting } from './claims.ts';
 import { coldStart } from './cold-start.ts';
@@ -84,6 +85,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'many-kinds': manyKinds,
   soak,
   'actor-soak': actorSoak,
+  ageing: () => ageing(1),
+  'ageing-replicated': () => ageing(3),
   // It needs playwright-core, which the installed package lacks.
   dashboard: async () => (await import('./dashboard.ts')).dashboard(),
   telemetry: telemetryCost,

@@ -179,7 +179,14 @@ export interface Entry {
   readonly pending?: number;
   /** @internal See {@link WatchOptions.takesOwnWrites}. It has its value, and the time of this process. */
   readonly isOwn?: true;
+  /** @internal For a copy in the log (copies.ts). It then has `replaced` in every watch. */
+  readonly origin?: Origin;
+  /** @internal For a version that was copied: its position in the log. */
+  readonly copiedTo?: number;
 }
+
+/** The write that first stored the value of a copy. */
+export type Origin = Pick<Entry, 'revision' | 'createdAt'>;
 
 /** A watch event: an entry, or a marker that all entries up to `revision` have been yielded. */
 export type WatchEvent =
@@ -244,6 +251,8 @@ export interface BucketUsage {
   readonly sizeBytes: number;
   /** The oldest revision that a watch can start from. */
   readonly firstRevision: number;
+  /** @internal The removed entries after the first revision, which a server keeps track of. */
+  readonly removed?: number;
   /** The remaining quota of the bucket or its account; undefined without a quota. */
   readonly freeBytes: number | undefined;
   /** False if the bucket's settings prevent overwriting removed values on disk. */
@@ -277,6 +286,11 @@ export interface Bucket {
    * printable ASCII, of at most `MAX_MARKER_BYTES` (buckets.ts).
    */
   delete(key: string, expected: number, user?: string, value?: Uint8Array, terms?: string): Promise<number>;
+  /**
+   * @internal Stores the result of a `get` again, as a copy (copies.ts), if it is still the newest entry of its key.
+   * Returns the position of the copy.
+   */
+  copy?(entry: Entry): Promise<number>;
   /** The retained entries of one key, oldest first, including deletions. */
   history(key: string, fromRevision?: number): Promise<Entry[]>;
   /** @internal The oldest retained entry that matches a filter, starting at a revision. */

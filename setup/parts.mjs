@@ -13,7 +13,7 @@ const PARTS = {
   members: named('system', 'members? hosts'),
   data: named(
     'system',
-    'advice data-lifecycle backup scheduled-backup store stored aged-store key-rotation retention',
+    'advice data-lifecycle backup scheduled-backup store stored aged-store cleaner key-rotation retention',
   ),
   nodes: named(
     'system',

@@ -225,5 +225,11 @@ async function storeFamilies({
     ...always,
     single('gauge', 'store_size_bytes', 'Size of the object bucket, with history.', usage.sizeBytes),
     single('gauge', 'store_entries', 'Entries of the object bucket, with history.', usage.entries),
+    single(
+      'gauge',
+      'store_removed_entries',
+      'Removed entries that nats-server still tracks.',
+      usage.removed ?? 0,
+    ),
   ];
 }

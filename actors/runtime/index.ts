@@ -82,7 +82,14 @@ export { allowsSelection, hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
 export { readCheckpoint } from './store/index-checkpoint.ts';
 export { IndexReader } from './store/index-reader.ts';
-export { GC_TERM, type IndexRules, STUCK_TERM, WAKE_TERM, wakeTerms } from './store/index-terms.ts';
+export {
+  decodeTerms,
+  GC_TERM,
+  type IndexRules,
+  STUCK_TERM,
+  WAKE_TERM,
+  wakeTerms,
+} from './store/index-terms.ts';
 export { lacksInputs, upgradable, withInputs, withPages } from './store/input-pages.ts';
 export { KeySearch } from './store/key-search.ts';
 export { isLargeByHeaders, SNAPSHOT_LIMITS } from './store/kind-size.ts';
@@ -180,6 +187,7 @@ export {
   type SharedForm,
   type Tags,
 } from './store/shared-values.ts';
+export { CLEANER_LIMITS, toleratedRemovals } from './store/store-age.ts';
 export {
   ownerOfPosition,
   POSITION_KIND,

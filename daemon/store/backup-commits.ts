@@ -163,7 +163,7 @@ export class BackupCommits implements Disposable {
     const uid = record?.object.metadata.uid;
     if (!outbox || !uid) return;
     const publications = publicationsOf(record);
-    for (const publication of publications) this.#add(uid, publication, revision);
+    for (const publication of publications) this.#add(uid, publication, (entry.origin ?? entry).revision);
     if (!this.#isCurrent) return;
     const before = this.#sequences.get(uid);
     if (before === undefined && publications.every((one) => this.#hasNumberedId(uid, one))) return;

@@ -33,7 +33,7 @@ export type StoredRecord = Pick<Entry, 'key' | 'value' | 'revision'>;
 export interface Snapshot {
   readonly cluster: string;
   readonly revision: number;
-  /** In order of revision. */
+  /** In the order of their last changes, which a restore keeps. The revision of a copy is its position. */
   readonly records: readonly StoredRecord[];
   /** Only in a backup with streams. */
   readonly tombstones?: readonly SavedTombstone[];
@@ -50,7 +50,7 @@ export function isStandalone({ cluster, records }: Snapshot): boolean {
 export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | undefined> {
   const bucket = await existingBucket(access);
   if (!bucket) return undefined;
-  const records = new Map<string, StoredRecord>();
+  const records = new Map<string, Entry>();
   const initialRevision = await bucket.lastRevision();
   let revision = 0;
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -80,11 +80,13 @@ export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | unde
  * A restore purges all records without tombstones. A new replica that replays its Raft log still delivers them, until
  * it reaches that purge.
  */
-function sinceLastRestore(records: ReadonlyMap<string, StoredRecord>, cluster: string): StoredRecord[] {
+function sinceLastRestore(records: ReadonlyMap<string, Entry>, cluster: string): StoredRecord[] {
   const stored = records.get(clusterKey(cluster));
   const epoch = epochIn(clusterRecordIn(stored));
   const isRestored = stored !== undefined && epoch.offset === 0 && stored.revision > epoch.revision;
-  return [...records.values()].filter(({ revision }) => !isRestored || revision > epoch.revision);
+  return [...records.values()]
+    .filter(({ revision }) => !isRestored || revision > epoch.revision)
+    .sort((left, right) => (left.origin ?? left).revision - (right.origin ?? right).revision);
 }
 
 export async function readUntilCurrent(

@@ -53,7 +53,12 @@ export class ChangedActors {
         ? followEntries(this.#bucket, clock, { ...options, after: fromRevision - 1 })
         : this.#bucket.watch({ ...options, fromRevision });
     for await (const event of events) {
-      if (event.type === 'entry' && event.entry.revision > this.seen) this.#add(event.entry);
+      if (event.type === 'entry' && event.entry.revision > this.seen) {
+        const { entry } = event;
+        if (entry.origin && (await this.#hasReadOriginal(entry)))
+          this.seen = Math.max(this.seen, entry.revision);
+        else this.#add(entry);
+      }
       onChange();
       while (this.#waiting.size >= CHANGED_LIMITS.actors && !signal.aborted)
         await new Promise<void>((resolve) => {
@@ -95,6 +100,12 @@ export class ChangedActors {
     }
     this.#taken = [];
     this.#onRoom();
+  }
+
+  /** Headers are read in order, so an original that is still stored was read before its copy. */
+  async #hasReadOriginal({ key, revision, origin }: Entry): Promise<boolean> {
+    const oldest = await this.#bucket.next!(key, origin!.revision);
+    return oldest !== undefined && oldest.revision < revision;
   }
 
   #add({ key, revision, value, sizeBytes = value.length }: Entry): void {

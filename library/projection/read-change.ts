@@ -9,6 +9,7 @@ import {
   upgradeRecord,
   withInputs,
 } from '../../actors/runtime/index.ts';
+import { positionOf } from '../../messaging/copies.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
@@ -35,7 +36,8 @@ export async function readChange(
   // A missing key has no revision by which to tell that a former leader has answered.
   const entry = (await bucket.get(key)) ?? (await bucket.get(key, { confirmed: true }));
   const revision = entry?.revision ?? last;
-  if (revision < last) throw new TroupeError('UNAVAILABLE', `the store lacks revision ${last} of "${key}"`);
+  if (entry && positionOf(entry) < last)
+    throw new TroupeError('UNAVAILABLE', `the store lacks revision ${last} of "${key}"`);
   const { namespace, name } = idOfKey(key);
   const change = { id: idOf({ metadata: { name } }), namespace, revision, sequence };
   const stored = entry && recordIn(entry);

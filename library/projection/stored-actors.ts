@@ -4,6 +4,7 @@
 // its current commit. One that changes before then is yielded at the end. The store can remove its replaced commit, and
 // the header with it, so the later headers are read too: each names the commit that it replaces.
 import { type ActorRecord, recordIn, withInputs } from '../../actors/runtime/index.ts';
+import { positionOf } from '../../messaging/copies.ts';
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
@@ -43,8 +44,8 @@ export async function* storedActors(
     for await (const headers of inBatches(earlier())) {
       await later.moveTo(headers.at(-1)!.revision);
       for (const [index, entry] of (await currentOf(bucket, headers)).entries()) {
-        if (entry && entry.revision > start) later.postpone(entry);
-        else if (entry?.revision === headers[index]!.revision) yield* actorIn(bucket, entry);
+        if (entry && positionOf(entry) > start) later.postpone(entry);
+        else if (entry && positionOf(entry) === headers[index]!.revision) yield* actorIn(bucket, entry);
       }
     }
     await later.moveTo(start);

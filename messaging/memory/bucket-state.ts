@@ -1,7 +1,7 @@
 // The contents of an in-memory bucket: entries by key and by revision, bounded by history and age. It is synchronous
 // and injects no faults. Clients access it through `bucket.ts`.
 import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../buckets.ts';
-import type { BucketUsage, Entry } from '../ports.ts';
+import type { BucketUsage, Entry, Origin } from '../ports.ts';
 import { matchesAny, SubjectTree, subjectMatches } from './subject-tree.ts';
 
 const EMPTY = new Uint8Array(0);
@@ -61,10 +61,20 @@ export class BucketState {
 
   /** @internal The entry as a watch with `headersOnly` yields it. */
   headerOf(entry: Entry): Entry {
-    const { key, revision, operation, createdAt, terms } = entry;
+    const { key, revision, operation, createdAt, terms, origin } = entry;
     const sizeBytes = operation === 'put' ? entry.value.length : 0;
     const replaced = this.replaced.get(entry) ?? 0;
-    return { key, value: EMPTY, revision, operation, createdAt, terms, sizeBytes, replaced };
+    return {
+      key,
+      value: EMPTY,
+      revision,
+      operation,
+      createdAt,
+      terms,
+      sizeBytes,
+      replaced,
+      ...(origin && { origin }),
+    };
   }
 
   /** The oldest retained revision, or the last revision plus one if the bucket is empty. */
@@ -90,6 +100,7 @@ export class BucketState {
     nowMs: number,
     deletedBy?: string,
     terms?: string,
+    origin?: Origin,
   ): number {
     this.lastRevision += 1;
     const revision = this.lastRevision;
@@ -101,6 +112,7 @@ export class BucketState {
       createdAt: nowMs,
       ...(deletedBy && { deletedBy }),
       ...(terms && { terms }),
+      ...(origin && { origin }),
     };
     this.#byRevision.set(revision, entry);
     const entriesOfKey = this.#byKey.get(key);
@@ -138,7 +150,8 @@ export class BucketState {
     let sizeBytes = 0;
     for (const { key, value } of this.#byRevision.values()) sizeBytes += key.length + value.length;
     const counts = { entries: this.#byRevision.size, keys: this.#byKey.size };
-    return { ...counts, sizeBytes, firstRevision, freeBytes: undefined, canErase: true };
+    const removed = this.lastRevision - firstRevision + 1 - counts.entries;
+    return { ...counts, sizeBytes, firstRevision, removed, freeBytes: undefined, canErase: true };
   }
 
   /** The newest entry of each key, without deletions, in revision order. */

@@ -3,6 +3,7 @@
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkMarker, filtersOf } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
+import { asVersion, positionOf } from '../copies.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import { type KeyedWrite, WriteBatcher } from '../write-batcher.ts';
 import type { BucketState } from './bucket-state.ts';
@@ -17,6 +18,7 @@ interface Write extends KeyedWrite {
   readonly expected?: number;
   readonly deletedBy?: string;
   readonly terms?: string;
+  readonly origin?: Entry['origin'];
 }
 
 export class MemoryBucket implements Bucket {
@@ -120,6 +122,14 @@ export class MemoryBucket implements Bucket {
     return this.#write({ key, value, operation: 'delete', expected, deletedBy: user, terms });
   }
 
+  /** @internal */
+  async copy(entry: Entry): Promise<number> {
+    const { key, value, operation, deletedBy, terms, revision, createdAt } = asVersion(entry);
+    checkKey(key);
+    const origin = { revision, createdAt };
+    return this.#write({ key, value, operation, expected: positionOf(entry), deletedBy, terms, origin });
+  }
+
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     for (const filter of filtersOf(options)) checkFilter(filter);
     return watchState({
@@ -203,8 +213,8 @@ export class MemoryBucket implements Bucket {
     const nowMs = this.#network.clock.now();
     for (const { key, expected } of writes) if (expected !== undefined) state.compare(key, expected, nowMs);
     let revision = 0;
-    for (const { key, value, operation, deletedBy, terms } of writes)
-      revision = state.append(key, value, operation, nowMs, deletedBy, terms);
+    for (const { key, value, operation, deletedBy, terms, origin } of writes)
+      revision = state.append(key, value, operation, nowMs, deletedBy, terms, origin);
     return revision;
   }
 

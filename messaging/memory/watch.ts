@@ -138,7 +138,7 @@ class Watch implements Observer {
     }
     if (this.#input.options.headersOnly) return this.#state.headerOf(entry);
     const copy = { ...entry, value: entry.value.slice() };
-    return this.#input.options.filters
+    return this.#input.options.filters || entry.origin
       ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0, pending }
       : copy;
   }

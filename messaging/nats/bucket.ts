@@ -4,6 +4,7 @@
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { canTrim, checkMarker, filtersOf, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
+import { asVersion, encodeOrigin, ORIGIN_HEADER, positionOf } from '../copies.ts';
 import { toToken } from '../identity.ts';
 import type {
   Bucket,
@@ -210,16 +211,27 @@ export class NatsBucket implements Bucket {
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
       return this.delete(key, newest?.revision ?? NO_ENTRY, user, value, terms);
     }
-    const headers = {
-      ...DELETION,
-      ...writeHeaders(expected, terms),
-      ...(user && { 'Troupe-Deleted-By': toToken(user) }),
-      ...(value.length > 0 && { [MARKER_HEADER]: Buffer.from(value).toString('latin1') }),
-    };
+    const headers = markerHeaders(writeHeaders(expected, terms), user, value);
     try {
       return await this.#write(key, EMPTY, headers);
     } catch (error) {
       throw this.#writeError(error, key, expected);
+    }
+  }
+
+  async copy(entry: Entry): Promise<number> {
+    const { key, value, operation, deletedBy, terms } = entry;
+    checkKey(key);
+    const headers = {
+      ...writeHeaders(positionOf(entry), terms),
+      [ORIGIN_HEADER]: encodeOrigin(asVersion(entry)),
+    };
+    try {
+      return await (operation === 'put'
+        ? this.#write(key, value, headers)
+        : this.#write(key, EMPTY, markerHeaders(headers, deletedBy, value)));
+    } catch (error) {
+      throw this.#writeError(error, key, positionOf(entry));
     }
   }
 
@@ -377,6 +389,15 @@ export class NatsBucket implements Bucket {
       throw fromJetStreamError(error, `bucket "${this.name}"`);
     }
   }
+}
+
+function markerHeaders(ofWrite: Headers, user: string | undefined, value: Uint8Array): Headers {
+  return {
+    ...DELETION,
+    ...ofWrite,
+    ...(user && { 'Troupe-Deleted-By': toToken(user) }),
+    ...(value.length > 0 && { [MARKER_HEADER]: Buffer.from(value).toString('latin1') }),
+  };
 }
 
 /** JetStream uses an expected sequence of 0 for {@link NO_ENTRY}. */

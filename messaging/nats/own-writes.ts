@@ -3,6 +3,8 @@
 // A bucket has one sequence of revisions. So while the acknowledged revisions are consecutive, no other write lies
 // between them, and they are the log. Such a series is a **run**. Another writer or a lost acknowledgement ends it, and
 // the watch continues with a consumer. So does a pause, since only a later write would show another writer.
+
+import { ORIGIN_HEADER, withOrigin } from '../copies.ts';
 import type { Clock, Entry } from '../ports.ts';
 import type { BucketWrite } from './atomic-batches.ts';
 import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
@@ -78,7 +80,8 @@ export class OwnWrites {
 function entryOf({ key, value, headers }: BucketWrite, revision: number, createdAt: number): Entry {
   const expected = headers?.[EXPECTED_HEADER];
   const marker = headers?.[MARKER_HEADER];
-  return {
+  const origin = headers?.[ORIGIN_HEADER];
+  const entry: Entry = {
     key,
     value: marker ? Buffer.from(marker, 'latin1') : value,
     revision,
@@ -89,4 +92,5 @@ function entryOf({ key, value, headers }: BucketWrite, revision: number, created
     replaced: expected ? Number(expected) : undefined,
     isOwn: true,
   };
+  return origin ? withOrigin(entry, origin) : entry;
 }

@@ -1,6 +1,7 @@
 // The JetStream API requests that a bucket needs, sent as JSON. Error responses are thrown as {@link JetStreamError}.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { checkSize } from '../checks.ts';
+import { ORIGIN_HEADER, withOrigin } from '../copies.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
@@ -281,6 +282,7 @@ export const EXPECTED_HEADER = 'Nats-Expected-Last-Subject-Sequence';
 export const TERMS_HEADER = 'Troupe-Terms';
 /** Carries the value of a delete marker. */
 export const MARKER_HEADER = 'Troupe-Marker';
+const ORIGIN = new RegExp(`^${ORIGIN_HEADER}: *(.*)`, 'm');
 const MARKER = new RegExp(`^${MARKER_HEADER}: *(.*)`, 'm');
 
 export function entryOf(prefix: string, stored: StoredMessage): Entry {
@@ -292,7 +294,8 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
     operation === 'put'
       ? Buffer.from(stored.data ?? '', 'base64')
       : Buffer.from(MARKER.exec(headers)?.[1] ?? '');
-  return {
+  const origin = ORIGIN.exec(headers)?.[1];
+  const entry: Entry = {
     key: stored.subject.slice(prefix.length),
     value: new Uint8Array(value),
     revision: stored.seq,
@@ -301,6 +304,7 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
     ...(user && { deletedBy: fromToken(user) }),
     ...(terms && { terms }),
   };
+  return origin ? withOrigin(entry, origin) : entry;
 }
 
 /** True for a deletion by any KV client, and for the marker that a server writes when an entry expires. */

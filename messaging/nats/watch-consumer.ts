@@ -10,6 +10,7 @@
 
 import type { Msg } from '@nats-io/transport-node';
 import { filtersOf } from '../buckets.ts';
+import { ORIGIN_HEADER, withOrigin } from '../copies.ts';
 import { matchesAny } from '../memory/subject-tree.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { supports } from './features.ts';
@@ -27,7 +28,7 @@ import { RemovalList } from './removal-list.ts';
 import { isDeleteMarker } from './stored-message.ts';
 import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
-import { fromWire } from './wire.ts';
+import { fromWire, mayHaveHeader } from './wire.ts';
 
 /** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
 const FIRST_BATCH = 64;
@@ -54,6 +55,7 @@ const LEADER_CHECK_MS = 5_000;
 /** A consumer that lags behind the leader for this long is replaced. */
 const MAX_LAG_MS = 3_000;
 
+const ORIGIN_NAME = Buffer.from(ORIGIN_HEADER);
 const EMPTY = new Uint8Array(0);
 
 export class WatchConsumer {
@@ -255,15 +257,17 @@ export class WatchConsumer {
 
   #entry(message: Msg, data: Uint8Array, { revision, createdAt, pending }: Position): Entry {
     // Only an empty message can be a delete marker, and parsing headers is costly.
-    const headers = data.length === 0 ? fromWire(message) : undefined;
-    const deleted = headers !== undefined && isDeleteMarker(headers);
+    const headers = data.length === 0 || mayHaveHeader(message, ORIGIN_NAME) ? fromWire(message) : undefined;
+    const deleted = data.length === 0 && isDeleteMarker(headers!);
+    const origin = headers?.[ORIGIN_HEADER];
     const key = message.subject.slice(this.#input.prefix.length);
     const operation = deleted ? 'delete' : 'put';
     if (headers && this.#input.options.headersOnly) {
       const { [TERMS_HEADER]: terms, [EXPECTED_HEADER]: expected } = headers;
       const sizeBytes = Number(headers['Nats-Msg-Size']) || 0;
       const replaced = expected ? Number(expected) : undefined;
-      return { key, value: EMPTY, revision, operation, createdAt, terms, sizeBytes, replaced };
+      const header: Entry = { key, value: EMPTY, revision, operation, createdAt, terms, sizeBytes, replaced };
+      return origin ? withOrigin(header, origin) : header;
     }
     const entry: Entry = {
       key,
@@ -274,10 +278,15 @@ export class WatchConsumer {
       createdAt,
     };
     const { filters } = this.#input.options;
-    if (!filters) return entry;
+    if (!filters && !origin) return entry;
     const expected = (headers ?? fromWire(message))[EXPECTED_HEADER];
     const replaced = expected ? Number(expected) : undefined;
-    return { ...entry, replaced, pending: filters.length === this.#subjects.length ? pending : undefined };
+    const whole = {
+      ...entry,
+      replaced,
+      pending: filters?.length === this.#subjects.length ? pending : undefined,
+    };
+    return origin ? withOrigin(whole, origin) : whole;
   }
 
   /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */

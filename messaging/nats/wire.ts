@@ -43,6 +43,12 @@ export function fromWire(message: Msg): Headers {
   return copy;
 }
 
+/** False proves that the message lacks the header. It is much cheaper than {@link fromWire}. */
+export function mayHaveHeader(message: Msg, name: Buffer): boolean {
+  const { _rdata: bytes, _msg: { hdr: length = -1 } = {} } = message as ReceivedMsg;
+  return !bytes || (length > 0 && Buffer.from(bytes.buffer, bytes.byteOffset, length).includes(name));
+}
+
 /** Undefined for anything unusual, which is left to the client's parser. That one compares every pair of headers. */
 function parseOrdinary(text: string): Headers | undefined {
   const headers: Record<string, string> = {};

@@ -79,6 +79,35 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     });
   });
 
+  describe('copy', () => {
+    test.each(['put', 'delete'])(
+      'keeps all of a %s, and names its first write in every read',
+      async (operation) => {
+        if (operation === 'put') await bucket.update('a', text('1'), 0, '[1]');
+        else await bucket.delete('a', NO_ENTRY, 'zoë', text('{}'), '[1]');
+        const { revision, createdAt, ...content } = (await other.get('a'))!;
+        const origin = { revision, createdAt };
+        for (const position of [2, 3]) expect(await bucket.copy!((await bucket.get('a'))!)).toBe(position);
+        expect(await other.get('a')).toMatchObject({ ...content, revision: 3, origin });
+        for (const options of [{}, { headersOnly: true }, { filters: ['a'] }]) {
+          for await (const event of other.watch({ ...options, fromRevision: 3 })) {
+            expect(event).toMatchObject({ entry: { operation, revision: 3, replaced: 2, origin } });
+            break;
+          }
+        }
+      },
+    );
+
+    test('loses to a write and to a deletion, also after the tombstone is gone', async () => {
+      await fill(2, (index) => `k${index}`);
+      const stale = [(await bucket.get('k0'))!, (await bucket.get('k1'))!];
+      await other.trim('k1', await other.delete('k1', 2));
+      await other.put('k0', text('later'));
+      for (const entry of stale) expect(await codeOf(bucket.copy!(entry))).toBe('STALE_REVISION');
+      expect(await bucket.usage()).toMatchObject({ entries: 2, removed: 2 });
+    });
+  });
+
   describe('compare and set', () => {
     test('writes at the expected revision only', async () => {
       expect(await bucket.update('k', text('one'), 0)).toBe(1);

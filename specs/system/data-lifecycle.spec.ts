@@ -22,6 +22,7 @@ const lastRelease = String(
 for (const seed of SEED.split(',').map(Number)) {
   const start = STARTS[seed % STARTS.length]!;
   const operations = SEQUENCE?.split(',') ?? drawOperations(seededRandom(seed), start, Number(STEPS));
+  if (!SEQUENCE && !YOUNG) operations.splice(1, 0, 'clean');
 
   test.concurrent(
     `seed ${seed}: ${start.title} keeps all data through ${operations.join(', ')}`,

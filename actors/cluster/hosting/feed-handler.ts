@@ -1,5 +1,7 @@
 // Serves the records that a service follows, from the host's view. Every request is self-contained, so any host can
 // answer the next one, and a slow service holds no buffer on a host.
+
+import { positionOf } from '../../../messaging/copies.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { idOfKey, isCustomPlural, toToken } from '../../../messaging/identity.ts';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
@@ -23,9 +25,9 @@ import {
 } from './protocol.ts';
 
 /** The size of an entry's head, without its key. */
-const HEAD_BYTES = 128;
+const HEAD_BYTES = 192;
 
-type FeedChange = Pick<Change, 'key' | 'revision' | 'now'>;
+type FeedChange = Pick<Change, 'key' | 'revision' | 'now' | 'isCopy'>;
 
 /** Checks at the start of a service that its credential covers its kinds. Errors: `FORBIDDEN`. */
 export async function checkNeeds(host: Host, { grant }: Caller, { head }: Part): Promise<void> {
@@ -96,7 +98,7 @@ export async function scanPage(host: Host, caller: Caller | undefined, part: Par
   return batchOf(
     host,
     caller,
-    entries.map((entry) => asChange(new ViewEntry(entry))),
+    entries.map((entry) => ({ ...asChange(new ViewEntry(entry)), revision: positionOf(entry) })),
     end,
   );
 }
@@ -118,7 +120,7 @@ export async function changesAfter(
   const read = (kinds = plurals) => {
     checkSynced(host);
     if (view.revision <= after) return [];
-    return kinds.flatMap((plural) => view.since(plural, after)).filter(({ key }) => isVisible(key));
+    return kinds.flatMap((plural) => view.backlog.since(plural, after)).filter(({ key }) => isVisible(key));
   };
   let changes = read();
   const { last } = part.head as FeedRequest;
@@ -142,8 +144,10 @@ export async function changesAfter(
     closing.removeEventListener('abort', wake);
     unsubscribe();
     if (changed.size === 0 && after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
-    // The listener has seen every change since the first read. A gap in the view fails the read of any kind.
-    changes = read(changed.size > 0 ? [...changed] : plurals);
+    // The listener has seen every change since the first read, but no copy. A gap in the view fails any read.
+    changes = read(
+      changed.size > 0 ? plurals.filter((one) => changed.has(one) || isCustomPlural(one)) : plurals,
+    );
   }
   return batchOf(host, caller, changes, Math.max(after, view.revision));
 }
@@ -155,7 +159,7 @@ function lacks(
   changes: readonly FeedChange[],
 ): boolean {
   const entry = view.get(key);
-  if (entry) return entry.revision < revision;
+  if (entry) return positionOf(entry) < revision;
   return view.idle.isWhole(pluralOf(key)) && !changes.some((change) => change.key === key);
 }
 
@@ -208,14 +212,16 @@ function batchOf(
   const parts: Part[] = [];
   let [freeBytes, next] = [batchBytes(world.bus.maxPayloadBytes), end];
   changes.sort((left, right) => left.revision - right.revision);
-  for (const { key, revision, now } of changes) {
+  for (const { key, revision, now, isCopy } of changes) {
     freeBytes -= HEAD_BYTES + key.length + (now?.sizeBytes ?? 0);
     if (freeBytes < 0 && parts.length > 0) {
       next = changes[parts.length - 1]!.revision;
       break;
     }
     const [value, createdAt] = now ? [visibleValue(now, caller), now.createdAt] : [new Uint8Array(), 0];
-    parts.push(entryPart({ key, revision, value, createdAt, operation: now ? 'put' : 'delete' }));
+    const version = { revision: now?.revision ?? revision, createdAt };
+    const stamp = isCopy ? { revision, createdAt, origin: version } : version;
+    parts.push(entryPart({ key, ...stamp, value, operation: now ? 'put' : 'delete' }));
   }
   return [{ head: { next, revision: view.revision, omitted } satisfies FeedPosition }, ...parts];
 }

@@ -2,6 +2,8 @@
 //
 // The index names every actor that had the term at that revision, and each one's record at that revision decides.
 // Whenever that is not possible or not cheaper, the result is undefined, and the list reads the kind.
+
+import { positionOf } from '../../../messaging/copies.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
@@ -203,14 +205,14 @@ export class IndexedLists {
     await inParallel(keys, Math.min(keys.length, PARALLEL_READS), async (key) => {
       signal.throwIfAborted();
       const entry = await bucket.get(key, { confirmed: true });
-      if (entry && entry.revision > revision) changed.push(key);
+      if (entry && positionOf(entry) > revision) changed.push(key);
       else add(entry);
     });
     if (changed.length === 0) return { revision, entries, bytes };
     const earlier = await index.inTurn(() => revisionsAt(bucket, { keys: changed, revision }, signal));
     await inParallel([...earlier], Math.min(earlier.size, PARALLEL_READS), async ([key, at]) => {
       const entry = await bucket.getRevision(key, at);
-      if (at > 0 && !entry) throw notRetained(revision);
+      if (at > 0 && (!entry || positionOf(entry) !== at)) throw notRetained(revision);
       add(entry);
     });
     return { revision, entries, bytes };

@@ -1,8 +1,10 @@
 // Pages of a list of a kind that is too large for the view. They are read from the store, in the order in which the
-// objects were last written, and each page is sorted by key.
+// objects were last written or copied, and each page is sorted by key.
 //
 // The list is still a snapshot. An object that has not changed since the snapshot's revision is current in the store.
 // For one that has, the view's backlog has the old value.
+
+import { positionOf } from '../../../messaging/copies.ts';
 import { toToken } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind, listKindOf } from '../../../schemas/kind.ts';
@@ -11,7 +13,7 @@ import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { readStorePage } from '../history/store-page.ts';
-import { changesSince, recentChanges } from '../history/view-history.ts';
+import { changesSince, recentWrites } from '../history/view-history.ts';
 import { shownEntry } from '../upgrades/shown-records.ts';
 import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
@@ -46,7 +48,7 @@ export async function pageFromStore(
   const replaced = await replacedSince(host, kind, revision, criteria);
   const entries = page.entries.filter(({ key }) => !replaced.has(key)).map((entry) => new ViewEntry(entry));
   for (const old of replaced.values()) {
-    if (!old || old.revision <= after || old.revision > page.end) continue;
+    if (!old || positionOf(old) <= after || positionOf(old) > page.end) continue;
     if (matchesCriteria(old.record, criteria)) entries.push(old);
     old.compact();
   }
@@ -64,7 +66,7 @@ export function pageFromMatches(
 ): unknown {
   const after = positionIn(request.after, revision);
   return pageOf(
-    entries.filter((entry) => entry.revision > after),
+    entries.filter((entry) => positionOf(entry) > after),
     revision,
     kind,
     revision,
@@ -82,14 +84,14 @@ function pageOf(
 ): unknown {
   const { maxBytes } = request;
   const limit = request.limit || Number.POSITIVE_INFINITY;
-  entries.sort((left, right) => left.revision - right.revision);
+  entries.sort((left, right) => positionOf(left) - positionOf(right));
   let [count, bytes] = [0, 0];
   for (; count < Math.min(entries.length, limit); count += 1) {
     entries[count] = shownEntry(entries[count]!, request.criteria.show);
     bytes += entries[count]!.sizeBytes + ITEM_BYTES;
     if (bytes > maxBytes && count > 0) break;
   }
-  const end = count < entries.length ? entries[count - 1]!.revision : upTo;
+  const end = count < entries.length ? positionOf(entries[count - 1]!) : upTo;
   const included = entries.slice(0, count).sort((left, right) => (left.key < right.key ? -1 : 1));
   const items = included.map((entry) => asServed(presentRecord(entry.record, entry.revision), kind));
   for (const entry of included) entry.compact();
@@ -106,7 +108,7 @@ function positionIn(after: string | undefined, revision: number): number {
   throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not a position in this list');
 }
 
-/** The value at `revision` of each key that was written since, up to now; undefined if it did not exist. */
+/** The value at `revision` of each key that was written or copied since, up to now; undefined if it did not exist. */
 async function replacedSince(
   host: Pick<VerbHost, 'bucket' | 'view' | 'world'>,
   kind: Kind,
@@ -117,7 +119,7 @@ async function replacedSince(
   await view.freshness.confirm();
   const only = selectedKey(kind, criteria);
   const first = new Map<string, number>();
-  const changes = recentChanges(view, kind, revision).filter(({ key, revision: at }) => {
+  const changes = recentWrites(view, kind, revision).filter(({ key, revision: at }) => {
     if (first.has(key) || (only ? key !== only : !inNamespace(key, criteria.namespace))) return false;
     first.set(key, at);
     return true;

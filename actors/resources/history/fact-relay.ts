@@ -106,7 +106,7 @@ export class FactRelay {
     const expiredAt = last ? 0 : world.clock.now() - setting.maxAgeMs;
     const live = new RecentCache<Summary | undefined>(MAX_SUMMARIES);
     for await (const event of bucket.watch({ fromRevision, signal })) {
-      if (event.type === 'current' || event.entry.createdAt <= expiredAt) continue;
+      if (event.type === 'current' || event.entry.origin || event.entry.createdAt <= expiredAt) continue;
       const { key, revision, createdAt: at, operation } = event.entry;
       if (isRenumbered && revision < start.revision && at <= copied.createdAt) continue;
       const isErased = isErasure(event.entry);

@@ -4,6 +4,7 @@
 // up to the point is the right one. A key with only later entries did not exist then, provided that the first of them
 // is a creation and nothing before it was dropped. Otherwise its past is unknown, and the read fails.
 import { MAX_HISTORY } from '../../../messaging/buckets.ts';
+import { asVersion } from '../../../messaging/copies.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { isErasure, recordIn } from '../../runtime/index.ts';
@@ -57,7 +58,8 @@ async function summarise(
   point: Point,
 ): Promise<Map<string, KeyHistory>> {
   const keys = new Map<string, KeyHistory>();
-  for await (const entry of entries) {
+  for await (const stored of entries) {
+    const entry = asVersion(stored);
     const { key, revision, createdAt, operation } = entry;
     const stamp = { revision, createdAt };
     const isLater = entry[point.by] > point.value;

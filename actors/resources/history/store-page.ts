@@ -1,8 +1,10 @@
-// Reads one page of current entries from the store, in the order of their revisions. A page depends only on its
+// Reads one page of current entries from the store, in the order of their positions. A page depends only on its
 // request, so any host can read the next one.
 //
 // The log also holds replaced values, and a consumer reads ahead. So only headers are scanned, and each key's
-// newest value is then read on its own. It belongs to the page that has its revision.
+// newest value is then read on its own. It belongs to the page that has its position.
+
+import { positionOf } from '../../../messaging/copies.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { throwNoLeader } from '../../runtime/index.ts';
@@ -36,7 +38,7 @@ export interface StorePage {
 
 type PageHost = Pick<VerbHost, 'bucket' | 'view' | 'world'>;
 
-/** Omits the keys that were written after `upTo`, unless that happened during the call. Errors: `UNAVAILABLE`. */
+/** Omits the keys written or copied after `upTo`, unless that happened during the call. Errors: `UNAVAILABLE`. */
 export async function readStorePage(host: PageHost, request: StorePageRequest): Promise<StorePage> {
   const { clock } = host.world;
   const timeout = new AbortController();
@@ -79,8 +81,8 @@ async function readPage(
   const checkCandidates = async () => {
     const readsBefore = reads;
     for (const entry of await newestOf(host, [...candidates.values()])) {
-      const isReplaced = entry.revision > candidates.get(entry.key)!.revision;
-      if (isReplaced) later.set(entry.key, entry.revision);
+      const isReplaced = positionOf(entry) > candidates.get(entry.key)!.revision;
+      if (isReplaced) later.set(entry.key, positionOf(entry));
       if (isReplaced) scan.replaced += 1;
       else reads += 1;
       if (isReplaced || entry.operation !== 'put' || !request.accepts(entry)) continue;
@@ -126,10 +128,10 @@ async function newestOf({ bucket, view }: PageHost, entries: readonly Entry[]): 
     entries.map(({ key }): Entry | Promise<Entry | undefined> => {
       const held = view.isSynced ? view.get(key) : undefined;
       if (!held) return bucket.get(key);
-      return { key, value: held.value, revision: held.revision, createdAt: held.createdAt, operation: 'put' };
+      const { value, revision, createdAt, copiedTo } = held;
+      return { key, value, revision, createdAt, copiedTo, operation: 'put' };
     }),
   );
-  if (entries.some(({ revision }, at) => (newest[at]?.revision ?? revision) < revision))
-    throw notResponding();
+  if (entries.some((header, at) => positionOf(newest[at] ?? header) < header.revision)) throw notResponding();
   return newest.filter((entry) => entry !== undefined);
 }

@@ -14,7 +14,14 @@ import {
   orderOf,
 } from '../../../schemas/dead-letter.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { type ActorRecord, recordIn } from '../../runtime/index.ts';
+import {
+  type ActorRecord,
+  decodeTerms,
+  headersAfter,
+  readMark,
+  recordIn,
+  untilCurrent,
+} from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { readStorePage } from '../history/store-page.ts';
 
@@ -75,12 +82,13 @@ export async function nextLetters(
     if (order > after)
       found.set(key, { id, order, object, isRetried: isRetried(record.object as DeadLetter) });
   };
+  const read = async (key: string) => {
+    const entry = await bucket.get(key);
+    if (entry) add(key, recordIn(entry), entry.revision);
+  };
   const readTerm = async (term: string, maxKeys?: number) => {
     const { keys } = await index.lookUp(term, { plural, maxKeys, signal: view.stopped });
-    await inParallel([...keys.keys()], PARALLEL_READS, async (key) => {
-      const entry = await bucket.get(key);
-      if (entry) add(key, recordIn(entry), entry.revision);
-    });
+    await inParallel([...keys.keys()], PARALLEL_READS, read);
   };
   let end = upTo;
   await view.freshness.confirm();
@@ -95,10 +103,41 @@ export async function nextLetters(
       const accepts = (entry: Parameters<typeof recordIn>[0]) => isQueued(recordIn(entry));
       const page = await readStorePage(host, { filter: `${plural}.*.*`, after, upTo, ...limits, accepts });
       for (const entry of page.entries) add(entry.key, recordIn(entry), entry.revision);
-      end = page.end;
+      const copied = await copiedLetters(host, terms[0], { after, upTo: page.end });
+      await inParallel(copied.keys, PARALLEL_READS, read);
+      end = copied.end;
     }
     await readTerm(terms[1]);
   }
   const letters = [...found.values()].filter(({ order }) => order <= end);
   return { letters: letters.sort((left, right) => left.order - right.order), end };
+}
+
+/** The first dead letters of the range that the cleaner has moved, and that may have the term: all up to `end`. */
+async function copiedLetters({ bucket, view }: VerbHost, term: string, { after, upTo }: LetterRange) {
+  const keys = new Map<number, string>();
+  let end = upTo;
+  const keepFirst = () => {
+    const later = [...keys.keys()].sort((left, right) => left - right).slice(QUEUE_LIMITS.page);
+    for (const revision of later) keys.delete(revision);
+    if (later.length > 0) end = later[0]! - 1;
+  };
+  // The cleaner copies nothing after the mark.
+  if (after < (await readMark(bucket)).compactedRevision) {
+    const from = after < view.epoch ? 0 : after;
+    const headers = headersAfter(bucket, from, { filter: `${plural}.*.*`, signal: view.stopped });
+    await untilCurrent(headers, ({ key, origin, terms }) => {
+      if (!origin || origin.revision <= after || origin.revision > end) return;
+      const header = decodeTerms(terms);
+      // An earlier release has stored dead letters without terms.
+      if (header && Object.keys(header.terms).some(isLetterTerm) && !(term in header.terms)) return;
+      if (keys.set(origin.revision, key).size >= 2 * QUEUE_LIMITS.page) keepFirst();
+    });
+  }
+  keepFirst();
+  return { keys: [...keys.values()], end };
+}
+
+function isLetterTerm(term: string): boolean {
+  return /^d[\da-f]{24}$/.test(term);
 }

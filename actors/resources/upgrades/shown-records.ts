@@ -72,6 +72,13 @@ export function shownEntry<Entry extends ViewEntry | undefined>(entry: Entry, sh
   if (!entry || !show) return entry;
   const record = show(entry.record);
   if (record === entry.record) return entry;
-  const { key, revision, createdAt } = entry;
-  return new ViewEntry({ key, revision, createdAt, operation: 'put', value: encodeRecord(record) }) as Entry;
+  const { key, revision, createdAt, copiedTo } = entry;
+  return new ViewEntry({
+    key,
+    revision,
+    createdAt,
+    copiedTo,
+    operation: 'put',
+    value: encodeRecord(record),
+  }) as Entry;
 }

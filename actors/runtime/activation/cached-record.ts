@@ -145,6 +145,8 @@ export class CachedRecord {
     if (entry?.operation === 'delete' && isErasure(entry)) this.erasedAt = entry.revision;
     // The tombstone that the view reported may have been compacted since.
     if (!entry) this.newest = 0;
+    // A refused write names the position of a copy, which is not a newer version.
+    else if (this.newest <= (entry.copiedTo ?? 0)) this.newest = entry.revision;
     // A former leader that has not yet noticed the election can return a stale value.
     this.observeRevision(this.host.view.get(this.key)?.revision ?? 0);
     this.loaded = true;

@@ -140,6 +140,8 @@ export class Waker {
   private onEntry(key: string, entry: IndexEntry | undefined): void {
     if (!this.hosts.has(pluralOf(key))) return;
     if (entry) {
+      // The cleaner has copied it.
+      if (entry.revision === this.entries.get(key)?.revision) return;
       this.entries.set(key, entry);
       this.schedule(this.entryTimers, key, entry.at, entry.storedAt);
       return;

@@ -54,7 +54,7 @@ export class Backlog {
   /** The new value counts only if the view may drop it. Otherwise it is current, or the old value of a later change. */
   push(
     plural: string,
-    { key, revision, replaced, now, before, isErased }: Change,
+    { key, revision, replaced, now, before, isErased, isCopy }: Change,
     atMs: number,
     isWhole: boolean,
   ): void {
@@ -65,7 +65,7 @@ export class Backlog {
       return;
     }
     const lacksBefore = !isWhole && !before && replaced !== 0;
-    const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0 };
+    const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0, isCopy };
     queue.changes.push(change);
     this.charge(
       queue,

@@ -29,6 +29,7 @@ import {
   purgesOf,
 } from './removal-batch.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
+import { CLEANER_LIMITS } from './store-age.ts';
 import { pluralOf } from './view-entry.ts';
 
 const PARALLEL_KEYS = 16;
@@ -97,6 +98,10 @@ export class Compaction {
     return Number.isFinite(this.quota.bytes);
   }
 
+  get stopped(): AbortSignal {
+    return this.stopping.signal;
+  }
+
   stop(): void {
     this.stopping.abort();
   }
@@ -113,16 +118,16 @@ export class Compaction {
   cursor(): CompactionCursor | undefined {
     const { clock, index } = this;
     if (index.secretsOnly) return undefined;
-    const { revision: readTo, history, tombstones, unrecorded } = index;
+    const { revision: readTo, history, originals, tombstones, unrecorded } = index;
     const rest = this.earlier?.rest;
     const before = ([oldest]: readonly ObsoleteEntry[]) => (oldest ? oldest.obsoletedBy - 1 : readTo);
-    const valuesAfter = Math.min(before(history), rest?.after ?? readTo);
+    const valuesAfter = Math.min(before(history), before(originals), rest?.after ?? readTo);
     const ageMs = history[0] ? clock.monotonic() - history[0].sinceMs : 0;
     return {
       after: Math.min(valuesAfter, before(tombstones), before(unrecorded)),
       readTo,
       removedTo: Math.max(valuesAfter, rest?.removedTo ?? 0),
-      entries: history.length + (rest?.entries ?? 0),
+      entries: history.length + originals.length + (rest?.entries ?? 0),
       bytes: this.historyBytes,
       since: Math.ceil(Math.min(clock.now() - ageMs, rest?.since ?? Number.POSITIVE_INFINITY)),
     };
@@ -131,7 +136,10 @@ export class Compaction {
   /** True if a compactor that continued from `cursor` would repeat work. */
   hasPassed(cursor: CompactionCursor | undefined): boolean {
     if (!cursor) return !this.index.secretsOnly;
-    return this.removed.values > cursor.removedTo + 1 || this.removed.tombstones > cursor.after + 1;
+    // No cursor passes an original that still waits.
+    const limit = this.index.originals[0]?.obsoletedBy ?? Number.POSITIVE_INFINITY;
+    const { values, tombstones } = this.removed;
+    return Math.min(values, limit) > cursor.removedTo + 1 || Math.min(tombstones, limit) > cursor.after + 1;
   }
 
   /**
@@ -165,10 +173,11 @@ export class Compaction {
     if (this.lacksSecrets) await this.findSecrets();
     if (index.revision < revision) await this.scan(index);
     const urgent = index.urgent.length > 0 ? await this.removeUrgent() : 0;
+    const originals = index.originals.length > 0 ? await this.removeDueOriginals() : 0;
     const removed = retention
       ? (await this.removeValues(retention)) + (await this.removeTombstones(tombstoneLimit))
       : 0;
-    return urgent + removed > 0;
+    return urgent + originals + removed > 0;
   }
 
   /** Runs beside the passes, since it takes long in a large store. The first run also removes revived entries. */
@@ -211,7 +220,10 @@ export class Compaction {
     const { bucket, clock } = this;
     const { after, removedTo, since } = earlier.rest;
     if (!isOver && after >= removedTo && clock.now() - since <= maxAgeMs) return false;
-    await earlier.readPage({ bucket, clock, signal: this.stopping.signal }, (page) => {
+    await earlier.readPage({ bucket, clock, signal: this.stopping.signal }, (page, originals) => {
+      this.index.originals = [...originals, ...this.index.originals].sort(
+        (left, right) => left.obsoletedBy - right.obsoletedBy,
+      );
       const tombstones = page.filter(({ obsoletedBy }) => obsoletedBy <= removedTo).length;
       this.index.prepend(page);
       this.index.compacted(tombstones);
@@ -300,6 +312,15 @@ export class Compaction {
     return urgent.splice(0, due.length).length;
   }
 
+  private async removeDueOriginals(): Promise<number> {
+    const due = this.olderThan(this.index.originals, CLEANER_LIMITS.originalMs);
+    if (due.length === 0) return 0;
+    const isSecret = ({ key }: ObsoleteEntry) => this.index.isSecret(key);
+    await this.trimEach(due.filter(isSecret));
+    await this.trimAll(due.filter((entry) => !isSecret(entry)));
+    return this.index.originals.splice(0, due.length).length;
+  }
+
   private async removeTombstones(limit: number): Promise<number> {
     const { tombstones } = this.index;
     if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
@@ -375,7 +396,16 @@ export class Compaction {
     return queue.slice(0, end < 0 ? undefined : end);
   }
 
+  /** The entries of a key are removed oldest first, so an original that still waits goes before a later entry. */
   private remove(batch: readonly ObsoleteEntry[]): Promise<void> {
+    const { originals } = this.index;
+    if (originals.length === 0) return this.trimAll(batch);
+    const newest = new Map(batch.map(({ key, revision }) => [key, revision]));
+    const older = originals.filter(({ key, revision }) => revision < (newest.get(key) ?? 0));
+    return this.trimEach(older).then(() => this.trimAll(batch));
+  }
+
+  private trimAll(batch: readonly ObsoleteEntry[]): Promise<void> {
     this.stopping.signal.throwIfAborted();
     return this.bucket.trimAll?.(batch) ?? this.trimEach(batch);
   }

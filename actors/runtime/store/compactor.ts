@@ -1,9 +1,11 @@
-// Runs compaction and the indexer on the host that holds the cluster record's shard, and stores its retention policy.
+// Runs compaction, the cleaner and the indexer on the host that holds the cluster record's shard, and stores its
+// retention policy.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
+import { Cleaner, type CleanerHost } from './cleaner.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import type { AuditHost } from './index-audit.ts';
 import { readCheckpoint } from './index-checkpoint.ts';
@@ -20,7 +22,7 @@ const INTERVAL_MS = 1_000;
 const MAX_RETRY_MS = 8_000;
 const PAGE_CHECK_MS = 300_000;
 
-interface CompactorHost extends CompactionOptions, AuditHost {
+interface CompactorHost extends CompactionOptions, AuditHost, CleanerHost {
   readonly world: World;
   readonly cluster: string;
   readonly view: View;
@@ -39,6 +41,7 @@ export class Compactor {
   private compaction: Compaction | undefined;
   private readonly logSweep: LogSweep;
   private indexer: Indexer | undefined;
+  private cleaner: Cleaner | undefined;
   private resets = 0;
   /** Set if the next compaction must read the whole log. */
   private ignoresCursor = false;
@@ -74,6 +77,7 @@ export class Compactor {
     this.indexer = undefined;
     this.compaction?.stop();
     this.compaction = undefined;
+    this.cleaner = undefined;
   }
 
   private async run(): Promise<void> {
@@ -118,6 +122,7 @@ export class Compactor {
     const start = { stored, lastRevision, compaction, onCompactionDue, auditHost: this.host };
     this.indexer = new Indexer({ world, bucket, rules: index.rules, ...start });
     this.compaction = compaction;
+    this.cleaner = secretsOnly ? undefined : new Cleaner(this.host, compaction);
     this.ignoresCursor = false;
   }
 
@@ -147,6 +152,7 @@ export class Compactor {
           message: String(error),
         });
     });
+    if (!indexer.isStalled) void this.cleaner?.stepIfDue();
     if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);
     const isDue = clock.monotonic() - this.pagesCheckedAt >= PAGE_CHECK_MS;
     if (isDue && !(await removeExpiredPages(bucket, view, clock.now())))

@@ -39,6 +39,11 @@ export class CurrentValues {
     return this.exact.size + this.recent.size + this.older.size;
   }
 
+  /** 0 for a key that is not kept exactly. */
+  revisionOf(key: string): number {
+    return (this.exact.get(key) ?? this.recent.get(key) ?? this.older.get(key))?.revision ?? 0;
+  }
+
   /** Records a write, and returns the value that it has replaced, if any. */
   replace(key: string, written: CurrentValue, isDeletion: boolean): CurrentValue | undefined {
     const recent = this.recent.get(key);

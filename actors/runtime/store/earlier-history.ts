@@ -22,7 +22,7 @@ export class EarlierHistory {
   /** Calls `onPage` in the same turn in which `rest` shrinks. Errors: those of the store. */
   async readPage(
     { bucket, clock, signal }: { bucket: EpochBucket; clock: Clock; signal: AbortSignal },
-    onPage: (entries: ObsoleteEntry[]) => void,
+    onPage: (entries: ObsoleteEntry[], originals: ObsoleteEntry[]) => void,
   ): Promise<void> {
     const { index } = this;
     const { readTo, removedTo } = this.rest;
@@ -41,9 +41,10 @@ export class EarlierHistory {
     const page = index.history
       .splice(0)
       .filter(({ revision, obsoletedBy }) => obsoletedBy > removedTo || obsoletedBy === revision);
+    const originals = index.originals.splice(0).filter(({ obsoletedBy }) => obsoletedBy > removedTo);
     const bytes = page.reduce((left, { sizeBytes }) => left - sizeBytes, this.rest.bytes);
-    const entries = Math.max(0, this.rest.entries - page.length);
+    const entries = Math.max(0, this.rest.entries - page.length - originals.length);
     this.rest = { after: index.revision, readTo, removedTo, entries, bytes: Math.max(0, bytes), since };
-    onPage(page);
+    onPage(page, originals);
   }
 }

@@ -39,6 +39,14 @@ export function withOffset(entry: Entry, offset: number): Entry {
   return { ...entry, revision: revision + offset, ...(replaced ? { replaced: replaced + offset } : {}) };
 }
 
+/** COMPAT(0.6.0): an epoch that it began can lack the origin of a copy, which then counts as a write. */
+export function inEpoch(stored: Entry, { revision: first, offset }: Epoch): Entry {
+  const entry = withOffset(stored, offset);
+  if (!stored.origin) return entry;
+  const revision = stored.origin.revision + offset;
+  return { ...entry, origin: revision > first ? { ...stored.origin, revision } : undefined };
+}
+
 /** `highest` is the highest revision that is known to have been issued. */
 export function nextEpoch(highest: number, nowMs: number, reason: string): Epoch {
   const revision = Math.max(Math.floor(nowMs) * REVISIONS_PER_MS, highest + EPOCH_GAP);

@@ -79,7 +79,10 @@ function eraseKeys({ bucket, upTo }: Erasure, keys: Iterable<string>): Promise<v
       if (!entry) return;
       const isCurrent = entry.operation === 'put' && entry.revision <= upTo;
       const kept = isCurrent ? await bucket.delete(key, entry.revision) : entry.revision;
-      await bucket.trim(key, Math.min(kept - 1, upTo), { erase: true });
+      // A version up to `upTo` can have been copied to a later position.
+      const versions = isCurrent || kept <= upTo ? [entry] : await bucket.history(key);
+      const copiedTo = versions.findLast(({ revision }) => revision <= upTo)?.copiedTo ?? 0;
+      await bucket.trim(key, Math.min(kept - 1, Math.max(upTo, copiedTo)), { erase: true });
     }),
   );
 }

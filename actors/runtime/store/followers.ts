@@ -123,7 +123,7 @@ export class Followers {
     const options = { filter: `${plural}.>`, fromRevision: view.revision + 1, headersOnly: true, signal };
     const deliveries: Promise<void>[] = [];
     for await (const event of bucket!.watch(options)) {
-      if (event.type === 'current' || !kind.byKey.has(event.entry.key)) continue;
+      if (event.type === 'current' || event.entry.origin || !kind.byKey.has(event.entry.key)) continue;
       const delivery = Promise.all([this.read(event.entry), deliveries.at(-1)]).then(([version]) => {
         if (version && !signal.aborted) notify(kind, event.entry.key, version);
       });

@@ -15,13 +15,15 @@ export interface LogWrite {
   readonly atMs: number;
   /** See {@link Entry.replaced}. */
   readonly replaced: number | undefined;
+  readonly isCopy?: boolean;
 }
 
 /** From an entry without its value. The age of a write that `isLive` does not depend on the store's clock. */
 export function logWrite(entry: Entry, clock: Clock, isLive = false): LogWrite {
   const { key, revision, operation, createdAt, replaced, sizeBytes = entry.value.length } = entry;
   const atMs = clock.monotonic() - (isLive ? 0 : Math.max(0, clock.now() - createdAt));
-  return { key, revision, atMs, replaced, sizeBytes: operation === 'put' ? sizeBytes : undefined };
+  const isCopy = entry.origin !== undefined;
+  return { key, revision, atMs, replaced, isCopy, sizeBytes: operation === 'put' ? sizeBytes : undefined };
 }
 
 export interface ObsoleteEntry extends ObsoleteRevision {
@@ -42,6 +44,8 @@ export class HistoryIndex {
   historyBytes = 0;
   /** Old secret values, marks, checkpoints and removal lists, which are removed regardless of the retention. */
   readonly urgent: ObsoleteEntry[] = [];
+  /** Entries that the cleaner has copied. They are not history, and only wait until their copies are on disk. */
+  originals: ObsoleteEntry[] = [];
   /** Tombstones whose values are removed, but could come back in a crash. */
   readonly unrecorded: ObsoleteEntry[] = [];
   /** Tombstones in their grace period, with its start. */
@@ -65,6 +69,11 @@ export class HistoryIndex {
     return key.startsWith(this.secretPrefix);
   }
 
+  /** 0 if it does not remember the key. */
+  lastWriteOf(key: string): number {
+    return this.deleted.get(key) ?? this.current.revisionOf(key);
+  }
+
   add(write: LogWrite): void {
     const { key, revision, atMs } = write;
     if (revision <= this.revision) return;
@@ -86,7 +95,13 @@ export class HistoryIndex {
         obsoletedBy: revision,
         sinceMs: atMs,
       };
-      if (this.isSecret(key) || key === MARK_KEY || key === CHECKPOINT_KEY || key.startsWith(REMOVALS_PREFIX))
+      if (write.isCopy) this.originals.push(obsolete);
+      else if (
+        this.isSecret(key) ||
+        key === MARK_KEY ||
+        key === CHECKPOINT_KEY ||
+        key.startsWith(REMOVALS_PREFIX)
+      )
         this.urgent.push(obsolete);
       else this.retain(obsolete);
     }

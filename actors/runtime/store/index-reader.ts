@@ -2,6 +2,8 @@
 //
 // It reads the checkpoint, then the entries, and then the headers after that checkpoint. An entry that is missing at
 // the second step has a write at the third, provided that no tombstone after the checkpoint was removed meanwhile.
+
+import { asVersion } from '../../../messaging/copies.ts';
 import type { Clock, Entry } from '../../../messaging/ports.ts';
 import { Semaphore } from '../../../messaging/semaphore.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -173,7 +175,10 @@ export class IndexReader {
       (entry) => {
         if (entry.operation === 'delete') keys.delete(entry.key);
         else if (isOfKind(entry.key, plural))
-          keys.set(entry.key, { revision: entry.revision, shape: decodeTerms(entry.terms)?.shape });
+          keys.set(entry.key, {
+            revision: asVersion(entry).revision,
+            shape: decodeTerms(entry.terms)?.shape,
+          });
       },
     );
     return { keys, revision };
@@ -190,7 +195,7 @@ export class IndexReader {
     const filter = entryFilter(term);
     const report = (entry: Entry) => {
       const key = parseEntryKey(entry.key)?.actorKey;
-      if (key && isIndexed(key)) listener(key, decodeEntry(entry));
+      if (key && isIndexed(key)) listener(key, decodeEntry(asVersion(entry)));
     };
     // nats-server 2.9 can skip writes made while it creates the consumer of a snapshot.
     const after = await bucket.lastRevision();

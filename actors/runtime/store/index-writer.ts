@@ -139,6 +139,11 @@ export class IndexWriter {
     actor.latest = operation === 'delete' ? { schema, terms: NO_TERMS } : header;
   }
 
+  /** The header of a copy has the former terms of its origin. It is not trusted, since a running audit can miss it. */
+  observeCopy(entry: Entry, given: TermsHeader | undefined): void {
+    this.observeCommit({ ...entry, replaced: 0 }, given && { ...given, was: given.terms });
+  }
+
   /** Takes each other write. Returns false if it does not concern the index. */
   observeOther({ key, revision }: Entry): boolean {
     this.observed = revision;

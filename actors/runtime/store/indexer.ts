@@ -2,6 +2,7 @@
 // the next checkpoint. Without a usable checkpoint it starts at the beginning of the log, which rebuilds the index.
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { isStoreFull } from '../../../messaging/buckets.ts';
+import { asVersion } from '../../../messaging/copies.ts';
 import type { Entry, World } from '../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -166,8 +167,9 @@ export class Indexer {
   private observe(entry: Entry): void {
     if (isIndexed(entry.key)) {
       const header = decodeTerms(entry.terms);
-      this.writer.observeCommit(entry, header);
-      this.sampler.observe(entry, header?.shape);
+      if (entry.origin) this.writer.observeCopy(entry, header);
+      else this.writer.observeCommit(entry, header);
+      this.sampler.observe(asVersion(entry), header?.shape);
       this.hasIndexedKeys = true;
     } else if (this.writer.observeOther(entry)) this.hasIndexedKeys = true;
     this.resume?.();

@@ -6,7 +6,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { isErasure } from './record.ts';
 import type { View } from './view.ts';
-import { type Change, readEntry, type ViewEntry } from './view-entry.ts';
+import { type Change, changeOfCopy, readEntry, type ViewEntry } from './view-entry.ts';
 
 const LINGER_MS = 60_000;
 const HISTORY_MS = 4_000;
@@ -102,17 +102,19 @@ export class KindViews {
       for await (const event of bucket.watch(options)) {
         if (event.type === 'current' && event.revision < end) break;
         if (event.type === 'current' || event.entry.revision > end) return changes;
-        const { key, revision, replaced, operation, value } = event.entry;
+        const { key, revision, replaced, operation, value, origin } = event.entry;
         const now = operation === 'put' ? readEntry(event.entry) : undefined;
         now?.compact();
-        changes.push({
-          key,
-          revision,
-          replaced,
-          now,
-          before: values.get(replaced),
-          isErased: isErasure(event.entry),
-        });
+        if (origin && now) changes.push(changeOfCopy(event.entry));
+        else if (!origin)
+          changes.push({
+            key,
+            revision,
+            replaced,
+            now,
+            before: values.get(replaced),
+            isErased: isErasure(event.entry),
+          });
         values.set(revision, now);
         bytes += value.length;
         if (changes.length > limits.watchBacklog || bytes > limits.watchBacklogBytes) return undefined;

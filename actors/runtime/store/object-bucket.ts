@@ -4,7 +4,11 @@
 // remembers the newest write that it has seen. After a sign of trouble, every operation waits until that write is found
 // in the store. If it is gone, a new epoch is stored, whose offset lifts every entry above all earlier revisions. To
 // the rest of Troupe that looks like a restore: watches expire, and no earlier revision passes a compare-and-set.
+//
+// It also hides the cleaner's copies (messaging/copies.ts). A read of a key returns versions, and the revision of a
+// version passes a compare-and-set wherever the version is now. Only `watch`, `next` and removals use positions.
 import { ROUNDING_MS, staleRevision } from '../../../messaging/buckets.ts';
+import { asVersion, positionOf, versionsOf } from '../../../messaging/copies.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type {
   Bucket,
@@ -22,14 +26,17 @@ import { updateWithRetry } from '../../../messaging/retry.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { readMark } from './compaction-mark.ts';
-import { EPOCH_GAP, epochIn, FIRST_EPOCH, nextEpoch, withEpoch, withOffset } from './epoch.ts';
+import { EPOCH_GAP, epochIn, FIRST_EPOCH, inEpoch, nextEpoch, withEpoch } from './epoch.ts';
 import { readPlainRecord, writePlainRecord } from './plain-records.ts';
+import { RecentCache } from './recent.ts';
 import { decodeRecord, type RecordOf } from './record.ts';
 import { clusterId } from './retention.ts';
 
 /** A newly elected leader can lack a write for a moment, so a missing one is looked up again after this time. */
 const SECOND_LOOK_MS = 250;
 const MAX_ATTEMPTS = 5;
+/** The keys whose position is remembered between a read and a write. */
+const MAX_COPIED_KEYS = 10_000;
 const REPORT_INTERVAL_MS = 3_600_000;
 
 /** A write that the store has acknowledged. */
@@ -57,6 +64,7 @@ export class ObjectBucket implements Bucket {
   /** The bucket with the stream's own sequence numbers. */
   readonly raw: Bucket;
   readonly next: Bucket['next'];
+  readonly copy: Bucket['copy'];
   readonly trimAll: Bucket['trimAll'];
   readonly canPurge: Bucket['canPurge'];
   readonly purgeAll: Bucket['purgeAll'];
@@ -66,6 +74,7 @@ export class ObjectBucket implements Bucket {
   private readonly owner: BucketOwner;
   private readonly clusterKey: string;
   private readonly watches = new Set<AbortController>();
+  private readonly copied = new RecentCache<Pick<Entry, 'revision' | 'copiedTo'>>(MAX_COPIED_KEYS);
   /** Of the cluster record. Undefined until that has been read. */
   private uid: string | undefined;
   private newest: KnownWrite = { revision: 0 };
@@ -90,6 +99,15 @@ export class ObjectBucket implements Bucket {
           () => raw.next!(filter, this.sequenceOf(fromRevision)),
           (entry) => entry && this.lifted(entry),
         ));
+    this.copy =
+      raw.copy &&
+      ((entry) => {
+        const version = asVersion(entry);
+        this.copied.take(entry.key);
+        return this.writeAt(entry.key, positionOf(entry), (copiedTo) =>
+          raw.copy!({ ...version, revision: this.sequenceOf(version.revision), copiedTo }),
+        );
+      });
     this.trimAll =
       raw.trimAll &&
       (async (entries) => {
@@ -140,7 +158,8 @@ export class ObjectBucket implements Bucket {
    * looked up for `key`, if given. A node or a service could claim this falsely, so it counts once an hour.
    */
   async expectAbove(revision: number, witness: string, key?: string): Promise<void> {
-    const newest = key ? (await this.get(key, { confirmed: true }))?.revision : await this.lastRevision();
+    const entry = key ? await this.get(key, { confirmed: true }) : undefined;
+    const newest = key ? entry && positionOf(entry) : await this.lastRevision();
     const nowMs = this.owner.world.clock.monotonic();
     if ((newest ?? 0) > revision || nowMs - this.reportedAt < REPORT_INTERVAL_MS) return;
     this.reportedAt = nowMs;
@@ -151,21 +170,31 @@ export class ObjectBucket implements Bucket {
   get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     return this.read(
       () => this.raw.get(key, options),
-      (entry) => entry && this.lifted(entry),
+      (entry) =>
+        entry && (entry.origin ? this.remembered(asVersion(this.lifted(entry))) : this.lifted(entry)),
     );
   }
 
   getRevision(key: string, revision: number): Promise<Entry | undefined> {
     return this.read(
-      () => this.raw.getRevision(key, this.sequenceOf(revision)),
-      (entry) => entry && this.lifted(entry),
+      async () => {
+        const sequence = this.sequenceOf(revision);
+        const entry = await this.raw.getRevision(key, sequence);
+        if (entry || sequence < 1 || !this.copy) return entry;
+        const next = await this.raw.next?.(key, sequence + 1);
+        return next?.origin?.revision === sequence ? next : undefined;
+      },
+      (entry) => entry && asVersion(this.lifted(entry)),
     );
   }
 
   history(key: string, fromRevision = 0): Promise<Entry[]> {
     return this.read(
       () => this.raw.history(key, this.sequenceOf(fromRevision)),
-      (entries) => entries.map((entry) => this.lifted(entry)),
+      (entries) =>
+        versionsOf(entries.map((entry) => this.lifted(entry))).filter(
+          ({ revision, copiedTo }) => !copiedTo || revision >= fromRevision,
+        ),
     );
   }
 
@@ -202,7 +231,7 @@ export class ObjectBucket implements Bucket {
   }
 
   put(key: string, value: Uint8Array): Promise<number> {
-    return this.write(key, 0, () => this.raw.put(key, value));
+    return this.writeAt(key, 0, () => this.raw.put(key, value));
   }
 
   delete(key: string, expected: number, user?: string, value?: Uint8Array, terms?: string): Promise<number> {
@@ -262,7 +291,26 @@ export class ObjectBucket implements Bucket {
     return this.read(request, lift);
   }
 
-  private async write(
+  private remembered(version: Entry): Entry {
+    const { key, revision, copiedTo } = version;
+    this.copied.set(key, { revision, copiedTo }, 1);
+    return version;
+  }
+
+  /** A refused write was not stored, so it can be sent again if only a copy has replaced the expected version. */
+  private write(key: string, expected: number, send: (expected: number) => Promise<number>): Promise<number> {
+    const known = this.copied.take(key);
+    const position = known?.revision === expected ? positionOf(known) : expected;
+    const written = this.writeAt(key, position, send);
+    if (expected <= 0 || !this.copy) return written;
+    return written.catch(async (error: unknown) => {
+      const newest = hasCode(error, 'STALE_REVISION') ? await this.get(key).catch(() => {}) : undefined;
+      if (!newest || newest.revision !== expected || positionOf(newest) <= position) throw error;
+      return this.write(key, expected, send);
+    });
+  }
+
+  private async writeAt(
     key: string,
     expected: number,
     send: (expected: number) => Promise<number>,
@@ -316,7 +364,7 @@ export class ObjectBucket implements Bucket {
 
   private lifted(stored: Entry): Entry {
     const { offset, revision } = this.epoch;
-    const entry = offset === 0 ? stored : withOffset(stored, offset);
+    const entry = offset === 0 ? stored : inEpoch(stored, this.epoch);
     const isCluster = entry.key === this.clusterKey && entry.operation === 'put' && entry.value.length > 0;
     if (isCluster && epochIn(decodeRecord(entry.value, entry.key)).revision > revision) this.doubt();
     // Its write has been observed, and its time is not the one that `lacks` would find.
@@ -381,7 +429,9 @@ export class ObjectBucket implements Bucket {
       return;
     }
     const next = nextEpoch(Math.max(revision, newest.revision), this.owner.world.clock.now(), this.loss);
-    const offset = next.revision + 1 - (await raw.usage()).firstRevision;
+    // The origin of a copy can be any sequence of the stored epoch.
+    const first = Math.min((await raw.usage()).firstRevision, Math.max(1, found.revision - found.offset + 1));
+    const offset = next.revision + 1 - first;
     const record = withEpoch(stored.record, { ...next, offset });
     this.enter(record, await writePlainRecord(raw, id, record, stored.revision));
   }

@@ -1,5 +1,6 @@
 // The pages (pages.ts) that hold the older receipts of a busy actor (ledger/receipts.ts). They outlive its deletion.
 
+import { asVersion } from '../../../messaging/copies.ts';
 import { type ActorId, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
@@ -60,16 +61,18 @@ function expiredInView(view: View, untilMs: number): Page[] {
  */
 async function expiredInStore(bucket: Bucket, signal: AbortSignal, untilMs: number): Promise<Page[]> {
   const expired: Page[] = [];
-  const finished = new Set<string>();
+  /** By kind, the oldest revision that has not expired. A copy can follow it in the log. */
+  const unexpired = new Map<string, number>();
   const options = { filter: `${PAGES}.>`, headersOnly: true, signal };
   for await (const event of bucket.watch(options)) {
     if (event.type === 'current' || expired.length > MAX_REMOVALS) break;
-    const { key, revision, operation } = event.entry;
+    const { key, revision, operation } = asVersion(event.entry);
     const [kind] = key.split(toToken('/'));
-    const entry = operation === 'put' && !finished.has(kind!) && (await bucket.getRevision(key, revision));
+    const mayBeExpired = operation === 'put' && revision < (unexpired.get(kind!) ?? Infinity);
+    const entry = mayBeExpired && (await bucket.getRevision(key, event.entry.revision));
     const page = entry && (readEntry(entry) as EntryOf<typeof PAGES> | undefined);
     if (page && expiryOf(page) < untilMs) expired.push({ key, revision });
-    else if (page) finished.add(kind!);
+    else if (page) unexpired.set(kind!, revision);
   }
   return expired;
 }

@@ -87,6 +87,18 @@ export async function holdReserve(
   return write(bucket, { released: false }, revision);
 }
 
+/**
+ * Writes a reserve that is held again at the end of the log, if it still has an entry at `position`. A copy would not
+ * move its padding. Errors: those of {@link holdReserve}.
+ */
+export async function renewReserve(bucket: Bucket, position: number, maxPayloadBytes: number): Promise<void> {
+  const kept = await readPlainRecord(bucket, ID);
+  if (!kept || isFreed(kept.record) || !(await bucket.getRevision(RESERVE_KEY, position))) return;
+  await bucket.trim(RESERVE_KEY, kept.revision - 1);
+  await holdReserve(bucket, 0, maxPayloadBytes);
+  await bucket.trim(RESERVE_KEY, kept.revision);
+}
+
 function statusIn(reserve: RecordOf<'reserves'> | undefined): ReserveStatus | undefined {
   return reserve?.object.status;
 }
@@ -99,4 +111,6 @@ function write(bucket: Bucket, status: ReserveStatus, revision: number): Promise
 export interface ManagedBucket extends EpochBucket {
   /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Never rejects. */
   keepReserve(hasQuota: boolean): Promise<void>;
+  /** @internal See {@link renewReserve}. Never rejects. */
+  renewReserve(position: number): Promise<void>;
 }

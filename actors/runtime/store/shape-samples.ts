@@ -6,6 +6,7 @@
 // when it meets a later commit with the shape. So a pass that is still in its sample has seen every record of the
 // shape, apart from those after the checkpoint. If it has seen none, it deletes the sample.
 
+import { asVersion } from '../../../messaging/copies.ts';
 import { isCustomPlural } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
@@ -54,7 +55,7 @@ function sampleIn(entry: Entry | undefined): Sample | undefined {
   const sample = (recordIn(entry)?.object as { spec?: Sample } | undefined)?.spec;
   const { shape, pass } = sample ?? {};
   // A restore into another store can leave a pass with a revision of the former one.
-  const isValid = pass && pass.since < entry.revision && Array.isArray(pass.shards);
+  const isValid = pass && pass.since < asVersion(entry).revision && Array.isArray(pass.shards);
   return { shape: shape ?? {}, pass: isValid ? pass : undefined };
 }
 

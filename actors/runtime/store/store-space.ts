@@ -8,14 +8,21 @@ import {
   storeFull,
 } from '../../../messaging/buckets.ts';
 import { keyOf } from '../../../messaging/identity.ts';
-import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import type { EpochBucket } from './epoch.ts';
 import { throwNoLeader } from './freshness.ts';
 import { decodeRecord } from './record.ts';
-import { freeReserve, holdReserve, isFreed, type ManagedBucket, RESERVE_KEY } from './reserve.ts';
+import {
+  freeReserve,
+  holdReserve,
+  isFreed,
+  type ManagedBucket,
+  RESERVE_KEY,
+  renewReserve,
+} from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 import { pluralOf } from './view-entry.ts';
@@ -63,6 +70,8 @@ class StoreSpace {
         return raw.epoch;
       },
       keepReserve: (hasQuota) => this.keepReserve(hasQuota),
+      renewReserve: (position) => this.renewReserve(position),
+      copy: raw.copy && ((entry) => this.copy(entry)),
       get: (...args) => raw.get(...args),
       getRevision: (...args) => raw.getRevision(...args),
       history: (...args) => raw.history(...args),
@@ -96,6 +105,22 @@ class StoreSpace {
     const revision = this.options.view.get(RESERVE_KEY)?.revision;
     // No write waits for this step, so it may be late. It logs its own failure.
     if (revision === undefined || revision > this.heldAt) await this.restoreReserve(0).catch(() => {});
+  }
+
+  private async renewReserve(position: number): Promise<void> {
+    const renew = () => {
+      // `keepReserve` completes an attempt that has failed.
+      this.heldAt = 0;
+      return renewReserve(this.raw, position, this.options.world.bus.maxPayloadBytes);
+    };
+    await this.step('renew the reserve', renew).catch(() => {});
+  }
+
+  /** A copy can wait, so it costs no history and no reserve. */
+  private async copy(entry: Entry): Promise<number> {
+    this.checkDisk(diskBytesFor(entry.value.length));
+    if (this.isReserveInUse) throw storeFull('only deletions are accepted');
+    return this.raw.copy!(entry);
   }
 
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */

@@ -1,5 +1,6 @@
 // One entry of a view, and a change to it.
 
+import { asVersion } from '../../../messaging/copies.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { type ActorRecord, type AnyObject, decodeRecord, type ObjectIn } from './record.ts';
@@ -15,6 +16,8 @@ export class ViewEntry<T = AnyObject> {
   readonly key: string;
   readonly revision: number;
   readonly createdAt: number;
+  /** @internal See {@link Entry.copiedTo}. The view updates it. */
+  copiedTo: number | undefined;
   /** Set by the view while it counts the decoded form against its budget. */
   isCached = false;
   /** Set by the view: equal for the versions of an idle actor that differ only in what its readers see. */
@@ -30,8 +33,9 @@ export class ViewEntry<T = AnyObject> {
   constructor(entry: Entry, decoded?: ActorRecord) {
     this.decoded = decoded;
     this.key = entry.key;
-    this.revision = entry.revision;
-    this.createdAt = entry.createdAt;
+    this.revision = (entry.origin ?? entry).revision;
+    this.createdAt = (entry.origin ?? entry).createdAt;
+    this.copiedTo = entry.origin ? entry.revision : entry.copiedTo;
     this.value = entry.value;
   }
 
@@ -112,6 +116,15 @@ export interface Change<T = AnyObject> {
   readonly isQuiet?: boolean;
   /** @internal The object was erased, so its earlier changes must not be kept. */
   readonly isErased?: boolean;
+  /** @internal Only in a backlog: the version has moved to the position `revision`, and has not changed. */
+  readonly isCopy?: boolean;
+}
+
+/** For the copy of a value in the log. A reader that pages by position needs to know where the value was. */
+export function changeOfCopy(entry: Entry): Change {
+  const { key, revision, replaced } = entry;
+  const before = new ViewEntry({ ...asVersion(entry), copiedTo: replaced });
+  return { key, revision, replaced, now: new ViewEntry(entry), before, isCopy: true };
 }
 
 /** Narrows a change to one kind. */

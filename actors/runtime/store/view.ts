@@ -3,7 +3,8 @@
 // so a caller that needs a consistent read first waits for the required revision. It omits the idle records of a
 // large user's kind (idle-records.ts). The view of a standalone replica follows only some kinds (host-view.ts).
 
-import type { ObjectKey } from '../../../messaging/identity.ts';
+import { asVersion, positionOf } from '../../../messaging/copies.ts';
+import { isUnboundedPlural, type ObjectKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -21,7 +22,7 @@ import { RecentCache } from './recent.ts';
 import { RecentVersions } from './recent-versions.ts';
 import { type ActorRecord, isErasure, type ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
-import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
+import { type Change, changeOfCopy, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
 const RETRY_DELAY = exponential(100, 5_000);
 /** Stored size of the records that stay decoded because they are likely to change again soon. */
@@ -269,7 +270,7 @@ export class View {
   /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
   since(plural: string, revision: number): readonly PastChange[] {
     if (!this.synced) throw new TroupeError('GONE', `too old resource version: ${revision}`);
-    return this.backlog.since(plural, revision);
+    return this.backlog.since(plural, revision).filter(({ isCopy }) => !isCopy);
   }
 
   /** Removes entries written up to `epochMs`. A bucket with a maximum age drops them without a delete marker. */
@@ -295,7 +296,8 @@ export class View {
         if (isReloading) unseen ??= this.beginReload();
         if (event.type === 'entry') {
           unseen?.delete(event.entry.key);
-          this.applyEntry(event.entry);
+          if (event.entry.origin) this.applyCopy(event.entry);
+          else this.applyEntry(event.entry);
         } else if (event.type === 'gap') {
           // Only this watch can detect the end of the gap, so a new watch cannot resume from here.
           resumable = false;
@@ -323,6 +325,33 @@ export class View {
   private beginResync(isReload: boolean): void {
     this.synced = false;
     for (const listener of this.gapListeners) listener(isReload);
+  }
+
+  /** Listeners hear of a copy only if the view has missed its origin. */
+  private applyCopy(entry: Entry): void {
+    const { key, revision: position, operation } = entry;
+    const version = asVersion(entry);
+    const plural = pluralOf(key);
+    const held = this.get(key);
+    this.latest = Math.max(this.latest, position);
+    if (held?.revision === version.revision) held.copiedTo = Math.max(positionOf(held), position);
+    if (held || !this.synced) this.applyEntry(version);
+    else if (operation === 'put' && !isIndexEntry(key) && !isLogKey(key)) this.addCopied(plural, version);
+    if (!this.synced) return;
+    // Only the kinds that a view may omit are read by position.
+    if (operation === 'put' && isUnboundedPlural(plural) && (held || readEntry(version)))
+      this.backlog.push(plural, changeOfCopy(entry), this.options.clock.monotonic(), true);
+    this.waiters.wakeUpTo(this.latest);
+  }
+
+  /** A scan of the store may skip a key that is copied meanwhile, so a view that is loading records keeps it. */
+  private addCopied(plural: string, version: Entry): void {
+    if (!this.follows(plural) || this.idle.isWhole(plural)) return void this.addStored(version);
+    const now = this.idle.hasReaders ? this.read(version) : undefined;
+    if (!now) return;
+    this.addLoaded(now);
+    this.idle.applied(now.key, now);
+    now.compact();
   }
 
   private applyEntry(entry: Entry): void {
@@ -364,7 +393,7 @@ export class View {
     const change = {
       key: now.key,
       revision: now.revision,
-      replaced: before.revision,
+      replaced: before.copiedTo ?? before.revision,
       now,
       before,
       isQuiet: true,

@@ -2,12 +2,19 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { StreamState } from '@nats-io/jetstream';
+import { CLEANER_LIMITS } from '../../../actors/runtime/index.ts';
 import { streamFolder } from '../../../daemon/store/maintenance.ts';
+import { ORIGIN_HEADER } from '../../../messaging/copies.ts';
 import type { Random } from '../../../messaging/ports.ts';
+import { writeFillers } from '../copies.ts';
 import type { Machine } from '../members/machine.ts';
 import { newStoreKey } from '../members/rotation.ts';
 import type { Run } from './run.ts';
-import { API_NAME, TODAY } from './site.ts';
+import { API_NAME, eventually, STORE, TODAY } from './site.ts';
+
+/** A tombstone and then an original can each wait for 150 s. */
+const CLEANED_MS = 420_000;
 
 /** What decides which operations are possible. */
 export interface Shape {
@@ -62,6 +69,35 @@ export const OPERATIONS: Record<string, Operation> = {
         await site.start([machine], ...(machine === site.machines[0] ? ['--tls-san', API_NAME] : []));
       }
       await site.endService();
+    },
+  },
+
+  // It follows the upgrade of an aged store, so that the other operations meet copies.
+  clean: {
+    changes: () => false,
+    async apply(run) {
+      const { site } = run;
+      await site.startService();
+      await using clients = await site.connect();
+      const { streams } = clients.cluster;
+      const state = async () => (await streams.info(STORE)).state;
+      const { first_seq: first, last_seq: last } = await state();
+      const kill = async () => {
+        await site.endService('SIGKILL');
+        await OPERATIONS.kill!.apply(run);
+        await site.startService();
+      };
+      await writeFillers(clients.cluster.jetstream(), CLEANER_LIMITS.removed + 1_000);
+      await eventually(async () => {
+        const stored = await streams.getMessage(STORE, { last_by_subj: '$KV.troupe_dev.clusters._.dev' });
+        expect(stored!.header.has(ORIGIN_HEADER)).toBe(true);
+      }, CLEANED_MS);
+      await kill();
+      await eventually(async () => expect((await state()).first_seq).toBeGreaterThan(first), CLEANED_MS);
+      await kill();
+      const isClean = ({ first_seq, num_deleted = 0 }: StreamState) =>
+        first_seq > last || num_deleted <= CLEANER_LIMITS.removed;
+      await eventually(async () => expect(isClean(await state())).toBe(true), CLEANED_MS);
     },
   },
 

@@ -3,9 +3,11 @@
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
 import { QUEUE_LIMITS } from '../../../actors/resources/operations/letter-queue.ts';
+import { advanceMark } from '../../../actors/runtime/store/compaction-mark.ts';
 import { actorOf, askActor, defineKind, invocationOf, refuse, withRetry } from '../../../index.ts';
 import { defineHandlers, defineLog, serve } from '../../../library/actors/index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
+import { copyAll } from '../../support/copies.ts';
 import { range } from '../../support/growth/application.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -359,45 +361,52 @@ test('a machine whose child has failed to start continues in the state that it h
   expect(await status()).toEqual({ phase: 'done', context: {} });
 });
 
-test('dead letters leave the memory, and are found by receiver and in order, also after a refusal', async () => {
-  injectLimits(QUEUE_LIMITS, { inView: 0, page: 16 });
-  const { world, Inbox, Sender } = mail();
-  const { client, run, start, replicas } = meteredService();
-  await run(start([Inbox, Sender]));
-  const sizes = { main: 100, other: 10 };
-  for (const [to, count] of Object.entries(sizes))
-    await run(
-      Promise.all(
-        range(count).map((item) =>
-          client.actor(Sender, to).send({ type: 'relay', to, event: { type: 'add', item } }),
-        ),
-      ),
-    );
-  const { view } = replicas[0]!.replica.source;
-  expect(view.count('deadletters')).toBeLessThan(5);
-  const names = new Set<string>();
-  for (let token: string | undefined, isFirst = true; isFirst || token; isFirst = false) {
-    const { items, metadata } = (
+test.each([false, true])(
+  'dead letters leave the memory, and are found by receiver and in order, also after a refusal (copied: %s)',
+  async (areCopied) => {
+    injectLimits(QUEUE_LIMITS, { inView: 0, page: 16 });
+    const { world, Inbox, Sender } = mail();
+    const { client, run, start, replicas } = meteredService();
+    await run(start([Inbox, Sender]));
+    const sizes = { main: 100, other: 10 };
+    for (const [to, count] of Object.entries(sizes))
       await run(
-        client.raw.list({ plural: 'deadletters', namespace: '', name: '' }, { limit: 40, continue: token }),
-      )
-    ).list;
-    for (const {
-      metadata: { name },
-    } of items)
-      names.add(name);
-    token = metadata.continue;
-  }
-  expect(names.size).toBe(110);
-  for (const [id, count] of Object.entries(sizes)) {
-    const inbox: any = client.actor(Inbox, id);
-    world.bad = (item) => item === 3;
-    await expect(run(inbox.retry())).rejects.toThrow('broken');
-    world.bad = () => false;
-    expect(await run(inbox.retry())).toMatchObject({ messages: count - 3 });
-    expect((await run<any>(inbox.get())).status.context.items).toEqual(range(count));
-  }
-});
+        Promise.all(
+          range(count).map((item) =>
+            client.actor(Sender, to).send({ type: 'relay', to, event: { type: 'add', item } }),
+          ),
+        ),
+      );
+    const { view, bucket } = replicas[0]!.replica.source;
+    if (areCopied) {
+      await run(advanceMark(bucket as any, { compactedRevision: await bucket.lastRevision() }));
+      await run(copyAll(bucket, 'deadletters.>'));
+    }
+    expect(view.count('deadletters')).toBeLessThan(5);
+    const names = new Set<string>();
+    for (let token: string | undefined, isFirst = true; isFirst || token; isFirst = false) {
+      const { items, metadata } = (
+        await run(
+          client.raw.list({ plural: 'deadletters', namespace: '', name: '' }, { limit: 40, continue: token }),
+        )
+      ).list;
+      for (const {
+        metadata: { name },
+      } of items)
+        names.add(name);
+      token = metadata.continue;
+    }
+    expect(names.size).toBe(110);
+    for (const [id, count] of Object.entries(sizes)) {
+      const inbox: any = client.actor(Inbox, id);
+      world.bad = (item) => item === 3;
+      await expect(run(inbox.retry())).rejects.toThrow('broken');
+      world.bad = () => false;
+      expect(await run(inbox.retry())).toMatchObject({ messages: count - 3 });
+      expect((await run<any>(inbox.get())).status.context.items).toEqual(range(count));
+    }
+  },
+);
 
 test.each([
   [undefined, 720],

@@ -1,0 +1,143 @@
+// The cleaner on real servers: beside the last release, in restricted accounts, and through the loss of a leader.
+import { execFileSync, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { jetstreamManager } from '@nats-io/jetstream';
+import { connect as connectNats } from '@nats-io/transport-node';
+import { createMachine } from 'xstate';
+import { CLEANER_LIMITS } from '../../actors/runtime/index.ts';
+import { startNatsCluster } from '../../daemon/nats-server/index.ts';
+import { connect, defineKind } from '../../index.ts';
+import { defineHandlers, serve } from '../../library/actors/index.ts';
+import { writeFillers } from '../support/copies.ts';
+import { npmEnvironment } from '../support/installed-package.ts';
+import { injectLimits } from '../support/limits.ts';
+import { newerServer } from '../support/newer-server.ts';
+import { until } from '../support/real-cluster.ts';
+import { JETSTREAM, userNats } from '../support/user-nats.ts';
+
+jest.setTimeout(180_000);
+beforeEach(() => injectLimits(CLEANER_LIMITS, { removed: 500, perKept: 2, originalMs: 2_000 }));
+
+const STORE = 'KV_troupe_dev';
+const WITHIN_MS = 60_000;
+const NAMES = [...'abcdefgh'];
+const Cart = defineHandlers({
+  kind: 'Cart',
+  state: { count: 0 },
+  mutations: { add: ({ state }) => (state.count += 1) },
+});
+
+/** A replica of this release with a few carts, in a store that has aged since. */
+async function agedService(nats: any) {
+  const logged: string[] = [];
+  const warn = (...args: unknown[]) => void logged.push(JSON.stringify(args));
+  const logger = { debug() {}, info() {}, warn, error: warn };
+  const app = await serve({
+    nats,
+    name: 'new',
+    kinds: [Cart],
+    factRetention: { maxBytes: 2 ** 20 },
+    historyRetention: { maxBytes: 2 ** 20 },
+    logger,
+  });
+  const connection = await connectNats(nats);
+  const manager = await jetstreamManager(connection);
+  const info = () => manager.streams.info(STORE);
+  const add = () => Promise.all(NAMES.map((name) => Cart.of(app, name).add()));
+  const read = () => Promise.all(NAMES.map((name) => app.actor(Cart, name).get()));
+  await add();
+  const before = await read();
+  const { last_seq: filled } = (await info()).state;
+  await writeFillers(manager.jetstream(), 700, 20_000);
+  const isCopied = async () => {
+    const last_by_subj = '$KV.troupe_dev.carts_actors_troupe_dev.default.a';
+    return (
+      (await manager.streams.getMessage(STORE, { last_by_subj }))!.header.has('Troupe-Origin') || undefined
+    );
+  };
+  const expectCleaned = async () => {
+    const hasMoved = () =>
+      info().then(
+        ({ state }) => state.first_seq > filled || undefined,
+        () => undefined,
+      );
+    await until('the start of the stream has moved', hasMoved, WITHIN_MS).catch((error) => {
+      throw new Error([error, ...logged].join('\n'));
+    });
+    expect(await read()).toEqual(before);
+    const { subjects = {} } = (await manager.streams.info('troupe_dev_facts', { subjects_filter: '>' }))
+      .state;
+    const facts = Object.entries(subjects).filter(([subject]) => subject.includes('.stored.carts_'));
+    expect(new Set(facts.map(([, count]) => count))).toEqual(new Set([1]));
+    expect(await add()).toEqual(NAMES.map(() => 2));
+  };
+  const close = async () => void (await Promise.all([app.close(), connection.close()]));
+  return { app, info, isCopied, expectCleaned, [Symbol.asyncDispose]: close };
+}
+
+async function lastRelease(url: string) {
+  const checkout = String(
+    execFileSync(process.execPath, ['setup/last-release.mjs'], { env: npmEnvironment() }),
+  ).trim();
+  const child = fork('specs/support/release-replica.mjs', [checkout, url, 'old'], { execArgv: [] });
+  const error = await new Promise((resolve) =>
+    child.on('message', (one: any) => one.started && resolve(one.error)),
+  );
+  expect(error).toBeUndefined();
+  const close = () => child.send('close') && once(child, 'exit');
+  return { close, [Symbol.dispose]: () => void child.kill('SIGKILL') };
+}
+
+test('[long] it waits beside the last release, which opens the cleaned store after a rollback', async () => {
+  await using nats = await userNats(JETSTREAM, {}, newerServer);
+  using old = await lastRelease(nats.url);
+  await using client = await connect({ servers: nats.url });
+  const Page: any = defineKind({ kind: 'Page', machine: createMachine({}) });
+  const view = (name: string, id: string) =>
+    client.actor(Page, name).ask({ type: 'view', id } as any, { requestId: id });
+  for (const name of NAMES) await view(name, 'first');
+  await using service = await agedService({ servers: nats.url });
+  await expect(until('a copy', service.isCopied, 5_000)).rejects.toThrow('a copy');
+  await old.close();
+  await service.expectCleaned();
+
+  using _again = await lastRelease(nats.url);
+  for (const [at, name] of NAMES.entries()) {
+    if (at === NAMES.length / 2) await service.app.close();
+    expect([await view(name, 'first'), await view(name, 'second')]).toEqual([
+      [9_000, 1],
+      [9_000, 2],
+    ]);
+    const { entries } = await client.actor(Page, name).readLog();
+    expect(entries.map(({ value }) => value)).toEqual(['first', 'second']);
+  }
+});
+
+test('[long] it needs no purges and few consumers, and works under a quota', async () => {
+  const user = '{ user: u, password: p, permissions: { publish: { deny: "$JS.API.STREAM.PURGE.>" } } }';
+  const limits = '{ max_consumers: 4, max_file: 64MB, max_mem: 64MB }';
+  await using nats = await userNats(
+    `${JETSTREAM}\naccounts { A { jetstream: ${limits}, users: [${user}] } }`,
+  );
+  await using service = await agedService({ servers: nats.url, user: 'u', pass: 'p' });
+  await service.expectCleaned();
+});
+
+test('[long] on three servers, it finishes after the leader is killed in the middle', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-cleaner-'));
+  const cluster = await startNatsCluster({ directory, environment: newerServer, syncAlways: false });
+  try {
+    await using service = await agedService({ servers: [...cluster.urls], ...cluster.credentials });
+    await until('a copy', service.isCopied, WITHIN_MS);
+    const leader = cluster.servers[Number((await service.info()).cluster!.leader!.at(-1)) - 1]!;
+    await leader.kill();
+    await leader.restart();
+    await service.expectCleaned();
+  } finally {
+    await cluster.stop();
+    rmSync(directory, { recursive: true });
+  }
+});

@@ -1,0 +1,152 @@
+// When the cleaner copies, and what it keeps. serve/copies.spec.ts has what readers see of a copy.
+import { DELETE } from '../../../actors/runtime/message.ts';
+import { Compactor } from '../../../actors/runtime/store/compactor.ts';
+import { objectBucket } from '../../../actors/runtime/store/object-bucket.ts';
+import { encodeTombstone } from '../../../actors/runtime/store/record.ts';
+import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
+import { CLEANER_LIMITS } from '../../../actors/runtime/store/store-age.ts';
+import { injectLimits } from '../../support/limits.ts';
+import { RuntimeWorld } from '../../support/runtime-world.ts';
+
+const OLD = 'counters.default.old';
+const RETENTION = { maxAgeMs: 30_000 };
+
+async function start() {
+  injectLimits(CLEANER_LIMITS, { removed: 300 });
+  const world = new RuntimeWorld();
+  const own = world.of('h1');
+  const objects = await objectBucket({ world: own, cluster: world.cluster });
+  const host = await world.host('h1', { world: own, objects });
+  const { clock } = world;
+  const { raw } = objects;
+  let compactor = new Compactor(host, RETENTION);
+  const restart = () => {
+    compactor.stop();
+    compactor = new Compactor(host, RETENTION);
+  };
+  await world.send('add', {}, 'old');
+  const original = (await host.bucket.get(OLD))!;
+  const age = async (writes = 400) => {
+    for (let count = 0; count < writes; count += 1) await raw.put('fillers._.busy', original.value);
+    await clock.advance(50_000);
+  };
+  const stored = async (key = OLD) =>
+    (await raw.history(key)).map(({ origin }) => (origin ? 'copy' : 'write'));
+  return { world, host, bucket: host.bucket, raw, clock, original, age, stored, restart };
+}
+
+test('an aged store is cleaned once, and an original stays until its copy is on disk', async () => {
+  const { bucket, clock, original, age, stored } = await start();
+  await age(200);
+  expect(await stored()).toEqual(['write']);
+  await age(200);
+  await clock.advance(120_000);
+  expect(await stored()).toEqual(['write', 'copy']);
+  expect(await bucket.history(OLD)).toMatchObject([original]);
+  await clock.advance(60_000);
+  expect(await stored()).toEqual(['copy']);
+  expect((await bucket.usage()).removed).toBeLessThan(30);
+  expect([await bucket.get(OLD), await bucket.getRevision(OLD, original.revision)]).toMatchObject([
+    original,
+    original,
+  ]);
+  const last = await bucket.lastRevision();
+  await clock.advance(200_000);
+  expect(await bucket.lastRevision()).toBe(last);
+});
+
+test('a store is not cleaned below ten removed entries for each kept one', async () => {
+  const { raw, original, age, stored } = await start();
+  for (let count = 0; count < 50; count += 1) await raw.put(`fillers._.k${count}`, original.value);
+  await age();
+  expect(await stored()).toEqual(['write']);
+  await age();
+  expect(await stored()).toEqual(['write', 'copy']);
+});
+
+test('it waits while an earlier release runs', async () => {
+  const { host, clock, age, stored } = await start();
+  const allRun = jest.spyOn(host.peers, 'allRun').mockReturnValue(false);
+  await age();
+  expect(await stored()).toEqual(['write']);
+  allRun.mockRestore();
+  await clock.advance(12_000);
+  expect(await stored()).toEqual(['write', 'copy']);
+});
+
+test('the next compactor removes the originals, and no sooner', async () => {
+  const { clock, age, stored, restart } = await start();
+  await age();
+  // Enough writes for a checkpoint after the copies.
+  await age(4_200);
+  restart();
+  await clock.advance(45_000);
+  expect(await stored()).toEqual(['write', 'copy']);
+  injectLimits(CLEANER_LIMITS, { removed: Infinity });
+  await clock.advance(60_000);
+  expect(await stored()).toEqual(['copy']);
+});
+
+test("an owner's commit passes after a copy, and a former owner's does not", async () => {
+  const { world, bucket, original, age } = await start();
+  await age();
+  await bucket.update(OLD, original.value, original.revision);
+  await expect(bucket.update(OLD, original.value, original.revision)).rejects.toMatchObject({
+    code: 'STALE_REVISION',
+  });
+  await world.send('add', {}, 'old');
+  expect(await bucket.history(OLD)).toHaveLength(3);
+});
+
+test('an object that is deleted while its original waits stays deleted', async () => {
+  const { world, raw, clock, age, stored } = await start();
+  await age();
+  await world.send(DELETE, {}, 'old');
+  await clock.advance(40_000);
+  expect(await raw.history(OLD)).toMatchObject([{ operation: 'delete' }]);
+  await clock.advance(200_000);
+  expect(await stored()).toEqual([]);
+});
+
+test('the reserve and a tombstone that is still needed move too', async () => {
+  const { bucket, clock, age } = await start();
+  const key = 'carts_spec_dev.default.gone';
+  const outcomes: any = { deliveries: { senders: { sender: [1] } } };
+  await bucket.delete(key, 0, 'zoe', encodeTombstone({ outcomes, isErased: true }));
+  const tombstone = (await bucket.get(key))!;
+  const heldAt = (await holdReserve(bucket, 0, 2 ** 20))!;
+  const padding = async () => (await bucket.history(RESERVE_KEY)).map(({ value }) => value.length);
+  const before = await padding();
+  await age();
+  // The tombstone's grace period, and then its original's.
+  await clock.advance(200_000);
+  await clock.advance(200_000);
+  expect((await bucket.usage()).firstRevision).toBeGreaterThan(heldAt);
+  expect(await bucket.get(key)).toMatchObject(tombstone);
+  expect(await padding()).toEqual(before);
+});
+
+test('a value whose removal has failed is removed, and not copied', async () => {
+  const { world, bucket, clock, age, stored } = await start();
+  await world.send('add', {}, 'old');
+  const current = (await bucket.get(OLD))!;
+  const trim = jest.spyOn(bucket, 'trim').mockResolvedValue();
+  await clock.advance(40_000);
+  trim.mockRestore();
+  expect(await stored()).toEqual(['write', 'write']);
+  await age();
+  expect(await stored()).toEqual(['write', 'copy']);
+  expect(await bucket.history(OLD)).toMatchObject([current]);
+});
+
+test('copies keep their order and their time in a new epoch', async () => {
+  const { world, host, bucket, clock, original, age } = await start();
+  await world.send('add', {}, 'later');
+  await age();
+  await clock.advance(160_000);
+  host.objects!.doubt('a spec has asked');
+  const { revision, createdAt } = (await clock.until(bucket.get(OLD)))!;
+  expect([revision, createdAt]).toEqual([original.revision + bucket.epoch!.offset, original.createdAt]);
+  expect(revision).toBeGreaterThan(bucket.epoch!.revision);
+  expect(await bucket.update(OLD, original.value, revision)).toBeGreaterThan(revision);
+});
