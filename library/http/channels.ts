@@ -5,7 +5,7 @@ import { PresenceReporter } from '../../messaging/presence.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ProgressReader } from '../progress/reader.ts';
 import { type Call, outcomeOf } from './calls.ts';
-import type { Channel, Outlet } from './event-stream.ts';
+import type { Channel, EventStream, Outlet } from './event-stream.ts';
 import { LogChannel, LogTail } from './log-channel.ts';
 import type { Services } from './parts.ts';
 import { SharedSources } from './shared-sources.ts';
@@ -19,6 +19,8 @@ export type Topic =
   | { readonly type: 'call'; readonly call: Call };
 
 export class Channels {
+  /** The streams that have ended but are still open, oldest first. Each keeps a place until a follower needs it. */
+  readonly unread = new Set<EventStream>();
   readonly #services: Services;
   readonly #progress: SharedSources<ProgressReader>;
   readonly #tails: SharedSources<LogTail>;
@@ -87,6 +89,10 @@ export class Channels {
     if (this.#followers.size >= streams)
       throw new TroupeError('TOO_MANY_REQUESTS', `${streams} streams are open`);
     this.#followers.add(outlet);
+    for (const stream of this.unread) {
+      if (this.#followers.size + this.unread.size <= streams) break;
+      stream.dropReader();
+    }
     const timer = this.#services.clock.after(streamMs, outlet.end);
     outlet.signal.addEventListener('abort', () => {
       timer.cancel();

@@ -2,13 +2,28 @@
 // for a message only when the reader has taken the last one, so each channel decides what waits for a slow reader.
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 import { KEEP_ALIVE_MS } from '../../schemas/custom/public-snapshot.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { HEADERS } from './responses.ts';
 
 /** A comment. The delay applies to `EventSource`, whose default is several seconds. */
 const KEEP_ALIVE = ':\nretry: 500\n\n';
 /** A stream takes no channel while this many have ended without their last messages being read. */
 const MAX_UNREAD_CHANNELS = 100;
+
+export const READER_LIMITS = {
+  /** The time that a reader has for the rest of a stream that has ended. */
+  lastReadMs: 20_000,
+};
+
+/** A reader does not follow virtual time, and the wait for it must not keep the process alive. */
+export function afterLastRead(drop: () => void): Timer {
+  return systemClock({ background: true }).after(READER_LIMITS.lastReadMs, drop);
+}
+
+/** The bodies of all event streams. */
+export const eventBodies = new WeakSet<ReadableStream>();
 
 const encoder = new TextEncoder();
 
@@ -42,6 +57,8 @@ export interface StreamOptions {
   readonly confirm: () => Promise<void>;
   /** Called once, when the last channel has ended. */
   readonly onEnd: () => void;
+  /** The stream is in this set from its end until its reader has taken the rest, or is dropped. */
+  readonly unread: Set<EventStream>;
 }
 
 export class EventStream {
@@ -55,6 +72,8 @@ export class EventStream {
   #own = '';
   #wake = () => {};
   #timer: Timer | undefined;
+  /** Set from the first read until the body is closed. */
+  #body: ReadableStreamDefaultController<Uint8Array> | undefined;
 
   constructor(options: StreamOptions) {
     this.#options = options;
@@ -98,10 +117,24 @@ export class EventStream {
     for (const id of [...this.#slots.keys()]) this.leave(id);
   }
 
+  /** Fails the body of a stream that has ended. A server then closes its connection, also while a write waits. */
+  dropReader(): void {
+    this.#body?.error(new TroupeError('TIMEOUT', 'the reader of an event stream has stalled'));
+    this.#release();
+  }
+
   /** Call it once, after the first channel has opened. */
   response(): Response {
     this.#keepAlive();
-    const source = { pull: this.#pull.bind(this), cancel: () => this.end() };
+    const cancel = () => {
+      this.#release();
+      this.end();
+    };
+    const body = new ReadableStream<Uint8Array>(
+      { pull: this.#pull.bind(this), cancel },
+      { highWaterMark: 0 },
+    );
+    eventBodies.add(body);
     // The last two keep compressing middleware and nginx from holding messages back.
     const headers = {
       ...HEADERS,
@@ -109,24 +142,41 @@ export class EventStream {
       'cache-control': 'no-store, no-transform',
       'x-accel-buffering': 'no',
     };
-    return new Response(new ReadableStream<Uint8Array>(source, { highWaterMark: 0 }), { headers });
+    return new Response(body, { headers });
   }
 
   #finish(): void {
     this.#isEnded = true;
     this.#timer?.cancel();
     this.#options.onEnd();
+    this.#limitLastRead();
+  }
+
+  #limitLastRead(): void {
+    const { unread } = this.#options;
+    if (!this.#isEnded || !this.#body || unread.has(this)) return;
+    unread.add(this);
+    this.#timer = afterLastRead(() => this.dropReader());
+  }
+
+  #release(): void {
+    this.#body = undefined;
+    this.#timer?.cancel();
+    this.#options.unread.delete(this);
   }
 
   async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    this.#body = controller;
+    this.#limitLastRead();
     let text = this.#next();
     while (!text && !this.#isEnded) {
       await new Promise<void>((wake) => (this.#wake = wake));
       text = this.#next();
     }
     // After a cancellation, the stream ignores the error that these calls throw.
-    if (text) controller.enqueue(encoder.encode(text));
-    else controller.close();
+    if (text) return controller.enqueue(encoder.encode(text));
+    this.#release();
+    controller.close();
   }
 
   #next(): string {

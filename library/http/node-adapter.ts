@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { TroupeError } from '../../schemas/errors.ts';
+import { afterLastRead, eventBodies } from './event-stream.ts';
 import { directHandlers, type Handler } from './handler.ts';
 import type { BodyReader } from './requests.ts';
 import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
@@ -101,8 +102,17 @@ async function write(
   const cancel = () => void reader?.cancel().catch(() => {});
   if (signal.aborted) return cancel();
   signal.addEventListener('abort', cancel);
+  // A body can fail while a write waits for a reader that has stalled.
+  reader?.closed.catch(() => outgoing.destroy());
   for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
     if (!outgoing.write(part.value)) await once(outgoing, 'drain', { signal });
   }
   outgoing.end();
+  if (response.body && eventBodies.has(response.body) && !signal.aborted) closeIfStalled(outgoing);
+}
+
+/** The end of a stream can fit in the response's buffer, and stay there. */
+function closeIfStalled(outgoing: ServerResponse): void {
+  const timer = afterLastRead(() => outgoing.destroy());
+  outgoing.once('close', () => timer.cancel());
 }

@@ -72,6 +72,7 @@ export class Streams {
       clock,
       address,
       onEnd,
+      unread: this.#channels.unread,
       confirm: async () => records().confirm(),
     });
     const takesPatches = request.headers.get('accept')?.includes(PATCH);

@@ -3,14 +3,18 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import * as http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { Duplex } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { getRequestListener } from '@hono/node-server';
 import express from 'express';
 import { Hono } from 'hono';
 import { type App, type Handler, serve, toNodeListener } from 'troupe/actors';
+import { READER_LIMITS } from '../../../library/http/event-stream.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { Cart, snapshotsIn } from './cart.ts';
+import { eventually } from './site.ts';
 
 const SERVERS: Record<string, (handler: Handler) => RequestListener> = {
   'node:http': toNodeListener,
@@ -77,6 +81,22 @@ test.each(Object.keys(SERVERS))('%s serves events, streams and refusals', async 
   await stream.cancel();
   const policy = { clock: systemClock(), delayMs: 20, withinMs: 60_000 };
   expect(await poll(policy, undefined, async () => (await fetch(`${url}/watch`, { headers })).ok)).toBe(true);
+});
+
+test.each([
+  ['node:http', 'waits in a write', 1],
+  ['node:http', 'has the end in its buffer', 65_536],
+  ['Hono', 'waits in a write', 1],
+])('%s closes the connection of a stalled reader while it %s', async (name, _, highWaterMark) => {
+  injectLimits(READER_LIMITS, { lastReadMs: 50 });
+  server = createServer(SERVERS[name]!(app.handler({ authorize: () => true, limits: { streamMs: 300 } })));
+  // No write completes, as when the buffers of the network are full.
+  const write = jest.fn();
+  const socket = new Duplex({ read() {}, write, highWaterMark }).on('error', () => {});
+  server.emit('connection', socket);
+  socket.push('GET /actors/carts/stalled/watch HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  await eventually(() => expect(socket.destroyed).toBe(true));
+  expect(`${write.mock.calls[0][0]}`).toContain('200 OK');
 });
 
 test('over HTTP/2, authorize sees the host, and a closed stream is released', async () => {

@@ -1,7 +1,10 @@
 // The limits of `app.handler()`, at small sizes.
 import { type App, defer, defineKind, serve } from 'troupe/actors';
 import { createMachine } from 'xstate';
+import { READER_LIMITS } from '../../../library/http/event-stream.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { Cart, call, ORIGIN } from './cart.ts';
+import { eventually } from './site.ts';
 
 const Gate = defineKind({
   kind: 'Gate',
@@ -47,6 +50,27 @@ test('requests and streams beyond their limits get 429, until others end', async
   );
   left.abort();
   expect((await call(small, 'carts/l/watch')).status).toBe(200);
+});
+
+test('a stalled reader is dropped soon after its stream has ended, or once its place is needed', async () => {
+  const small = app.handler({ authorize: () => true, limits: { streams: 2, streamMs: 1_000 } });
+  const dropped: string[] = [];
+  const stall = async (name: string) => {
+    const reader = (await call(small, 'carts/s/watch')).body!.getReader();
+    reader.closed.catch(() => dropped.push(name));
+    await reader.read();
+    await app.advance('2s');
+    return reader;
+  };
+  await stall('first');
+  await stall('second');
+  expect(dropped).toEqual([]);
+  const slow = await stall('slow');
+  expect(dropped).toEqual(['first']);
+  expect((await slow.read()).done).toBe(true);
+  injectLimits(READER_LIMITS, { lastReadMs: 1 });
+  await stall('last');
+  await eventually(() => expect(dropped).toEqual(['first', 'last']));
 });
 
 test.each([
