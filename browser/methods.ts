@@ -1,12 +1,12 @@
 // The functions of a `defineHandlers` kind as methods. A page has only the kind's type, so any name is a method.
 import type { Plain } from '../schemas/custom/tagged-values.ts';
-import type { RemoteKind } from './snapshot.ts';
+import type { InternalOf, RemoteKind } from './snapshot.ts';
 
 type Method<Run> = Run extends (context: never, ...input: infer Input) => infer Result
   ? (...input: { [At in keyof Input]: Plain<Input[At]> }) => Promise<Plain<Awaited<Result>>>
   : never;
 
-type Methods<All> = { readonly [Name in keyof All]: Method<All[Name]> };
+type Methods<All, Internal> = { readonly [Name in keyof All as Exclude<Name, Internal>]: Method<All[Name]> };
 
 /** What a handle has besides the members of `RemoteActor`, as in `RemoteActor<Kind> & RemoteCalls<Kind>`. */
 export interface RemoteCalls<Kind extends RemoteKind = RemoteKind> {
@@ -19,7 +19,7 @@ export interface RemoteCalls<Kind extends RemoteKind = RemoteKind> {
         readonly handlers: infer Handlers;
         readonly queries: infer Queries;
       }
-      ? Methods<Handlers & Queries>
+      ? Methods<Handlers & Queries, InternalOf<Kind>>
       : unknown
     : unknown;
 }

@@ -8,6 +8,7 @@ import { methodsOf, type RemoteCalls } from './methods.ts';
 import { REMOTE_ACTOR_OPTIONS, type RemoteActorOptions, warnOfUnknown } from './options.ts';
 import { Post } from './post.ts';
 import {
+  type InternalOf,
   LOADING,
   type RemoteKind,
   type RemoteSnapshot,
@@ -18,6 +19,10 @@ import {
 } from './snapshot.ts';
 import { type Observer, subscriptions } from './subscriptions.ts';
 import { Turns } from './turns.ts';
+
+type EventOf<Kind extends RemoteKind> = Plain<
+  Exclude<TypesOf<Kind>['event'], { readonly type: InternalOf<Kind> }>
+>;
 
 type Answer<
   Kind extends RemoteKind,
@@ -41,13 +46,13 @@ export interface RemoteActor<Kind extends RemoteKind = RemoteKind> {
     unsubscribe(): void;
   };
   /** Resolves after the commit, to whether the current state handled the event. */
-  send(event: Plain<TypesOf<Kind>['event']>): Promise<boolean>;
+  send(event: EventOf<Kind>): Promise<boolean>;
   /**
    * Resolves to the kind's declared reply, or else to the snapshot after the event. With `until`, it waits up to
    * `withinMs` (default and maximum: 60,000) for one of these states, without delaying later events.
    */
   ask<Type extends string>(
-    event: Plain<TypesOf<Kind>['event']> & { readonly type: Type },
+    event: EventOf<Kind> & { readonly type: Type },
     options?: { readonly until?: StateOf<Kind> | readonly StateOf<Kind>[]; readonly withinMs?: number },
   ): Promise<Answer<Kind, Type>>;
 }

@@ -10,6 +10,13 @@ export interface RemoteKind {
 export type TypesOf<Kind extends RemoteKind> = NonNullable<Kind['types']> & NonNullable<Kind['~public']>;
 export type StateOf<Kind extends RemoteKind> = NonNullable<TypesOf<Kind>['state']>;
 
+/** The functions that a page cannot call. The names are unknown if their type is `string`. */
+export type InternalOf<Kind> = Kind extends { readonly '~internal'?: infer Names }
+  ? string extends keyof Names
+    ? never
+    : keyof Names
+  : never;
+
 /** A state value, or a part of one. */
 type PartialValue<Value> = Value extends string
   ? Value

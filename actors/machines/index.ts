@@ -76,6 +76,7 @@ export {
   type HandlersContext,
   type HandlersDefinition,
   IDLE,
+  isInternalMethod,
   type MutationEnd,
   type MutationRun,
   RETURNED,

@@ -10,6 +10,8 @@ import { type AnyResponse, errorResponse } from './responses.ts';
 interface Authorization {
   readonly refusal?: AnyResponse;
   readonly caller?: string;
+  /** True if the reader may get the snapshots after its `Last-Event-ID`. */
+  readonly mayResume?: boolean;
 }
 
 /** Throws what `authorize` throws, and a `TypeError` for a caller whose name is not a string. */
@@ -29,6 +31,21 @@ export async function authorizationOf(
     return { refusal: errorResponse(new TroupeError('FORBIDDEN', 'the request is not authorized')) };
   if (typeof caller !== 'string') throw new TypeError('authorize: the caller must be a string');
   return { caller };
+}
+
+/**
+ * A reader that may not see past snapshots may still follow from the current one. A refusal would end every stream at
+ * its first renewal, since `EventSource` always sends the header, and gives up after an error status.
+ */
+export async function authorizationOfWatch(
+  settings: Settings,
+  request: Request,
+  access: Access,
+): Promise<Authorization> {
+  const lastEventId = request.headers.get('last-event-id');
+  const resumed = lastEventId && (await authorizationOf(settings, request, { ...access, lastEventId }));
+  if (resumed && !resumed.refusal) return { ...resumed, mayResume: true };
+  return authorizationOf(settings, request, access);
 }
 
 /** The name that actors get. */

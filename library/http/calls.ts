@@ -1,5 +1,6 @@
 // Sends an authorized event to its actor, and turns the outcome into a response before a proxy would give up on it.
 
+import { isInternalMethod } from '../../actors/machines/index.ts';
 import { askUntil } from '../../client/ask-until.ts';
 import { confirmedError } from '../../client/confirm-error.ts';
 import { combineSignals } from '../../client/signals.ts';
@@ -8,6 +9,7 @@ import { keyOf } from '../../messaging/identity.ts';
 import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { publicException, publicResult, wantsExceptionAsReply } from './exceptions.ts';
 import type { UncheckedEvent } from './options.ts';
 import type { Services } from './parts.ts';
 import { DEFAULT_WAIT_MS } from './requests.ts';
@@ -82,7 +84,9 @@ export async function answerPage(...args: Parameters<typeof outcomeOf>): Promise
   const holdMs = PAGE_HOLD_MS[functions?.get(event.type) === 'handler' ? 'handler' : 'other'];
   const outcome = await outcomeWithin(holdMs, ...args);
   if (outcome && (outcome.status > 202 || (outcome.status === 200 && !functions))) return outcome;
-  const queries = [...(functions ?? [])].filter(([, sort]) => sort === 'query').map(([name]) => name);
+  const queries = [...(functions ?? [])]
+    .filter(([name, sort]) => sort === 'query' && !isInternalMethod(definition, name))
+    .map(([name]) => name);
   return new JsonResponse({ ...(outcome?.body ?? { pending: true }), queries }, outcome?.status ?? 202);
 }
 
@@ -107,15 +111,19 @@ async function send({ client }: Services, { id }: Target, { event, options }: Ca
 }
 
 async function ask(
-  { client, clock, inTime, closed, records, logFailure }: Services,
+  { client, clock, inTime, closed, records, logFailure, settings }: Services,
   target: Target,
-  { event: body, options, isAsync }: Call,
+  { event, options, isAsync }: Call,
   signal: AbortSignal,
   isAwaited: () => boolean,
 ): Promise<JsonResponse> {
   const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal };
-  const sort = target.definition.kind.functions?.get(body.type);
+  const sort = target.definition.kind.functions?.get(event.type);
   const [isQuery, isCall] = [sort === 'query', sort === 'handler'];
+  // A query calls no other actor.
+  const mayHide = isCall || (isQuery && settings.hideExceptions);
+  const repliesWithException = mayHide && options.until && wantsExceptionAsReply(event);
+  const body = repliesWithException ? { ...event, throws: true } : event;
   let answer: Awaited<ReturnType<typeof askUntil>>;
   try {
     answer = options.until
@@ -128,6 +136,8 @@ async function ask(
       thrown,
       isAwaited() && !signal.aborted,
     );
+    const exception = repliesWithException && publicException(error, settings);
+    if (exception) return new JsonResponse({ reply: { call: event.call, error: exception } });
     // The caller can continue the wait at another replica, as it can after a 503.
     if (closed.aborted && hasCode(error, 'TIMEOUT')) throw new TroupeError('TIMEOUT', 'the app is closed');
     if (isAsync && wasApplied(error)) return new JsonResponse({ applied: true }, 202);
@@ -136,7 +146,8 @@ async function ask(
   }
   const { value, headers } = answer;
   if (isReply(value) && value.isTicket) throw appliedWithoutResult('its first attempt had until');
-  if (isReply(value)) return new JsonResponse({ reply: value.value });
+  if (isReply(value))
+    return new JsonResponse({ reply: isCall ? publicResult(value.value, settings) : value.value });
   try {
     const revision = Number(headers[HEADER.revision]);
     const read = records().withObject(keyOf(target.id), value as KubeObject, revision);

@@ -1,10 +1,11 @@
 // Serves an application's actors over HTTP, as a function from a Request to a Response. Any replica can answer any
 // request. No actor is read or sent to before `authorize` has allowed it.
+import { isInternalMethod } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { authorizationOf, boundedCaller } from './authorization.ts';
+import { authorizationOf, authorizationOfWatch, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
 import { readPublicLog } from './log-channel.ts';
@@ -94,8 +95,11 @@ class Routes {
     const wait = waitIn(searchParams, verb ?? 'get');
     const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
     const access: Access = event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' };
-    const { refusal, caller } = await authorizationOf(this.#services.settings, request, access);
+    const decide = verb === 'watch' ? authorizationOfWatch : authorizationOf;
+    const { refusal, caller, mayResume } = await decide(this.#services.settings, request, access);
     if (refusal) return refusal;
+    if (event && isInternalMethod(definition, event.type))
+      throw new TroupeError('FORBIDDEN', `"${event.type}" is internal, so it cannot be called over HTTP`);
     const target = { definition, id: resolveActor(definition.kind, { namespace, id: actor.id }) };
     const { counted, inTime } = this.#services;
     if (!verb) return counted(() => inTime(this.#get(target)));
@@ -107,7 +111,7 @@ class Routes {
     if (!event)
       return this.#stream(request, target, access, {
         type: 'snapshots',
-        after: lastEventIdIn(request),
+        after: mayResume ? lastEventIdIn(request) : undefined,
         member: definition.presence && boundedCaller(caller),
       });
     const call: Call = {

@@ -1,6 +1,6 @@
 // Describes the handler's routes as an OpenAPI 3.1 document, from the kinds' event schemas and statecharts.
 import type * as t from 'io-ts';
-import { isPresenceEvent } from '../../actors/machines/index.ts';
+import { isInternalMethod, isPresenceEvent } from '../../actors/machines/index.ts';
 import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
 import { MAX_RANGE_ENTRIES } from '../../messaging/actor-log.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
@@ -162,7 +162,11 @@ export function eventSchemaOf(definition: ActorDefinition): Schema {
     isStandardSchema(eventCodec) && embeddedJsonSchema(eventCodec, `#/components/schemas/${kind.kind}Event`);
   if (given) return given;
   const types = [...new Set<string>([...machine.events, ...Object.keys(replies)])].filter(
-    (type) => type !== '' && !RESERVED_EVENT.test(type) && !isPresenceEvent(definition, type),
+    (type) =>
+      type !== '' &&
+      !RESERVED_EVENT.test(type) &&
+      !isPresenceEvent(definition, type) &&
+      !isInternalMethod(definition, type),
   );
   const isOpen = types.length === 0 || types.some((type) => type.endsWith('*'));
   return object({ type: isOpen ? STRING : { enum: types } });

@@ -19,7 +19,14 @@ export interface UncheckedEvent {
 }
 
 /** What a request wants to do. `kind` is a name such as `Booking`. An ask is a `send`, and a stream is a `read`. */
-export type Access = { readonly kind: string } & (
+export type Access = {
+  readonly kind: string;
+  /**
+   * Set if a `read` asks for the past snapshots after this `Last-Event-ID`. If that is refused, `authorize` runs again
+   * without it, and the stream can start with the current snapshot.
+   */
+  readonly lastEventId?: string;
+} & (
   | { readonly action: 'read'; readonly id: string; readonly event?: undefined }
   | { readonly action: 'send'; readonly id: string; readonly event: UncheckedEvent }
   | { readonly action: 'describe'; readonly id?: undefined; readonly event?: undefined }
@@ -40,6 +47,11 @@ export interface HandlerOptions {
   readonly kinds?: readonly ActorDefinition[];
   /** The namespace of the actors. A caller cannot choose one. Default `default`, or that of the pod's identity. */
   readonly namespace?: string;
+  /**
+   * Whether no response shows the name or message of an exception. Default false: a caller can ask for those of the
+   * handler or mutation that it calls.
+   */
+  readonly hideExceptions?: boolean;
   /** Sizes and counts. */
   readonly limits?: Partial<HandlerLimits>;
 }
@@ -75,6 +87,7 @@ export function handlerOptions(served: readonly ActorDefinition[]): Rule {
       'the name of a namespace',
       (name) => typeof name === 'string' && !labelErrors(name).length,
     ),
+    hideExceptions: ofType('boolean'),
     limits: fields<HandlerLimits>({
       bodyBytes: positive,
       requests: positive,
@@ -91,14 +104,20 @@ export function settingsOf(
   ownNamespace = 'default',
 ): Settings {
   checkArgument(handlerOptions(served), options ?? {}, 'options');
-  const { authorize, basePath = '/actors', kinds = served, namespace = ownNamespace } = options;
+  const {
+    authorize,
+    basePath = '/actors',
+    kinds = served,
+    namespace = ownNamespace,
+    hideExceptions = false,
+  } = options;
   for (const names of [kinds.map(pluralOf), kinds.map(({ kind }) => kind.kind)]) {
     const twice = names.find((name, index) => names.indexOf(name) !== index);
     if (twice) refuse('options.kinds', `two kinds are named "${twice}": give each a handler of its own`);
   }
   const given = Object.entries(options.limits ?? {}).filter(([, limit]) => limit !== undefined);
   const limits = { ...LIMITS, ...Object.fromEntries(given) };
-  return { authorize, basePath: basePath.replace(/\/+$/, ''), kinds, namespace, limits };
+  return { authorize, basePath: basePath.replace(/\/+$/, ''), kinds, namespace, hideExceptions, limits };
 }
 
 /** The plural in URLs, which has no group. */

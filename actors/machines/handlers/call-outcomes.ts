@@ -56,11 +56,12 @@ export function checkRebuiltReply(
 }
 
 export function failureOf(
-  { name, message, fields, isRefusal }: NonNullable<CallEnd['error']>,
+  { name, message, fields, isRefusal, quotesOtherActor }: NonNullable<CallEnd['error']>,
   thrown?: ErrorOptions,
 ): TroupeError {
   if (isRefusal) return new TroupeError('CONFLICT', message, { details: { refused: true } });
-  return new TroupeError('STEP_FAILED', message, { ...thrown, details: { name, ...(fields && { fields }) } });
+  const details = { name, ...(fields && { fields }), ...(quotesOtherActor && { quotesOtherActor }) };
+  return new TroupeError('STEP_FAILED', message, { ...thrown, details });
 }
 
 export function ticketReply(ticket: WaitTicket): Reply {

@@ -22,10 +22,20 @@ export interface HandlersDefinition {
   readonly names: ReadonlySet<string>;
   /** @internal */
   readonly mutations: ReadonlyMap<string, (...args: never) => unknown>;
+  /** @internal The `internal` option. */
+  readonly internal: ReadonlySet<string>;
   /** @internal Runs the mutation that the event names. */
   mutate(run: MutationRun): MutationEnd;
   /** The state of a new actor in its stored form, without fields that are undefined. */
   readonly initial: Readonly<Record<string, unknown>>;
+}
+
+/** True for a function that pages cannot call. */
+export function isInternalMethod(
+  { handlers }: { readonly handlers?: HandlersDefinition },
+  name: string,
+): boolean {
+  return handlers?.internal.has(name) === true;
 }
 
 /** The reply repeats `call`. */
@@ -100,7 +110,12 @@ export interface CallEnd {
   readonly output?: unknown;
   /** Names the dead letter of a failure whose caller can get the error (handlers/confirmations.ts). */
   readonly letter?: string;
-  readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object; readonly isRefusal?: true };
+  readonly error?: NonNullable<CallResult['error']> & {
+    readonly fields?: object;
+    readonly isRefusal?: true;
+    /** The message contains that of another actor's error, so pages do not get it. */
+    readonly quotesOtherActor?: true;
+  };
 }
 
 export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {

@@ -46,6 +46,8 @@ interface Unused {
 /** Belongs to one attempt of a handler. */
 export class OtherActors {
   readonly unused: Unused = { count: 0 };
+  /** The messages of the calls that have failed. The reason of a refusal is written for callers, so it is not here. */
+  readonly failures: string[] = [];
   private readonly open: () => HandlerMessages;
   private messages: HandlerMessages | undefined;
   /** Taken at the start, since a callback of the handler can lose its async context. */
@@ -79,7 +81,9 @@ export class OtherActors {
       const handlerOf = kind.kind.functions?.get(type) === 'handler' ? to.kind.plural : undefined;
       const result = waitForActor(() => ask(type, args).catch(throwWithOwnFields), handlerOf, this.waiter);
       // The handler may await it later or never, which must not end the process.
-      result.catch(() => {});
+      result.catch((error) => {
+        if (error instanceof TroupeError && !error.details.refused) this.failures.push(error.message);
+      });
       return result;
     }, this.unused);
   };

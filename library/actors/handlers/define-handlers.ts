@@ -69,6 +69,7 @@ export type HandlersKind<
   Queries = None,
   Entry = unknown,
   PublicEntry = unknown,
+  Internal extends string = never,
 > = ActorDefinition &
   Callable<Handlers, Queries> &
   TypedKind<
@@ -79,6 +80,8 @@ export type HandlersKind<
   > & {
     /** For the types of `remoteActor` only. It has no value. */
     readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
+    /** For the types of `remoteActor` only. It has no value. */
+    readonly '~internal'?: { readonly [Name in Internal]: true };
     /** For the types of `remoteLog` only. It has no value. */
     readonly '~publicLog'?: { readonly type: Plain<PublicEntry> };
     /** For the types of `app.project` only. It has no value. */
@@ -119,6 +122,7 @@ export function defineHandlers<
   Names extends string = never,
   MutationNames extends string = never,
   Members extends string = never,
+  Internal extends string = never,
 >(
   options:
     | HandlersOptions<
@@ -132,7 +136,8 @@ export function defineHandlers<
         Mutations,
         Names,
         MutationNames,
-        Members
+        Members,
+        Internal
       >
     | (CommonOptions<
         State,
@@ -144,7 +149,8 @@ export function defineHandlers<
         Mutations,
         Names,
         MutationNames,
-        Members
+        Members,
+        Internal
       > & {
         readonly handlers?: undefined;
         readonly mutations: unknown;
@@ -155,7 +161,8 @@ export function defineHandlers<
   Public,
   WithInputs<Queries, Inputs>,
   Entry,
-  PublicEntry
+  PublicEntry,
+  Internal
 > {
   checkOptions(options);
   const definition = definitionOf(options as never);
@@ -170,6 +177,7 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
     mutations = {},
     queries = {},
     inputs,
+    internal: internalNames,
     retry,
     publicState,
     ...kindOptions
@@ -179,6 +187,7 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
   // Callers do not tell a mutation from a handler, since a deploy can turn one into the other.
   const calls = Object.keys({ ...handlers, ...mutations });
   const names = [...calls, ...Object.keys(queries)];
+  const internal = new Set<string>(internalNames);
   const stateOf = (context: HandlersContext) => withNewFields(context, state);
   const initial = JSON.parse(JSON.stringify(toJson(state, 'state', () => {})));
   // COMPAT(0.4.0): the result of a call that it has ended. The ledger has those of all other calls.
@@ -190,6 +199,7 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
       [HANDLERS]: {
         names: new Set(calls),
         mutations: new Map(Object.entries(code.mutations)),
+        internal,
         mutate,
         initial,
       },
@@ -202,7 +212,7 @@ function definitionOf(options: HandlersOptions<object, object>): ActorDefinition
     events:
       inputs &&
       eventsSchemaOf(
-        names.filter((name) => !isPresenceEvent(options, name)),
+        names.filter((name) => !isPresenceEvent(options, name) && !internal.has(name)),
         inputs,
       ),
     replies: {

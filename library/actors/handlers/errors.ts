@@ -1,6 +1,6 @@
 // The exception or the refusal of a handler or a query, as it is stored and as a caller in the library gets it.
 import { type CallEnd, isRefuseAction, Refusal, showStored, toJson } from '../../../actors/machines/index.ts';
-import { hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
+import { type ErrorCode, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
 const MAX_VALUE_BYTES = 256 * 1024;
@@ -8,6 +8,24 @@ const MAX_ERROR_FIELDS = 100;
 const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
 const MAX_MESSAGE_LENGTH = 1_000;
 const WRONG_REFUSE = 'the imported refuse is an action for machines; take refuse from the first argument';
+
+/** The errors of a request whose messages can contain an exception of its receiver. */
+export const QUOTING_CODES: readonly ErrorCode[] = ['STEP_FAILED', 'UNREACHABLE', 'QUARANTINED'];
+
+/** The exceptions of handlers whose messages contain that of a failed call. */
+const quoting = new WeakSet<object>();
+
+/** Returns what the handler throws. `failures` are the messages of the errors that its calls have got. */
+export function markedIfQuoting(thrown: unknown, failures: Iterable<string>): unknown {
+  const { message = thrown, cause } = Object(thrown) as { message?: unknown; cause?: unknown };
+  const text = orElse('', () => String(message));
+  // A handler can also call through a client.
+  const ofClients = [thrown, cause].flatMap((one) => (hasCode(one, ...QUOTING_CODES) ? one.message : []));
+  if (![...failures, ...ofClients].some((one) => one && text.includes(one))) return thrown;
+  const error = typeof thrown === 'object' && thrown ? thrown : new Error(text);
+  quoting.add(error);
+  return error;
+}
 
 /** Copies the exception's own fields from `details.fields` to the error, except names that it has, such as `code`. */
 export function throwWithOwnFields(error: unknown): never {
@@ -34,6 +52,7 @@ export function errorOf(thrown: unknown): NonNullable<CallEnd['error']> {
     name: orElse('Error', () => String(name)).slice(0, 100),
     message: orElse('', () => String(message)).slice(0, MAX_MESSAGE_LENGTH),
     fields: typeof thrown === 'object' && thrown ? ownFieldsOf(thrown) : undefined,
+    ...(quoting.has(thrown as object) && { quotesOtherActor: true }),
   };
 }
 

@@ -9,7 +9,7 @@ import type { Schemas } from './types.ts';
 
 type Event = { readonly type: string; readonly input?: unknown };
 
-/** `names` are those of all handlers and queries. An event without a schema is accepted as it is. */
+/** `names` are the functions that its JSON Schema shows. An event without a schema is accepted as it is. */
 export function eventsSchemaOf(names: readonly string[], inputs: Schemas): StandardSchema<Event> {
   const schemas = new Map(Object.entries(inputs));
   return {
@@ -26,9 +26,10 @@ export function eventsSchemaOf(names: readonly string[], inputs: Schemas): Stand
         };
       },
       jsonSchema: {
-        input: () => ({
-          oneOf: names.map((name, at) => jsonSchemaOf(name, schemas.get(name), `#/oneOf/${at}`)),
-        }),
+        input() {
+          const oneOf = names.map((name, at) => jsonSchemaOf(name, schemas.get(name), `#/oneOf/${at}`));
+          return oneOf.length > 0 ? { oneOf } : { not: {} };
+        },
       },
     },
   };

@@ -33,7 +33,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
 import { OtherActors, warnOfNoMethod } from './context.ts';
-import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
+import { checkResult, errorOf, markedIfQuoting, refuse, storedForm } from './errors.ts';
 import { handlerLog } from './log.ts';
 import type { KindCode } from './mutations.ts';
 import { runObserved } from './observed.ts';
@@ -86,9 +86,14 @@ function handlerLogic(code: KindCode) {
     const run = handlers[event.type]!;
     const scope = context as HandlerScope<never> & Refusing & Timing;
     const notes = world?.simulateInvocation && WORK_NOTES.get(scopeOfInvocation(self)!.signal);
-    const output = await (notes
-      ? runObserved(handlers, scope, event, notes)
-      : run.call(handlers, scope, event.input as never));
+    let output: unknown;
+    try {
+      output = await (notes
+        ? runObserved(handlers, scope, event, notes)
+        : run.call(handlers, scope, event.input as never));
+    } catch (thrown) {
+      throw markedIfQuoting(thrown, others.failures);
+    }
     checkResult(output);
     const changes = end();
     const timers = timed.end();

@@ -15,6 +15,7 @@ import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import {
+  arrayOf,
   checkDefinition,
   checkedLater,
   fields,
@@ -71,6 +72,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   handlers: must('an object of functions', (all) => Object(all) === all),
   queries: mapOf(ofType('function')),
   inputs: mapOf(must('a Standard Schema', isStandardSchema)),
+  internal: arrayOf(ofType('string'), 'an array of strings'),
   log: KIND_OPTIONS.fields.log,
   publicLog: KIND_OPTIONS.fields.publicLog,
   expireAfter: KIND_OPTIONS.fields.expireAfter,
@@ -99,6 +101,7 @@ export interface CommonOptions<
   Names extends string,
   MutationNames extends string,
   Members extends string,
+  Internal extends string = never,
 > extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
@@ -127,6 +130,8 @@ export interface CommonOptions<
     Validated<QueryScope<NoInfer<State>>, NoInfer<Inputs>>;
   /** A Standard Schema for the input of the function with that name. Default: inputs are not checked. */
   readonly inputs?: Inputs;
+  /** The functions that are meant for timers, schedules and actors. `app.handler()` refuses them. Default: none. */
+  readonly internal?: readonly Internal[];
   /** Gives each actor a log, which mutations and handlers get as `log`. */
   readonly log?: Log<Entry>;
   /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
@@ -166,6 +171,7 @@ export interface HandlersOptions<
   Names extends string = never,
   MutationNames extends string = never,
   Members extends string = never,
+  Internal extends string = never,
 > extends CommonOptions<
     State,
     Public,
@@ -176,7 +182,8 @@ export interface HandlersOptions<
     Mutations,
     Names,
     MutationNames,
-    Members
+    Members,
+    Internal
   > {
   /** Async functions that can also call and do I/O. An actor runs one at a time. A kind with mutations needs none. */
   readonly handlers: Handlers &
@@ -229,6 +236,7 @@ export function checkOptions(
     mutations?: object;
     queries?: object;
     inputs?: object;
+    internal?: readonly string[];
     presence?: PresenceEvents;
   } & Paths,
 ): void {
@@ -260,6 +268,8 @@ export function checkOptions(
     if (sorts.get(name) !== 'mutation') throw refuse(`presence.${option}: "${name}" is not a mutation`);
     if (Object.hasOwn(inputs, name)) throw refuse(`inputs has a schema for "${name}", which gets no input`);
   }
+  for (const name of options.internal ?? [])
+    if (!sorts.has(name)) throw refuse(`internal: "${name}" is neither a handler nor a query nor a mutation`);
   for (const name of Object.keys(inputs))
     if (!sorts.has(name))
       throw refuse(

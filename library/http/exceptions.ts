@@ -1,0 +1,28 @@
+// Decides what a page sees of a handler's exception. An error response shows none of it (responses.ts).
+// COMPAT(0.4.0): an ask with `until` and a name in `call` gets the exception as a reply. The actor's own reply would not
+// say where the message is from, so this asks for the error, and builds that reply from it.
+import type { CallResult } from '../../actors/machines/index.ts';
+import { ERRORS, hasCode } from '../../schemas/errors.ts';
+import { QUOTING_CODES } from '../actors/handlers/errors.ts';
+import type { Settings, UncheckedEvent } from './options.ts';
+
+const HIDDEN = { name: 'Error', message: ERRORS.STEP_FAILED.about };
+
+export function wantsExceptionAsReply({ call, throws }: UncheckedEvent): boolean {
+  return typeof call === 'string' && !throws;
+}
+
+/** Undefined unless the error is the exception of a function. */
+export function publicException(error: unknown, { hideExceptions }: Settings): CallResult['error'] {
+  if (!hasCode(error, 'STEP_FAILED') || error.details.name === undefined) return undefined;
+  const { name, fields, quotesOtherActor } = error.details;
+  // COMPAT(0.6.0): the outcomes that it stores lack `quotesOtherActor`.
+  const isPassedOn = name === 'TroupeError' && QUOTING_CODES.includes(Object(fields).code);
+  return hideExceptions || quotesOtherActor || isPassedOn ? HIDDEN : { name, message: error.message };
+}
+
+// COMPAT(0.4.0): a result that it has stored has only the name and the message of an exception.
+export function publicResult(result: unknown, { hideExceptions }: Settings): unknown {
+  const { call, error } = Object(result) as Partial<CallResult>;
+  return error && (hideExceptions || error.name === 'TroupeError') ? { call, error: HIDDEN } : result;
+}

@@ -1,0 +1,182 @@
+// What a page cannot see or call: exceptions, past snapshots and internal methods.
+import { type Access, type App, askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
+import { remoteActor } from 'troupe/browser';
+import { setup } from 'xstate';
+import { z } from 'zod';
+import { KindEvents } from '../../../lab/explore/events.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { answer, Cart, call, snapshotsIn } from './cart.ts';
+import { eventually, SILENT, siteOf } from './site.ts';
+
+const raise = (error: unknown): never => {
+  throw error;
+};
+const Vault = defineHandlers({
+  kind: 'Vault',
+  state: {},
+  mutations: { open: () => raise(new Error('hunter2')) },
+  queries: { peek: () => raise(new Error('hunter2')) },
+});
+let gate: Promise<void> | undefined;
+const open = async ({ call }: any) => {
+  await gate;
+  return call(Vault, 'v').open();
+};
+const FOREIGN = {
+  passed: open,
+  query: ({ call }: any) => call(Vault, 'v').peek(),
+  machine: ({ call }: any) => call(Cart, 'v').throw(),
+  wrapped: (scope: any) => open(scope).catch((error) => raise(new RangeError(`failed: ${error}`))),
+  text: (scope: any) => open(scope).catch((error) => raise(error.message)),
+  client: () => Vault.of(app, 'v').open(),
+};
+const OWN = {
+  own: () => raise(new RangeError('mine')),
+  coded: () => raise(new TroupeError('INVALID', 'mine')),
+  replaced: (scope: any) => open(scope).catch((cause) => raise(new Error('mine', { cause }))),
+};
+const functions = {
+  state: {},
+  handlers: { ...FOREIGN, ...OWN },
+  mutations: { mutate: OWN.own },
+  queries: { read: OWN.own },
+};
+const Shop = defineHandlers({ kind: 'Shop', ...functions });
+const Retrier = defineHandlers({ kind: 'Retrier', ...functions, retry: { attempts: 2, backOffMs: 1 } });
+const Asker = defineKind({
+  kind: 'Asker',
+  machine: setup({ actors: { ask: askActor(Vault) } }).createMachine({
+    initial: 'idle',
+    states: {
+      idle: { on: { go: 'asking' } },
+      asking: { invoke: { src: 'ask', input: { id: 'v', event: { type: 'open' } }, onDone: 'done' } },
+      done: {},
+    },
+  }),
+});
+const Seat = defineHandlers({
+  kind: 'Seat',
+  state: { releases: 0 },
+  internal: ['release', 'releases'],
+  mutations: {
+    hold: ({ timers }) => timers.set('hold', 1).release(),
+    release: ({ state }) => ++state.releases,
+  },
+  queries: { releases: ({ state }) => state.releases },
+});
+const Usher = defineHandlers({
+  kind: 'Usher',
+  state: {},
+  internal: ['release'],
+  inputs: { release: z.string() },
+  handlers: { hold: async () => {}, release: ({ call }, id) => call(Seat, id).release() },
+});
+
+let app: App;
+beforeAll(async () => {
+  app = await serve({ kinds: [Vault, Cart, Shop, Retrier, Asker, Seat, Usher], logger: SILENT });
+});
+afterAll(() => app.close());
+
+const handlerWith = (options = {}) => app.handler({ authorize: () => true, ...options });
+const HIDDEN = { name: 'Error', message: expect.not.stringMatching(/hunter2|mine/) };
+const failed = (error: object) => [200, { reply: { call: 'c', error } }];
+
+describe.each([
+  ['shops', ''],
+  ['retriers', ' [long]'],
+])('exceptions of %s%s', (plural) => {
+  const post = (route: string, type: string, key: string, options = {}) =>
+    answer(handlerWith(options), `${plural}/a/${route}`, { type, call: 'c' }, { 'idempotency-key': key });
+
+  test.each(Object.keys(FOREIGN))('that of another actor is hidden, also in a repeat (%s)', async (type) => {
+    for (const first of ['ask?until=returned', 'ask', 'send']) {
+      expect(JSON.stringify(await post(first, type, first))).not.toContain('hunter2');
+      expect(await post('ask?until=returned', type, first)).toEqual(failed(HIDDEN));
+    }
+  });
+
+  test.each([...Object.keys(OWN), 'mutate'])('its own is shown, unless it is hidden (%s)', async (type) => {
+    expect(await post('ask?until=returned', type, 'k')).toMatchObject(failed({ message: 'mine' }));
+    expect(await post('ask?until=returned', type, 'k', { hideExceptions: true })).toEqual(failed(HIDDEN));
+  });
+});
+
+test('a call that ends in the stream of a page shows only its own exception', async () => {
+  const { url, fetch } = siteOf(handlerWith());
+  gate = new Promise((resolve) => setTimeout(resolve, 200));
+  const replies = (['wrapped', 'replaced'] as const).map((type) =>
+    remoteActor<typeof Shop>(`${url}/shops/${type}`, { fetch }).ask(
+      { type, call: 'c' },
+      { until: 'returned' },
+    ),
+  );
+  expect(await Promise.all(replies)).toMatchObject([{ error: HIDDEN }, { error: { message: 'mine' } }]);
+});
+
+test('hideExceptions holds for a query and for any state, and code on the server still gets the message', async () => {
+  for (const type of ['read', 'own', 'mutate'])
+    for (const until of ['idle', 'running']) {
+      const path = `shops/q/ask?until=${until}&withinMs=50`;
+      const response = await call(handlerWith({ hideExceptions: true }), path, { type, call: 'c' });
+      expect(await response.text()).not.toContain('mine');
+    }
+  await expect(Shop.of(app, 'q').passed()).rejects.toThrow('hunter2');
+});
+
+test('a machine that has failed with the exception of another actor does not show it', async () => {
+  for (const route of ['/ask?until=done', '/ask?until=done', '/ask', '/send', '']) {
+    const response = await call(handlerWith(), `askers/a${route}`, route ? { type: 'go' } : undefined);
+    expect(await response.text()).not.toContain('hunter2');
+  }
+  expect(JSON.stringify(await app.actor(Asker, 'a').get())).toContain('hunter2');
+});
+
+test('a reader whose Last-Event-ID is refused starts with the current snapshot', async () => {
+  const add = () => answer(handlerWith(), 'carts/past/ask', { type: 'add', cents: 1 });
+  const id = `${(await add())[1].snapshot.revision}`;
+  await add();
+  await add();
+  const first = async (isAllowed: (access: Access) => boolean) => {
+    const handler = app.handler({ authorize: (_, access) => isAllowed(access) });
+    const response = await call(handler, 'carts/past/watch', undefined, { 'last-event-id': id });
+    if (!response.ok) return response.status;
+    const stream = snapshotsIn(response);
+    return (await stream.next().finally(stream.cancel)).context;
+  };
+  expect(await first(({ lastEventId }) => lastEventId === id)).toEqual({ cents: 2 });
+  expect(await first(({ lastEventId }) => !lastEventId)).toEqual({ cents: 3 });
+  expect(await first(() => false)).toBe(403);
+});
+
+describe('internal methods', () => {
+  test('timers and actors call them, and pages cannot', async () => {
+    const { url, fetch } = siteOf(handlerWith());
+    const seat = remoteActor<typeof Seat>(`${url}/seats/a`, { fetch });
+    const refusal = { status: 403, message: expect.stringContaining('is internal') };
+    // @ts-expect-error: it is internal.
+    await expect(seat.call.release()).rejects.toMatchObject(refusal);
+    // @ts-expect-error: it is internal.
+    await expect(seat.send({ type: 'release' })).rejects.toMatchObject(refusal);
+    // @ts-expect-error: it is internal.
+    await expect(seat.ask({ type: 'releases' })).rejects.toMatchObject(refusal);
+    expect(await Usher.of(app, 'u').release('a')).toBe(1);
+    await seat.call.hold();
+    await eventually(async () => expect(await Seat.of(app, 'a').releases()).toBe(2));
+    await expect(Usher.of(app, 'u').release(1 as never)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+  });
+
+  test('OpenAPI and the clients of explore omit them', async () => {
+    for (const kind of [Seat, Usher]) {
+      const document = await (await call(handlerWith({ kinds: [kind] }), 'openapi.json')).text();
+      expect([document.includes('"hold"'), document.includes('release')]).toEqual([true, false]);
+      expect([...new KindEvents(kind).types.keys()]).toEqual(['hold']);
+    }
+  });
+
+  test('a name without a function is refused', () => {
+    expect(() => defineHandlers({ kind: 'Typo', ...functions, internal: ['mutat'] })).toThrow(
+      'Typo: internal: "mutat" is neither',
+    );
+  });
+});
