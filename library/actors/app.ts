@@ -134,7 +134,14 @@ export class App implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * const handler = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+   * const handler = app.handler({
+   *   hideExceptions: true,
+   *   authorize(request, { id, event, lastEventId }) {
+   *     const caller = userOf(request);
+   *     if (!caller || id !== caller || lastEventId) return false;
+   *     return (!event || event.type === 'pay') && { caller };
+   *   },
+   * });
    * const response = await handler(new Request('http://localhost/actors/bookings/b1'));
    * ```
    */

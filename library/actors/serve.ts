@@ -51,7 +51,14 @@ export async function serve(options: ServeOptions): Promise<App> {
  * @example
  * ```ts
  * const app = await connectApp({ nats: 'nats://localhost:4222', kinds: [Booking] });
- * export const GET = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+ * export const GET = app.handler({
+ *   hideExceptions: true,
+ *   authorize(request, { id, event, lastEventId }) {
+ *     const caller = userOf(request);
+ *     if (!caller || id !== caller || lastEventId) return false;
+ *     return (!event || event.type === 'pay') && { caller };
+ *   },
+ * });
  * ```
  */
 export async function connectApp(options: ConnectAppOptions): Promise<App> {

@@ -15,7 +15,9 @@ type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly b
  * Returns a listener for a server of `node:http` or `node:http2`, or a middleware for Express.
  *
  * @example
- * const handler = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+ * const handler = app.handler({
+ *   authorize: (_request, { action, id, lastEventId }) => action === 'read' && id === 'news' && !lastEventId,
+ * });
  * server.on('request', toNodeListener(handler));
  */
 export function toNodeListener(

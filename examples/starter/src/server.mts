@@ -8,8 +8,17 @@ const { NATS_URL, HOST = '127.0.0.1', PORT = '3000' } = process.env;
 const store = NATS_URL ? { nats: NATS_URL } : { directory: 'data' };
 const app = await serve({ ...store, kinds: [Counter] });
 
-// Anyone may use the counter "clicks". Check your user's session here.
-const actors = app.handler({ authorize: (_request, { id }) => id === 'clicks' });
+// The methods that the page may call
+const PAGE_METHODS = ['increment', 'decrement'];
+
+const actors = app.handler({
+  hideExceptions: true,
+  // Anyone may use the counter "clicks", but not read its past values. Check your user's session here.
+  authorize(_request, { id, event, lastEventId }) {
+    if (id !== 'clicks' || lastEventId) return false;
+    return !event || PAGE_METHODS.includes(event.type);
+  },
+});
 
 function file(specifier: string, type: string): () => Response {
   const body = readFileSync(new URL(import.meta.resolve(specifier)), 'utf8');
