@@ -101,8 +101,12 @@ export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
 /** An event has at most 1 MiB, and a part 256 KiB. A smaller NATS message limit lowers both. */
 const MAX_PARTS = 16;
 
-/** True if it only repeats an error that a caller has got. Any other can be the only copy of accepted work. */
+/**
+ * True if it only repeats an answer: an error that a caller has got, or the refusal of a client's message. Any other can
+ * be the only copy of accepted work. So can one that had failed before its redelivery was refused.
+ */
 export function isCopy({ spec }: DeadLetter): boolean {
+  if (spec?.final === 'Refused') return spec.origin === 'client' && !spec.redeliveries;
   return spec?.final === 'Answered';
 }
 

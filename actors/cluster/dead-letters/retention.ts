@@ -1,4 +1,4 @@
-// Bounds the dead letters that only repeat an error which a caller has got. The oldest beyond a limit are deleted.
+// Bounds the dead letters that only repeat the answer to a client. The oldest beyond a limit are deleted.
 // Every host derives the same order from its view. expiry.ts applies the same limits to the other dead letters.
 
 import type { Timer } from '../../../messaging/ports.ts';

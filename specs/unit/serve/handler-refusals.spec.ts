@@ -2,6 +2,8 @@
 import { askActor, defineHandlers, defineKind, refuse as refuseAction, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { assign, createMachine, setup } from 'xstate';
+import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const REFUSED = { code: 'CONFLICT', message: 'no funds', details: { refused: true } };
 
@@ -132,3 +134,41 @@ test('a page gets the reason of a handler, a query and a machine, as OpenAPI des
   expect(Object.keys(paths['/wallets/{id}/ask'].post.responses)).toContain('409');
   expect(components.schemas.Error.properties.refused.type).toBe('boolean');
 });
+
+test.each([{ count: 2 }, { bytes: 25_000 }])(
+  "the limit %j deletes the oldest refusals of clients' sends, and no other dead letter",
+  async (limit) => {
+    injectLimits(PER_KIND, limit);
+    let isBroken = true;
+    const Auction: any = defineHandlers({
+      kind: 'Auction',
+      state: {},
+      schedules: { hourly: { cron: '0 * * * *', event: { type: 'bid', input: 'schedule' } } },
+      mutations: {
+        bid: ({ refuse }, who: string) => refuse(who.trim()),
+        start({ send, timers }) {
+          timers.set('bid', '1s').bid('timer');
+          (send(Auction, 'a') as any).bid('actor');
+        },
+        mended: ({ refuse }) => (isBroken ? JSON.parse('') : refuse('redelivery')),
+      },
+      handlers: { slowBid: async ({ refuse }, who: string) => refuse(who.trim()) },
+    });
+    const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+    await using own = await serve({ kinds: [Auction], time: 'virtual', logger: quiet });
+    const actor: any = own.actor(Auction, 'a');
+    await actor.send({ type: 'start' });
+    await actor.send({ type: 'mended' });
+    await own.advance('1h');
+    isBroken = false;
+    await actor.retry().catch(() => {});
+    for (const [index, type] of ['bid', 'slowBid', 'bid', 'slowBid', 'bid'].entries()) {
+      await actor.send({ type, input: `client ${index}`.padEnd(10_000) });
+      await own.advance('2s');
+    }
+    const { items } = await own.resource('deadletters').list();
+    expect(new Set(items.map(({ spec }: any) => spec.message))).toEqual(
+      new Set(['actor', 'timer', 'schedule', 'redelivery', 'client 3', 'client 4']),
+    );
+  },
+);
