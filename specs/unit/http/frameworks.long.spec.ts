@@ -89,12 +89,15 @@ test.each([
   ['Hono', 'waits in a write', 1],
 ])('%s closes the connection of a stalled reader while it %s', async (name, _, highWaterMark) => {
   injectLimits(READER_LIMITS, { lastReadMs: 50 });
-  server = createServer(SERVERS[name]!(app.handler({ authorize: () => true, limits: { streamMs: 300 } })));
+  server = createServer(SERVERS[name]!(app.handler({ authorize: () => true, limits: { streamMs: 2_000 } })));
   // No write completes, as when the buffers of the network are full.
   const write = jest.fn();
   const socket = new Duplex({ read() {}, write, highWaterMark }).on('error', () => {});
   server.emit('connection', socket);
   socket.push('GET /actors/carts/stalled/watch HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  // Hono writes its first messages without waiting.
+  await eventually(() => expect(write).toHaveBeenCalled());
+  await app.actor(Cart, 'stalled').send({ type: 'add', cents: 1 });
   await eventually(() => expect(socket.destroyed).toBe(true));
   expect(`${write.mock.calls[0][0]}`).toContain('200 OK');
 });
