@@ -102,8 +102,8 @@ export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
 const MAX_PARTS = 16;
 
 /**
- * True if it only repeats an answer: an error that a caller has got, or the refusal of a client's message. Any other can
- * be the only copy of accepted work. So can one that had failed before its redelivery was refused.
+ * True if it only repeats an answer: an error that a caller has got, or the refusal of a client's message. Any other
+ * can be the only copy of accepted work. So can one that had failed before its redelivery was refused.
  */
 export function isCopy({ spec }: DeadLetter): boolean {
   if (spec?.final === 'Refused') return spec.origin === 'client' && !spec.redeliveries;

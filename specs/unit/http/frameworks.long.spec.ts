@@ -88,6 +88,8 @@ test.each([
   ['node:http', 'has the end in its buffer', 65_536],
   ['Hono', 'waits in a write', 1],
 ])('%s closes the connection of a stalled reader while it %s', async (name, _, highWaterMark) => {
+  // Hono logs the error of a body.
+  jest.spyOn(console, 'error').mockImplementation(() => {});
   injectLimits(READER_LIMITS, { lastReadMs: 50 });
   server = createServer(SERVERS[name]!(app.handler({ authorize: () => true, limits: { streamMs: 2_000 } })));
   // No write completes, as when the buffers of the network are full.
