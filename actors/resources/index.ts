@@ -84,6 +84,15 @@ export { KERNEL_LIMITS, type LimitOverrides, resolveLimits } from './limits.ts';
 export { type Condition, conditionOf, conditionText, isUnmet } from './operations/condition.ts';
 export { receiverOf } from './operations/letter-receiver.ts';
 export { hasHandlers } from './operations/operated-record.ts';
+export {
+  failureOfRefusal,
+  isRefusedChange,
+  projectionId,
+  type RefusedChange,
+  type RefusedChanges,
+  readRefusals,
+  updateRefusals,
+} from './operations/refused-changes.ts';
 export { readModel } from './reconcile/read-model.ts';
 export { POSTPONE_MS } from './reconcile/reconciler.ts';
 export { ownedKinds, reconciledKinds, watchedKinds } from './reconcile/related-kinds.ts';

@@ -60,6 +60,20 @@ groups:
         annotations:
           summary: The store has lost {{ $value }} bytes, so actors may be missing or outdated.
           description: Check the disks of the NATS servers, and restore a backup if data is missing.
+      - alert: TroupeProjectionRefusesActors
+        expr: max by (kind, projection) (troupe_projection_refused_actors) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The projection {{ $labels.projection }} refuses {{ $value }} actors of {{ $labels.kind }}.
+          description: Run `troupe actor failures -A`. Deploy a fix, or set the actors aside with `troupe actor cancel`.
+      - alert: TroupeProjectionLags
+        expr: max by (kind, projection) (troupe_projection_lag_seconds) > 300
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A change of {{ $labels.kind }} has waited {{ $value }} seconds for the projection {{ $labels.projection }}.
+          description: Check its database, and the log of the replicas.
       - alert: TroupeIndexRepaired
         expr: sum(increase(troupe_index_repairs_total{fault!="orphaned"}[1h])) > 0
         for: 1m

@@ -42,6 +42,11 @@ export class ChangedActors {
     return oldest ? oldest.first - 1 : this.seen;
   }
 
+  /** The actors behind the current batch. */
+  waiting(): ChangedActor[] {
+    return [...this.#waiting.values()];
+  }
+
   /** Reads headers until `signal` is aborted. Errors: `GONE` when the store begins a new epoch. */
   async follow(clock: Clock, signal: AbortSignal, onChange: () => void): Promise<void> {
     signal.addEventListener('abort', () => this.#onRoom());

@@ -16,8 +16,10 @@ export interface Rebuild {
 export interface Position {
   /** The ID of the instance that runs the projection, or empty. */
   readonly holder: string;
-  /** Each actor whose last commit is at or below this revision has been delivered. */
+  /** Each actor whose last commit is at or below this revision has been delivered, or is listed as refused. */
   readonly revision: number;
+  /** No commit of a refused actor up to this revision is missing. */
+  readonly complete?: number | undefined;
   /** The next sequence number when this was stored. */
   readonly sequence: number;
   /** The store's epoch and the kind's record version with which the actors were delivered. */
@@ -36,32 +38,32 @@ export interface StoredPosition {
   readonly revision: number;
 }
 
-export const projectionId = (plural: string, name: string): ActorId => ({
-  plural: 'projections',
-  namespace: '',
-  name: `${plural}.${name}`,
-});
+// COMPAT(0.6.0): it does not read the list of refused actors. So the stored `revision` stays before their commits, from
+// where it delivers them, and `listed` has the position. It keeps that field until it starts a rebuild.
+type StoredStatus = Omit<Position, 'complete'> & { readonly listed?: number };
 
 /** Sees every acknowledged write, and so confirms the store's leader for the reads that follow. */
 export async function readPosition(bucket: Bucket, id: ActorId): Promise<StoredPosition | undefined> {
   const stored = await readPlainRecord(bucket, id, { confirmed: true });
-  return (
-    stored && { position: stored.record.object.status as unknown as Position, revision: stored.revision }
-  );
+  if (!stored) return undefined;
+  const { listed = 0, ...status } = stored.record.object.status as unknown as StoredStatus;
+  const position =
+    listed > status.revision ? { ...status, revision: listed, complete: status.revision } : status;
+  return { position, revision: stored.revision };
 }
 
 /** Errors: `STALE_REVISION` unless the record is at `revision`. */
 export function writePosition(
   bucket: Bucket,
   id: ActorId,
-  status: Position,
+  { complete = Infinity, ...status }: Position,
   revision: number,
 ): Promise<number> {
   const object = {
     apiVersion: 'troupe.dev/v1',
     kind: 'Projection',
     metadata: { name: id.name },
-    status: { ...status },
+    status: complete < status.revision ? { ...status, revision: complete, listed: status.revision } : status,
   };
   return writePlainRecord(bucket, id, plainRecord(object), revision);
 }

@@ -1,6 +1,7 @@
 // What `app.project` returns. Each replica has one, and they take turns through the stored position: a replica takes it
 // with a compare-and-set when it is free, or when its holder has stopped answering.
 import { asDurable } from '../../actors/machines/index.ts';
+import { readRefusals } from '../../actors/resources/index.ts';
 import { newestVersion, objectBucket, readMark } from '../../actors/runtime/index.ts';
 import { backgroundOf } from '../../messaging/background-clock.ts';
 import type { World } from '../../messaging/ports.ts';
@@ -9,6 +10,7 @@ import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { atLeast, checkArgument, fields } from '../../schemas/options.ts';
 import { type Position, readPosition, type StoredPosition, writePosition } from './position.ts';
+import { RefusalSearch } from './refusal-search.ts';
 import { askRun, Run, type RunOptions } from './run.ts';
 import type { ProjectionStatus } from './types.ts';
 
@@ -49,7 +51,10 @@ export class Projection implements AsyncDisposable {
   readonly #running: Promise<void>;
   #objects: Objects | undefined;
   #run: Run | undefined;
+  #search: RefusalSearch | undefined;
   #error: string | undefined;
+  /** From the holder's last reply to `caughtUp`. */
+  #refusal: string | undefined;
 
   /** @internal */
   constructor(parts: ProjectionParts) {
@@ -68,6 +73,7 @@ export class Projection implements AsyncDisposable {
 
   /**
    * Resolves when every write that was acknowledged before this call has been delivered, by any replica.
+   * It does not wait for an actor that `cancel` has set aside.
    * Errors: `TIMEOUT` after `withinMs`, by default a minute; `UNAVAILABLE` once it is closed.
    */
   async caughtUp(options: { readonly withinMs?: number } = {}): Promise<void> {
@@ -96,8 +102,9 @@ export class Projection implements AsyncDisposable {
     }
     if (this.#closing.signal.aborted)
       throw new TroupeError('UNAVAILABLE', `the projection "${name}" is closed`);
-    const cause = this.#error ? `; its last failure here: ${this.#error}` : '';
-    throw new TroupeError('TIMEOUT', `the projection "${name}" did not catch up in ${withinMs} ms${cause}`);
+    const causes = [this.#refusal, this.#error && `its last failure here: ${this.#error}`].filter(Boolean);
+    const text = `the projection "${name}" did not catch up in ${withinMs} ms`;
+    throw new TroupeError('TIMEOUT', [text, ...causes].join('; '));
   }
 
   /** How far the projection lags, on whichever replica it runs. Errors: `UNAVAILABLE`, `TIMEOUT`. */
@@ -150,7 +157,9 @@ export class Projection implements AsyncDisposable {
       throw error;
     }
     if (position.rebuild && position.rebuild !== stored?.position.rebuild) this.#logRebuild(stored, position);
-    this.#run = new Run(this.#parts, bucket, position);
+    if (this.#search?.epoch !== position.epoch)
+      this.#search = new RefusalSearch(this.#parts.world, position.epoch);
+    this.#run = new Run(this.#parts, bucket, position, this.#search);
     await this.#run.run(signal, () => {
       this.#error = undefined;
       progressed();
@@ -225,6 +234,7 @@ export class Projection implements AsyncDisposable {
       const bucket = await this.#bucket();
       if (target === undefined || target < bucket.epoch.revision) target = await bucket.lastRevision();
       const progress = await askRun(this.#parts, true);
+      this.#refusal = progress?.refusal;
       if (!progress || progress.rebuildingSince !== undefined || progress.seen < target) return false;
       if (rounds < MAX_ROUNDS) {
         const end = await bucket.lastRevision();
@@ -240,22 +250,32 @@ export class Projection implements AsyncDisposable {
       });
   }
 
+  async #deliveredBy(stored: Position | undefined): Promise<number> {
+    const { definition, name } = this.#parts;
+    const { items } = await readRefusals(await this.#bucket(), definition.kind.plural);
+    const awaited = items.filter(
+      ({ projection, setAsideAt }) => projection === name && setAsideAt === undefined,
+    );
+    return Math.min(stored?.revision ?? 0, ...awaited.map(({ revision }) => revision - 1));
+  }
+
   async #readStatus(): Promise<ProjectionStatus> {
     const { world, definition, id } = this.#parts;
     const bucket = await this.#bucket();
     const progress = await askRun(this.#parts, true);
     const stored = progress ? undefined : (await readPosition(bucket, id))?.position;
     const since = progress ? progress.rebuildingSince : stored?.rebuild?.startedAt;
-    const delivered = progress?.delivered ?? stored?.revision ?? 0;
+    const delivered = progress?.delivered ?? (await this.#deliveredBy(stored));
     const oldestAt = since ?? (await bucket.next!(`${definition.kind.plural}.>`, delivered + 1))?.createdAt;
     const lagMs = oldestAt === undefined ? 0 : Math.max(1, world.clock.now() - oldestAt);
     if (lagMs === 0 && progress) this.#error = undefined;
     const isRebuilding = since !== undefined || (!progress && (!stored || stored.staleBecause !== undefined));
+    const error = this.#error ?? progress?.refusal;
     return {
       isRunning: progress !== undefined,
       isRebuilding,
       lagMs,
-      ...(this.#error && { error: this.#error }),
+      ...(error && { error }),
     };
   }
 }

@@ -1,16 +1,18 @@
 // The projections of one app: their start, their metrics and their end.
-import type { ActorDefinition } from '../../actors/resources/index.ts';
-import { succeedsWithin } from '../../actors/runtime/index.ts';
+import { type ActorDefinition, projectionId, readRefusals } from '../../actors/resources/index.ts';
+import { objectBucket, succeedsWithin } from '../../actors/runtime/index.ts';
+import type { Bucket } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { detached } from '../../messaging/system/detached.ts';
 import { type Family, family, type Sample } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkArgument, ofType } from '../../schemas/options.ts';
-import { projectionId } from './position.ts';
 import { Projection, type ProjectionParts } from './projection.ts';
 import { type ApplyChanges, PROJECTION_OPTIONS, type ProjectionOptions } from './types.ts';
 
 const METRICS_MS = 2_000;
+
+type Labels = Readonly<Record<'kind' | 'projection', string>>;
 
 export interface ProjectionsOptions extends Pick<ProjectionParts, 'world' | 'cluster' | 'inTime'> {
   /** The ID of the connection's limited credential, if it has one. */
@@ -19,7 +21,8 @@ export interface ProjectionsOptions extends Pick<ProjectionParts, 'world' | 'clu
 
 export class Projections {
   readonly #options: ProjectionsOptions;
-  readonly #open = new Map<string, { readonly labels: Sample['labels']; readonly projection: Projection }>();
+  readonly #open = new Map<string, { readonly labels: Labels; readonly projection: Projection }>();
+  #objects: Bucket | undefined;
   #isClosed = false;
 
   constructor(options: ProjectionsOptions) {
@@ -70,12 +73,24 @@ export class Projections {
   async families(): Promise<Family[]> {
     if (this.#open.size === 0) return [];
     const samples: Sample[] = [];
+    const refused: Sample[] = [];
+    const setAside: Sample[] = [];
     const reads = [...this.#open.values()].map(async ({ labels, projection }) => {
       samples.push({ labels, value: (await projection.status()).lagMs / 1_000 });
+      this.#objects ??= await objectBucket(this.#options, { create: false });
+      const { items } = await readRefusals(this.#objects, labels.kind);
+      const all = items.filter((one) => one.projection === labels.projection);
+      const awaited = all.filter(({ setAsideAt }) => setAsideAt === undefined).length;
+      refused.push({ labels, value: awaited });
+      setAside.push({ labels, value: all.length - awaited });
     });
     await succeedsWithin(this.#options.world.clock, METRICS_MS, Promise.allSettled(reads));
     const help = 'How long the oldest change has waited for a projection.';
-    return [family('gauge', 'projection_lag_seconds', help, [...samples])];
+    return [
+      family('gauge', 'projection_lag_seconds', help, [...samples]),
+      family('gauge', 'projection_refused_actors', 'Actors that a projection refuses.', [...refused]),
+      family('gauge', 'projection_set_aside_actors', 'Refused actors that are set aside.', [...setAside]),
+    ];
   }
 
   /** Undefined if there is nothing to wait for. */

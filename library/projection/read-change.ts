@@ -29,7 +29,7 @@ export interface ReadChange {
 export async function readChange(
   bucket: Bucket,
   definition: ActorDefinition,
-  { key, last }: ChangedActor,
+  { key, last }: Pick<ChangedActor, 'key' | 'last'>,
   sequence: number,
   nowMs: number,
 ): Promise<ReadChange> {

@@ -9,14 +9,16 @@ import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { readMark } from '../../actors/runtime/index.ts';
 import { backgroundOf } from '../../messaging/background-clock.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
-import type { ActorId } from '../../messaging/identity.ts';
+import { type ActorId, idOfKey } from '../../messaging/identity.ts';
 import type { Bucket, Message, Subscription, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { ChangedActors } from './changed-actors.ts';
+import { type ChangedActor, ChangedActors } from './changed-actors.ts';
 import { type Position, readPosition, type StoredPosition, writePosition } from './position.ts';
 import { readChange } from './read-change.ts';
-import type { ApplyChanges, ProjectionOptions } from './types.ts';
+import type { RefusalSearch, Rejection } from './refusal-search.ts';
+import { type RefusedActor, RefusedActors } from './refused-actors.ts';
+import type { ActorChange, ApplyChanges, ProjectionOptions } from './types.ts';
 
 const SAVE_MS = 1_000;
 /** How often a position is stored that has only moved over the commits of other kinds. */
@@ -25,6 +27,10 @@ const IDLE_SAVE_MS = 30_000;
 const IDLE_REVISIONS = 8;
 const SLOW_BATCH_MS = 60_000;
 const MAX_CONVERTED = 16;
+/** After this long with refused actors, the next batch of the others has its turn. */
+const RETRIES_MS = 250;
+/** The first batch of a turn can fail before the headers of any other actor have arrived. */
+const HEADERS_MS = 250;
 
 export interface RunOptions extends ProjectionOptions {
   readonly world: Pick<World, 'bus' | 'clock' | 'trace'>;
@@ -41,6 +47,8 @@ export interface RunProgress {
   readonly delivered: number;
   /** While every actor is being delivered, or must be: since when, in epoch milliseconds. */
   readonly rebuildingSince?: number | undefined;
+  /** Describes the oldest refused actor that is not set aside. */
+  readonly refusal?: string | undefined;
 }
 
 export class Run {
@@ -49,6 +57,8 @@ export class Run {
   readonly #options: RunOptions;
   readonly #bucket: Bucket;
   readonly #changed: ChangedActors;
+  readonly #refused: RefusedActors;
+  readonly #search: RefusalSearch;
   readonly #ending = sharedAbortController();
   #position: Position;
   #sequence: number;
@@ -64,7 +74,8 @@ export class Run {
   #requests: Subscription | undefined;
   #wake = (): void => {};
 
-  constructor(options: RunOptions, bucket: Bucket, position: Position) {
+  constructor(options: RunOptions, bucket: Bucket, position: Position, search: RefusalSearch) {
+    this.#search = search;
     this.#options = options;
     this.#bucket = bucket;
     this.#position = position;
@@ -73,6 +84,14 @@ export class Run {
     this.#checked = position.revision;
     this.#savedAt = options.world.clock.now();
     this.#changed = new ChangedActors(bucket, options.definition.kind.plural, position.revision);
+    this.#refused = new RefusedActors({
+      world: options.world,
+      bucket,
+      plural: options.definition.kind.plural,
+      projection: options.name,
+      holder: position.holder,
+      checkTurn: () => this.#readOwnPosition(),
+    });
   }
 
   /** The first number that it has not used. */
@@ -84,6 +103,7 @@ export class Run {
   async run(stop: AbortSignal, onProgress: () => void): Promise<void> {
     const { world, subject } = this.#options;
     const { signal } = this.#ending;
+    await this.#refused.refresh();
     const end = () => this.#ending.abort();
     stop.addEventListener('abort', end);
     signal.addEventListener('abort', () => this.#wake());
@@ -113,36 +133,101 @@ export class Run {
     this.#requests = undefined;
   }
 
+  /** No commit up to this revision waits, except those of actors that are set aside. */
+  get #delivered(): number {
+    return Math.min(this.#changed.delivered, this.#refused.delivered);
+  }
+
   async #deliver(onProgress: () => void): Promise<void> {
-    const { world, definition, batchSize = 500, apply, prune } = this.#options;
+    const { batchSize = 500, prune } = this.#options;
     const { signal } = this.#ending;
     while (!signal.aborted) {
+      await this.#retryRefused();
       const { rebuild } = this.#position;
-      if (rebuild && !this.#isPruned && this.#changed.delivered >= (this.#rebuildEnd ?? Infinity)) {
+      // `prune` would take a refused actor for a deleted one.
+      const mayPrune = rebuild && !this.#isPruned && !this.#refused.oldest;
+      if (mayPrune && this.#delivered >= (this.#rebuildEnd ?? Infinity)) {
         await this.#readOwnPosition();
         await this.#call(() => prune?.(rebuild.sequence, { signal }));
         this.#isPruned = true;
         continue;
       }
       const actors = this.#changed.take(batchSize);
-      if (actors.length === 0) {
+      if (actors.length > 0) await this.#deliverBatch(actors, onProgress);
+      else if (!signal.aborted && this.#refused.due().length === 0)
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
-        continue;
-      }
-      await this.#readOwnPosition();
-      const read = await Promise.all(
-        actors.map((actor) =>
-          readChange(this.#bucket, definition, actor, this.#sequence++, world.clock.now()),
-        ),
-      );
-      const changes = read.map(({ change }) => change);
-      for (const { converted } of read) if (converted) this.#converted.add(converted);
-      const revisions = changes.map(({ revision }) => revision);
-      await this.#call(() => apply(changes, { signal }));
-      this.#changed.finish(revisions);
+    }
+  }
+
+  async #deliverBatch(taken: readonly ChangedActor[], onProgress: () => void): Promise<void> {
+    const refused = this.#refused;
+    const revisions = new Map<string, number>();
+    const attempt = async (actors: readonly ChangedActor[]) => {
+      const changes = await this.#read(actors);
+      const read = changes.map(({ revision }) => revision);
+      const rejection = await this.#apply(changes);
+      if (rejection) return rejection;
+      for (const [index, { key }] of actors.entries()) revisions.set(key, read[index]!);
+      this.#search.onAccepted({ ...actors.at(-1)!, last: read.at(-1)! });
+      return undefined;
+    };
+    const batch = refused.divert(taken);
+    if (batch.length > 0) {
+      const rejection = await attempt(batch);
+      const waiting = async () => {
+        await backgroundOf(this.#options.world.clock).sleep(HEADERS_MS, this.#ending.signal);
+        return this.#changed.waiting();
+      };
+      if (rejection) await this.#search.settle({ refused, attempt, waiting }, batch, rejection);
       onProgress();
+    }
+    this.#changed.finish(taken.map(({ key, last }) => revisions.get(key) ?? last));
+  }
+
+  async #retryRefused(): Promise<void> {
+    const { clock } = this.#options.world;
+    const untilMs = clock.monotonic() + RETRIES_MS;
+    for (const actor of this.#refused.due()) {
+      await this.#retry(actor);
+      if (clock.monotonic() >= untilMs) return;
+    }
+  }
+
+  /** Only a rebuild tries the state that `cancel` has set aside. A later state or a deletion is always tried. */
+  async #retry(actor: RefusedActor): Promise<void> {
+    const { key } = actor.stored;
+    const [change] = await this.#read([{ key, last: actor.last }]);
+    const { deleted } = change!;
+    // An expired tombstone has no revision.
+    const revision = change!.revision || actor.stored.revision;
+    const isRebuilt = this.#position.rebuild && actor.untried !== undefined;
+    if (!deleted && !isRebuilt && revision <= (actor.stored.setAsideAt ?? 0))
+      return this.#refused.rest(actor);
+    const rejection = await this.#apply([{ ...change!, revision }]);
+    await (rejection ? this.#refused.postpone(actor, rejection.error) : this.#refused.remove(key));
+  }
+
+  async #read(actors: readonly Pick<ChangedActor, 'key' | 'last'>[]): Promise<ActorChange[]> {
+    const { world, definition } = this.#options;
+    await this.#readOwnPosition();
+    const read = await Promise.all(
+      actors.map((actor) => readChange(this.#bucket, definition, actor, this.#sequence++, world.clock.now())),
+    );
+    for (const { converted } of read) if (converted) this.#converted.add(converted);
+    return read.map(({ change }) => change);
+  }
+
+  async #apply(changes: ActorChange[]): Promise<Rejection | undefined> {
+    const { apply } = this.#options;
+    const { signal } = this.#ending;
+    try {
+      await this.#call(() => apply(changes, { signal }));
+      return undefined;
+    } catch (error) {
+      if (signal.aborted) throw error;
+      return { error };
     }
   }
 
@@ -183,6 +268,7 @@ export class Run {
 
   async #check(): Promise<void> {
     const stored = await this.#readOwnPosition();
+    await this.#refused.refresh();
     await this.#changed.skipOtherKinds();
     const { seen } = this.#changed;
     // The mark advances before tombstones are removed, so it is read after the headers.
@@ -207,6 +293,7 @@ export class Run {
     return {
       ...stored,
       revision: Math.min(this.#changed.delivered, checked),
+      complete: this.#refused.complete,
       sequence: this.#sequence,
       converted: this.#converted.size > 0 ? [...this.#converted].slice(-MAX_CONVERTED) : undefined,
       rebuild: this.#isPruned ? undefined : stored.rebuild,
@@ -244,9 +331,11 @@ export class Run {
     // The periodic check meets the same failure, and ends the run.
     if (isFresh) await this.#checkSoon().catch(() => {});
     const { rebuild, staleBecause } = this.#position;
+    const { oldest } = this.#refused;
     const progress: RunProgress = {
       seen: this.#checked,
-      delivered: Math.min(this.#changed.delivered, this.#checked),
+      delivered: Math.min(this.#delivered, this.#checked),
+      refusal: oldest && `it refuses "${idOfKey(oldest.key).name}": ${oldest.message}`,
       rebuildingSince: rebuild?.startedAt ?? (staleBecause ? this.#savedAt : undefined),
     };
     message.respond(encode(progress));

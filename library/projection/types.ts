@@ -68,6 +68,6 @@ export interface ProjectionStatus {
   readonly isRebuilding: boolean;
   /** How long the oldest change has waited for its delivery, or 0. */
   readonly lagMs: number;
-  /** Why the last attempt of this replica failed, while the projection lags. */
+  /** While the projection lags: why the last attempt of this replica failed, or which actor is refused. */
   readonly error?: string;
 }

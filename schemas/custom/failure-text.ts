@@ -9,6 +9,8 @@ export function failureHeading({ sort, reason, name: given, needsReview }: Failu
     case 'failed':
       return `stopped by an error${name ? ` in ${name}` : ''}`;
     case 'failing':
+      if (reason === 'NotProjected') return `refused by the projection ${given}`;
+      if (reason === 'SetAside') return `set aside from the projection ${given}`;
       return `${name ?? 'work'} ${reason === 'NoResult' ? 'has no result' : 'keeps failing'}`;
     case 'stuck':
       return `stuck${name ? ` at "${name}"` : ''}, ${reason}`;

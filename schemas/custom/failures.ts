@@ -9,9 +9,9 @@ import { idOf } from './actor-name.ts';
 import { type StuckCondition, stuckConditionOf } from './stuck.ts';
 
 /**
- * `failed`: an error has stopped the machine. `failing`: its work has failed or hung for five minutes. `stuck`: it
- * cannot get past a step. `deadLetter`: a message was given up on. `overdue`: a timer has not fired. `unserved`: no
- * replica runs the kind.
+ * `failed`: an error has stopped the machine. `failing`: its work has failed or hung for five minutes, or a
+ * projection refuses it. `stuck`: it cannot get past a step. `deadLetter`: a message was given up on. `overdue`: a
+ * timer has not fired. `unserved`: no replica runs the kind.
  */
 export type FailureSort = 'failed' | 'failing' | 'stuck' | 'deadLetter' | 'overdue' | 'unserved';
 
@@ -20,9 +20,12 @@ export interface FailureCause {
   /** Eight hexadecimal digits. */
   readonly cause: string;
   readonly sort: FailureSort;
-  /** The reason of the `Stuck` condition, the error code of a dead letter, `Refused`, `Overdue` or `NoHost`. */
+  /**
+   * The reason of the `Stuck` condition, the error code of a dead letter, `Refused`, `Overdue`, `NoHost`,
+   * `NotProjected` or `SetAside`.
+   */
   readonly reason: string;
-  /** Your name of the work: an invocation, a handler, an effect, a timer or an event. */
+  /** Your name of the work: an invocation, a handler, an effect, a timer, an event or a projection. */
   readonly name?: string;
   readonly message: string;
   readonly stack?: string;
@@ -101,6 +104,16 @@ export function kindOfDeadLetter({ spec }: DeadLetter): string {
 export function overdueFailure(timer: string, since: string): FailureDetails {
   const message = `a timer is more than ${OVERDUE_MS / 1_000} seconds late`;
   return { ...identified({ sort: 'overdue', reason: 'Overdue', message, since }, []), name: timer };
+}
+
+/** The failure of an actor that the function of a projection refuses. */
+export function projectionFailure(
+  refusal: { projection: string; message: string; since: string; isSetAside: boolean },
+  metadata: { readonly name: string },
+): FailureDetails {
+  const { projection: name, message, since, isSetAside } = refusal;
+  const reason = isSetAside ? 'SetAside' : 'NotProjected';
+  return identified({ sort: 'failing', reason, name, message, since }, [idOf({ metadata })]);
 }
 
 export function unservedFailure(kind: string): FailureCause {

@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path';
 import { defineKind } from 'troupe/actors';
 import { createMachine } from 'xstate';
 import { metricsOf } from '../../library/actors/tier.ts';
+import { Projections } from '../../library/projection/projections.ts';
 import { meteredService } from '../support/growth/service.ts';
 
 const RULES = resolve('examples/monitoring/actor-alerts.yaml');
@@ -18,6 +19,7 @@ const ALERTS = {
   TroupeWritesFailing: /store_writes_failing/,
   TroupeRecordsLost: /store_lost_bytes/,
   TroupeKindUnserved: /sort="unserved"/,
+  TroupeProjectionRefusesActors: /projection_refused/,
   TroupeUpgradeSlow: /upgrade_in_progress/,
   TroupeUpgradeIncomplete: /upgrade_skipped/,
 };
@@ -41,13 +43,18 @@ function scenario(samples: (readonly [series: string, value: string])[], alert?:
 
 test('each alert fires for its sort of failure, and none for a healthy app', async () => {
   const release = (context: object) => defineKind({ kind: 'Order', machine: createMachine({ context }) });
-  const { run, start, stop, replicas } = meteredService();
+  const { run, start, stop, replicas, world } = meteredService();
   // The gauges of an upgrade exist from the second release on.
   await run(start([release({})]).then(stop));
   await run(start([release({ cents: 0 })]));
-  const text = await run(metricsOf([replicas[0]!.replica], Promise.resolve({ live: true, ready: true })));
+  const options = { world: world('projector'), cluster: 'dev', credential: undefined };
+  const projections = new Projections({ ...options, inTime: (work) => work });
+  await run((await projections.start(release({ cents: 0 }), { name: 'sql' }, () => {})).caughtUp());
+  const text = await run(
+    metricsOf([replicas[0]!.replica, projections], Promise.resolve({ live: true, ready: true })),
+  );
   const lines = text.matchAll(
-    /^(troupe_(?:failures|ready|shards|store_\w+|index_repairs_total|upgrade_\w+)\b\S*) (\d+)$/gm,
+    /^(troupe_(?:failures|ready|shards|store_\w+|index_repairs_total|upgrade_\w+|projection_\w+)\b\S*) (\d+)$/gm,
   );
   const healthy = [...lines].map(([, series, value]) => [series!, value!] as const);
   const changed = (pattern: RegExp, to: string) =>
@@ -58,6 +65,7 @@ test('each alert fires for its sort of failure, and none for a healthy app', asy
   const tests = [
     scenario([...healthy, expiryIn(15)]),
     scenario([...healthy, expiryIn(13)], 'TroupeDeadLettersExpiring'),
+    scenario(changed(/projection_lag/, '301'), 'TroupeProjectionLags'),
     scenario([], 'TroupeNoReplicas'),
     scenario(changed(/troupe_ready/, '0'), 'TroupeReplicaNotReady'),
     scenario(changed(/fault="missing"/, '0x10 1x70'), 'TroupeIndexRepaired'),

@@ -1,10 +1,12 @@
 // Real processes of this release beside those of the last one, and the refusal of older ones.
-import { execFileSync, fork } from 'node:child_process';
+import { execFile, execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { promisify } from 'node:util';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectNats } from '@nats-io/transport-node';
 import { createMachine } from 'xstate';
 import { connect, defineKind } from '../../index.ts';
+import { serve } from '../../library/actors/index.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
@@ -44,6 +46,34 @@ async function storedPage(servers: string, name: string): Promise<any> {
   const last_by_subj = `$KV.troupe_dev.pages_actors_troupe_dev.default.${name}`;
   return (await streams.getMessage('KV_troupe_dev', { last_by_subj }))!.json();
 }
+
+test('the last release delivers an actor that a projection of this one has set aside', async () => {
+  await using nats = await userNats(JETSTREAM);
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  await using app = await serve({ nats: nats.url, kinds: [Tally], logger });
+  for (const id of ['odd', 'plain']) await app.actor(Tally, id).apply({} as never);
+  const projection = await app.project(Tally, { name: 'ids' }, (changes) => {
+    if (changes.some(({ id }) => id === 'odd')) throw new Error('not this one');
+  });
+  await until('it is listed', async () => (await app.failures())[0]);
+  await app.actor(Tally, 'odd').cancel();
+  await projection.caughtUp();
+  await projection.close();
+  const program = `
+    import { connectApp, defineKind } from 'troupe/actors';
+    import { createMachine } from 'xstate';
+    const Tally = defineKind({ kind: 'Tally', machine: createMachine({}) });
+    const app = await connectApp({ nats: process.argv[1], kinds: [Tally] });
+    const ids = await app.project(Tally, { name: 'ids' }, (all) => all.map(({ id }) => console.log(id)));
+    await ids.caughtUp();
+    await app.close();`;
+  const args = ['--input-type=module', '-e', program, nats.url];
+  expect((await promisify(execFile)(process.execPath, args, { cwd: LAST })).stdout).toContain('odd\n');
+  const next = await app.project(Tally, { name: 'ids' }, () => {});
+  expect(await app.actor(Tally, 'odd').retry()).toMatchObject({ work: 1 });
+  await next.caughtUp();
+  expect(await app.failures()).toEqual([]);
+});
 
 test('[long] a rolling update from the last release and back, under traffic, loses nothing', async () => {
   await using nats = await userNats(JETSTREAM);

@@ -1,4 +1,4 @@
-// The program of the guide to projections, unmodified, with a real nats-server and Debian's PostgreSQL.
+// The program of the guide to projections, with shorter timeouts, on a real nats-server and Debian's PostgreSQL.
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ const range = (length: number) => [...Array(length).keys()];
 const Order = defineHandlers({
   kind: 'Order',
   state: { cents: 0 },
-  handlers: { place: async (_, _cents: number) => {} },
+  handlers: { place: async (_, _cents: number) => {}, annotate: async (_, _note: string) => {} },
 });
 
 const replicas = new Set<ChildProcess>();
@@ -32,7 +32,7 @@ beforeAll(() => {
     process.on('message', async () => { ${query}; process.send(rows); });
     process.on('disconnect', () => process.exit(1));
     process.send('ready');`;
-  writeFileSync(join(folder, 'replica.mjs'), blocks.join('') + driver);
+  writeFileSync(join(folder, 'replica.mjs'), blocks.join('').replaceAll('30_000', '3_000') + driver);
 });
 afterAll(() => {
   for (const replica of replicas) replica.kill('SIGKILL');
@@ -45,21 +45,76 @@ async function replyOf(replica: ChildProcess) {
   return reply;
 }
 
+async function startGuide(nats: { url: string }, postgres: { url: string }) {
+  const replica = fork(join(folder, 'replica.mjs'), {
+    env: { NATS_URL: nats.url, DATABASE_URL: postgres.url },
+    execArgv: [],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  replicas.add(replica);
+  await replyOf(replica);
+  replica.stderr!.resume();
+  return replica;
+}
+
+test('the table takes any ID and text, and outlasts a refused actor and a stalled batch', async () => {
+  await using nats = await userNats(JETSTREAM);
+  await using postgres = await startPostgres();
+  const replica = await startGuide(nats, postgres);
+  await using web = await connectApp({ nats: nats.url, kinds: [Order], logger });
+  const select = async (sql: string) => {
+    replica.send('query');
+    await replyOf(replica);
+    return postgres.query(sql).split('\n').sort();
+  };
+  const untilRow = (sql: string) => until(sql, () => postgres.query(sql) || undefined, 60_000);
+
+  for (const text of ['a\0', 'a\\u0000', 'a\ud83d', 'a\ude00', `a😀'"`])
+    await Order.of(web, text).annotate(text);
+  await Order.of(web, '€'.repeat(3_000)).place(7);
+  await Order.of(web, '').place(7);
+  expect(await select(`SELECT id FROM orders WHERE id = note AND id <> ''`)).toEqual(
+    ['a\\u0000', 'a\\\\u0000', 'a\\ud83d', 'a\\ude00', `a😀'"`].sort(),
+  );
+  await web.actor(Order, 'a\0').erase();
+  expect(await select(`SELECT count(*) FROM orders WHERE id <> 'o1'`)).toEqual(['6']);
+
+  for (const [cents, namespace] of ['east', 'west', 'gone'].entries())
+    await Order.of(web, { namespace, id: 'twin' }).place(cents);
+  await web.actor(Order, { namespace: 'gone', id: 'twin' }).delete();
+  expect(await select(`SELECT namespace, cents FROM orders WHERE id = 'twin'`)).toEqual(['east|0', 'west|1']);
+
+  const command = async (...args: string[]) =>
+    (await troupe(['actor', ...args], undefined, { TROUPE_SERVER: nats.url })).stdout;
+  await Order.of(web, 'o2').place(3e9);
+  await Order.of(web, 'o3').place(1);
+  await untilRow(`SELECT id FROM orders WHERE id = 'o3'`);
+  await until('it is listed', async () => (await web.failures())[0]);
+  expect(await command('failures', 'orders')).toMatch(
+    /refused by the projection sql.*out of range.*Actors: +o2\n/s,
+  );
+  expect(await command('cancel', 'order/o2')).toContain('1 failure');
+  expect(await select(`SELECT count(*) FROM orders WHERE id = 'o2'`)).toEqual(['0']);
+  expect(await command('retry', 'order/o2')).toContain('1 failure');
+  await Order.of(web, 'o2').place(3);
+  expect(await select(`SELECT cents FROM orders WHERE id = 'o2'`)).toEqual(['3']);
+
+  // The commit outlasts the client's timeout, and takes effect while the deletion waits at the fence.
+  postgres.query(`
+    CREATE FUNCTION stall() RETURNS trigger AS 'BEGIN PERFORM pg_sleep(5); RETURN NEW; END' LANGUAGE plpgsql;
+    CREATE CONSTRAINT TRIGGER stall AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION stall()`);
+  await Order.of(web, 'erased').place(1);
+  await untilRow(`SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'`);
+  await web.actor(Order, 'erased').erase();
+  expect(await select(`SELECT count(*) FROM orders WHERE id = 'erased'`)).toEqual(['0']);
+  expect(await web.failures()).toEqual([]);
+  replica.kill('SIGKILL');
+});
+
 test('the table equals the actors after kills of the replicas and of the database', async () => {
   await using nats = await userNats(JETSTREAM);
   await using postgres = await startPostgres();
-  const startReplica = async () => {
-    const env = { NATS_URL: nats.url, DATABASE_URL: postgres.url };
-    const replica = fork(join(folder, 'replica.mjs'), {
-      env,
-      execArgv: [],
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    });
-    replicas.add(replica);
-    await replyOf(replica);
-    replica.stderr!.resume();
-    return replica;
-  };
+  const startReplica = () => startGuide(nats, postgres);
   const running = await Promise.all([startReplica(), startReplica()]);
   await using web = await connectApp({ nats: nats.url, kinds: [Order], logger });
   let writes = 0;

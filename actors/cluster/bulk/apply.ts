@@ -29,6 +29,7 @@ import {
   type Condition,
   conditionText,
   hasHandlers,
+  isRefusedChange,
   isUnmet,
   matchesCriteria,
   type SourceHost,
@@ -38,7 +39,7 @@ import { REDELIVERY_ID } from '../dead-letters/redeliver.ts';
 import { outcomeOfCall } from './call-outcome.ts';
 import type { Outcome, Selected, Target } from './machine.ts';
 import { authorizeRedelivery, type Plan } from './plan.ts';
-import { hasCause, isNewer } from './select.ts';
+import { hasCause, isNewer, mayHaveCause } from './select.ts';
 
 const REQUEST_MS = 10_000;
 /** The verbs that a paused actor refuses until it is resumed. */
@@ -98,13 +99,19 @@ async function examine(
   entry: Entry | undefined,
   selectedAt: number,
 ): Promise<Ready | Outcome> {
-  const { verb, labelSelector, fieldSelector } = plan.spec;
+  const { verb, labelSelector, fieldSelector, cause } = plan.spec;
   if (isLetter(target)) return { type: 'ready' };
   const record = entry && recordIn(entry);
   const selectors =
     (labelSelector ?? fieldSelector) === undefined ? undefined : { labelSelector, fieldSelector };
   // No actor has the empty UID, so one that is created meanwhile is not erased.
   if (!record && verb === 'erase') return { type: 'ready', condition: { uid: '' } };
+  const isRepair = verb === 'retry' || verb === 'cancel';
+  const isRefused =
+    (cause !== undefined || (isRepair && !record)) && (await isRefusedChange(bucket, target.key, cause));
+  // The host checks the cause of a projection's refusal, which needs neither the actor nor its turn.
+  if (isRefused && isRepair)
+    return { type: 'ready', condition: cause || selectors ? { ...selectors, cause } : undefined };
   if (!record) return target.messages > 0 && !selectors ? { type: 'ready' } : { type: 'skipped' };
   const { revision } = entry;
   let condition: Condition | undefined;
@@ -117,13 +124,16 @@ async function examine(
   } else if (!(await hasBegun(bucket, plan, target, revision))) {
     const { letter } = target;
     const hasLetter = letter !== undefined && (await bucket.get(letter))?.operation === 'put';
-    if (revision > selectedAt || (letter !== undefined && !hasLetter)) {
-      const isSelected = (hasLetter || hasCause(plan, record.object)) && !isNewer(plan, record.object);
+    // A dead letter and a projection's refusal can end without a commit of the actor.
+    const hasEnded = letter === undefined ? !isRefused && !mayHaveCause(plan, record.object) : !hasLetter;
+    if (revision > selectedAt || hasEnded) {
+      const isSelected =
+        (hasLetter || isRefused || hasCause(plan, record.object)) && !isNewer(plan, record.object);
       if (!isSelected || !matchesCriteria(record, plan.criteria)) return { type: 'skipped' };
       if (await isCreatedAgain(bucket, plan, target, record.object, selectedAt)) return { type: 'skipped' };
     }
-    const cause = hasLetter ? undefined : plan.spec.cause;
-    condition = { ...selectors, uid: record.object.metadata.uid, cause, revision };
+    const own = hasLetter || isRefused ? undefined : cause;
+    condition = { ...selectors, uid: record.object.metadata.uid, cause: own, revision };
   }
   if (!record.actor.isPaused || !REFUSED_WHILE_PAUSED.has(verb)) return { type: 'ready', condition };
   const error = new TroupeError('UNAVAILABLE', 'the actor is paused; "troupe actor resume" continues it');

@@ -7,7 +7,7 @@ import { RawClient } from '../../../client/raw-client.ts';
 import type { FailedWork } from '../../../messaging/failure-list.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
-import { failureOfActor } from '../../../schemas/custom/failures.ts';
+import { failureOfActor, overdueFailure, unservedFailure } from '../../../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind, isRetried } from '../../../schemas/dead-letter.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { receiverOf } from '../../resources/index.ts';
@@ -84,6 +84,12 @@ export function hasCause({ spec }: Plan, object: KubeObject): boolean {
   return spec.cause === undefined || failureOfActor(object)?.cause === spec.cause;
 }
 
+/** Also true for the causes that an object does not show: a late timer, and a kind without a replica. */
+export function mayHaveCause(plan: Plan, object: KubeObject): boolean {
+  const hidden = [overdueFailure('', ''), unservedFailure(plan.kind.kind)];
+  return hasCause(plan, object) || hidden.some(({ cause }) => cause === plan.spec.cause);
+}
+
 /** An actor that was created after the operation is not one of its targets. Timestamps have whole seconds. */
 export function isNewer({ object: operation }: Plan, { metadata }: KubeObject): boolean {
   return metadata.creationTimestamp! > operation.metadata.creationTimestamp!;
@@ -110,8 +116,8 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
       if (one.isMatch) return;
       const entry = await source.bucket.get(one.key);
       const record = entry && recordIn(entry);
-      // Besides `retry`, only `erase` applies to a receiver that does not exist.
-      one.isMatch = record ? existed(record.object) : verb === 'erase';
+      // Besides `retry`, only `erase` applies to a receiver that does not exist. A projection can refuse a deletion.
+      one.isMatch = record ? existed(record.object) : verb === 'erase' || one.hasFailed;
     });
   } else if (!isOfFailures && spec.all && isStart) {
     // Every actor matches, so no record needs to be read.

@@ -12,7 +12,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { erase } from '../operations/erase.ts';
 import { type OperationRequest, operate } from '../operations/operate.ts';
-import { repair } from '../operations/repair.ts';
+import { repairWithRefusals } from '../operations/repair-refusals.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
@@ -49,7 +49,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
       options: { ...options, condition: message.headers[HEADER.condition] },
     },
   };
-  if (verb === 'retry' || verb === 'cancel') return repair(host, operation);
+  if (verb === 'retry' || verb === 'cancel') return repairWithRefusals(host, operation);
   return verb === 'erase' ? erase(host, operation, request.events) : operate(host, operation);
 }
 

@@ -1,7 +1,7 @@
 // Serves the `failures` verb: the failed actors of a kind, or the dead letters, in pages.
 //
 // Unlike a list, it is not a snapshot, so it can continue at any later time. Its pages are in the order of the keys. It
-// therefore has each key at most once, and has every actor that is failed from its first page to its last.
+// therefore has each failure at most once, and has every actor that is failed from its first page to its last.
 // The index names the candidates, and each one's record decides. A host keeps the next candidates between pages.
 
 import type { FailedWork, FailureList } from '../../../messaging/failure-list.ts';
@@ -36,6 +36,7 @@ import {
 } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { receiverOf } from '../operations/letter-receiver.ts';
+import { failureOfRefusal, type RefusedChange, readRefusals } from '../operations/refused-changes.ts';
 import { inNamespace } from './listing.ts';
 import { pageBytes, SNAPSHOT_MS } from './paging.ts';
 import type { Options } from './requests.ts';
@@ -110,6 +111,8 @@ export class FailurePages {
     let last: string | undefined;
     // Confirms the leader for the reads below.
     if (keys.length > 0) await bucket.lastRevision();
+    const hasActors = keys.length > 0 && kind.isSelectableByState;
+    const refusals = hasActors ? (await readRefusals(bucket, kind.plural)).items : [];
     const read = async (key: string) => {
       const entry = await bucket.get(key);
       const record = entry && recordIn(entry);
@@ -125,7 +128,8 @@ export class FailurePages {
     for (let start = 0; start < keys.length; start += PARALLEL_READS) {
       const batch = keys.slice(start, start + PARALLEL_READS);
       for (const [at, found] of (await Promise.all(batch.map(read))).entries()) {
-        if (found && !page.add(found)) return last;
+        const refused = refusals.filter(({ key }) => key === batch[at]).map(refusalFailure);
+        if (!page.add(found ? [found, ...refused] : refused)) return last;
         last = batch[at];
       }
       if (world.clock.monotonic() > untilMs) break;
@@ -167,6 +171,7 @@ export class FailurePages {
       if (inNamespace(key, namespace)) add(key);
       return false;
     };
+    for (const { key } of (await readRefusals(bucket, plural)).items) accepts(key);
     await index.lookUp(STUCK_TERM, { plural, signal, accepts });
     await index.lookUp(WAKE_TERM, { plural, signal, accepts, dueBy: world.clock.now() - OVERDUE_MS });
   }
@@ -198,6 +203,12 @@ function letterFailure(key: string, letter: DeadLetter, isSkipped?: true): Found
   const actor = receiver && { namespace: receiver.namespace ?? '', name: receiver.name };
   const deadLetter = { namespace, name };
   return { cause, work: { kind: kindOfDeadLetter(letter), cause: cause.cause, since, actor, deadLetter } };
+}
+
+function refusalFailure(refusal: RefusedChange): Found {
+  const { plural, namespace, name } = idOfKey(refusal.key);
+  const { since, ...cause } = failureOfRefusal(refusal);
+  return { cause, work: { kind: fromToken(plural), cause: cause.cause, since, actor: { namespace, name } } };
 }
 
 function overdueIn({ actor }: ActorRecord, nowMs: number) {
@@ -264,18 +275,26 @@ class Page {
     this.limit = Number(limit) || Number.POSITIVE_INFINITY;
   }
 
-  /** False if the page is full. */
-  add({ work, cause }: Found): boolean {
-    if (this.cause && work.cause !== this.cause) return true;
-    const id = `${work.kind} ${work.cause}`;
-    const known = this.causes.get(id);
-    const isLatest = !known || (work.since ?? '') > (known.since ?? '');
-    const latest = isLatest ? { ...cause, kind: work.kind, since: work.since } : known;
-    const bytes = bytesOf(work) + (isLatest ? bytesOf(latest) - (known ? bytesOf(known) : 0) : 0);
-    if (this.items.length >= this.limit || (bytes > this.freeBytes && this.items.length > 0)) return false;
+  /** Adds all failures of one key, since the next page starts after it. False if they do not fit. */
+  add(found: readonly Found[]): boolean {
+    const wanted = found.filter(({ work }) => !this.cause || work.cause === this.cause);
+    if (wanted.length === 0) return true;
+    const causes = new Map<string, FailureList['causes'][number]>();
+    let bytes = 0;
+    for (const { work, cause } of wanted) {
+      const id = `${work.kind} ${work.cause}`;
+      const known = causes.get(id) ?? this.causes.get(id);
+      bytes += bytesOf(work);
+      if (known && (work.since ?? '') <= (known.since ?? '')) continue;
+      const latest = { ...cause, kind: work.kind, since: work.since };
+      bytes += bytesOf(latest) - (known ? bytesOf(known) : 0);
+      causes.set(id, latest);
+    }
+    const fits = this.items.length + wanted.length <= this.limit && bytes <= this.freeBytes;
+    if (!fits && this.items.length > 0) return false;
     this.freeBytes -= bytes;
-    this.items.push(work);
-    this.causes.set(id, latest);
+    this.items.push(...wanted.map(({ work }) => work));
+    for (const [id, latest] of causes) this.causes.set(id, latest);
     return true;
   }
 

@@ -34,6 +34,7 @@ import { YIELD } from './actor-control.ts';
 import { checkStored } from './condition.ts';
 import { receiverKeyOf } from './letter-receiver.ts';
 import { askOwner, type OperationRequest, releaseReceivers } from './operate.ts';
+import { eraseRefusals } from './refused-changes.ts';
 
 const PARALLEL = 16;
 /** How long one attempt waits for the host that copies facts. */
@@ -67,6 +68,7 @@ export async function erase(
   const letters = await eraseDeadLetters(host, erasure, key);
   await eraseEvents(host, request, events, next && recordIn(next)?.object.metadata.uid);
   await eraseEntries(erasure, key, erasedAt);
+  await eraseRefusals(bucket, key);
   await eraseFacts(host, key, erasedAt);
   const isFound = hasPast || isDuplicate || letters > 0;
   return { value, headers: { [HEADER.result]: isFound ? 'configured' : 'unchanged' } };

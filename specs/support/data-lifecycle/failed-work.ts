@@ -12,6 +12,7 @@ export const noFailedWork = () => ({
   loaded: '',
   /** The rounds in which the Purse has paid. Each number is also the due time of a timer that fails. */
   paid: [] as number[],
+  isSetAside: false,
 });
 
 /** It fits in a call, and even compressed in no dead letter. */
@@ -98,6 +99,18 @@ export const FAILED_WORK: Record<string, Data> = {
       const state = { refunded: paid, settled: paid.slice(0, -1) };
       await eventually(async () => expect(await round.service.call('Purse', 'main', 'read')).toEqual(state));
       await eventually(() => compareLettersOfPurse(round));
+    },
+  },
+
+  'refused actors of a projection': {
+    async write({ service, model: { records }, isIndexed }) {
+      if (isIndexed) records.isSetAside ||= (await service.call('Account', 'main', 'setAside')) === true;
+    },
+    async compare({ troupe, model, isIndexed }) {
+      if (!isIndexed) return;
+      const failures = (await eventually(() => troupe.failures())).filter(({ name }) => name === 'picky');
+      const expected = { reason: 'SetAside', message: 'not this one', samples: [{ id: 'main' }] };
+      expect(failures).toMatchObject(model.records.isSetAside ? [expected] : []);
     },
   },
 

@@ -264,6 +264,18 @@ async function project(table) {
   return table;
 }
 
+/** A projection refuses the account `main`, which is then set aside. */
+async function setAside() {
+  const projection = await app.project(Account, { name: 'picky' }, (changes) => {
+    if (changes.some(({ id }) => id === 'main')) throw new Error('not this one');
+  });
+  while (!(await app.failures(Account)).some(({ name }) => name === 'picky'))
+    await new Promise((resolve) => setTimeout(resolve, 200));
+  await app.actor(Account, 'main').cancel();
+  await projection.caughtUp().finally(() => projection.close());
+  return true;
+}
+
 let page;
 
 /** Replaces the one follower of the lounge. */
@@ -277,7 +289,7 @@ async function follow(caller) {
 process.on('message', ({ call, kind, id, method, args }) => {
   const handlers = kinds[kind].of?.(app, id);
   const actor = handlers?.[method] ? handlers : app.actor(kinds[kind], id);
-  (({ project, follow })[method]?.(...args) ?? actor[method](...args)).then(
+  (({ project, setAside, follow })[method]?.(...args) ?? actor[method](...args)).then(
     (value) => process.send({ call, value }),
     (error) => process.send({ call, error: `${error.code}: ${error.message}` }),
   );

@@ -8,6 +8,7 @@ import { CHANGED_LIMITS } from '../../../library/projection/changed-actors.ts';
 import { Projections } from '../../../library/projection/projections.ts';
 import { readChange } from '../../../library/projection/read-change.ts';
 import { EXPORT_LIMITS, storedActors } from '../../../library/projection/stored-actors.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import { meteredNetwork } from '../../support/growth/meter.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -46,6 +47,7 @@ async function fixture(maxAgeMs = 30_000) {
     sequence: 0,
     rebuilds: 0,
     faults: [] as string[],
+    refused: new Set<string>(),
   };
 
   /** A process that only projects. After `crash`, its function has no effect. */
@@ -69,6 +71,8 @@ async function fixture(maxAgeMs = 30_000) {
     const settings = { name: 'sql', batchSize: 7, prune: withPrune ? prune : undefined };
     const projection = await projections.start(kind, settings, async (changes: any[]) => {
       await connect();
+      const bad = changes.find(({ id }) => database.refused.has(id));
+      if (bad) throw new Error(bad.deleted ? 'cannot delete' : `cannot store the count ${bad.context.count}`);
       if (new Set(changes.map(({ id }) => id)).size < changes.length) database.faults.push('an actor twice');
       for (const { id, deleted, context, object, sequence, revision } of changes) {
         if (sequence <= database.sequence) database.faults.push(`${id} has a lower sequence`);
@@ -100,7 +104,7 @@ async function fixture(maxAgeMs = 30_000) {
     expect(database.faults).toEqual([]);
   }
   const helpers = { startReplica, startProjector, actor, send, counts, expectEqual };
-  return { clock, network, bucket, replica, database, table, ...helpers };
+  return { clock, network, client, bucket, replica, database, table, ...helpers };
 }
 
 const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : range(6).map((at) => at + 1);
@@ -129,6 +133,58 @@ test.each(SEEDS)('the table equals the actors after the faults of seed %i', asyn
     database.isDown = false;
     await expectEqual(projectors[random.below(2)]);
   }
+});
+
+test.each(SEEDS)('only refused actors differ from the table, and are listed, with seed %i', async (seed) => {
+  const { clock, network, client, database, startProjector, actor, send, counts, expectEqual } =
+    await fixture();
+  const random = seededRandom(seed);
+  const projectors = [await startProjector(), await startProjector()];
+  const anyId = () => `c${random.below(10)}`;
+  const operate = (verb: string) => () =>
+    clock.until(actor(anyId())[verb]()).catch(({ code }) => expect(code).toBe('NOT_FOUND'));
+  const all = client.actors(Counter, { all: true });
+  const steps = [
+    ...['delete', 'erase', 'cancel', 'retry'].map(operate),
+    () => send(...range(8).map(anyId)),
+    () => clock.until(all.cancel()),
+    () => Object.assign(database, { isDown: random.below(2) === 0, delayMs: random.below(300) }),
+    async () => projectors.splice(random.below(2), 1, await startProjector())[0]!.crash(),
+    () => (random.below(2) === 0 ? clock.until(projectors[0]!.projection.rebuild()) : network.restart()),
+  ];
+  await send(...range(10).map(anyId));
+  database.refused = new Set(range(4).map(anyId));
+  await send(...database.refused);
+  for (const _ of range(30)) {
+    await steps[random.below(steps.length)]!();
+    await clock.advance(random.below(3_000));
+  }
+  database.isDown = false;
+  await send('last');
+  await clock.advance(90_000);
+  const listed = (await clock.until(client.failures())).flatMap(({ samples }) => samples.map(({ id }) => id));
+  expect(listed).toEqual(expect.arrayContaining([...database.refused]));
+  for (const { metadata, status } of (await clock.until(client.resource(Counter).list())).items as any[])
+    if (!listed.includes(metadata.name)) expect(counts()[metadata.name]).toBe(status.context.count);
+  database.refused.clear();
+  await clock.until(all.retry());
+  await expectEqual(projectors[0]);
+  expect(await clock.until(client.failures())).toEqual([]);
+});
+
+test('an erasure removes the error that has quoted a refused actor', async () => {
+  const { clock, bucket, database, startProjector, actor, send } = await fixture();
+  database.refused.add('a');
+  await send('a', 'b');
+  const { projection } = await startProjector();
+  await clock.advance(10_000);
+  await clock.until(projection.close());
+  const key = keyOf({ plural: 'projections', namespace: '', name: Counter.kind.plural });
+  const stored = async () =>
+    Buffer.concat((await clock.until(bucket.history(key))).map(({ value }) => value)).toString();
+  expect(await stored()).toContain('the count 1');
+  await clock.until(actor('a').erase());
+  expect(await stored()).not.toContain('the count 1');
 });
 
 test('after a crash, another replica continues at the stored position', async () => {

@@ -1,6 +1,8 @@
 // `app.project` on one replica in virtual time.
 import { defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
+import { REFUSED_LIMITS } from '../../../library/projection/refused-actors.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const Order = defineHandlers({
   kind: 'Order',
@@ -120,4 +122,149 @@ test('wrong arguments are refused, and a name is free again after close', async 
   await first.close();
   await expect(first.caughtUp()).rejects.toThrow('is closed');
   await (await project({ name: 'a' })).caughtUp();
+});
+
+describe('an actor that the function refuses', () => {
+  /** A longer step would skip background work, such as the retries of a projection. */
+  async function pass(app: Awaited<ReturnType<typeof start>>, seconds: number) {
+    for (let step = 0; step < seconds * 4; step++) await app.advance(250);
+  }
+
+  /** The table takes no negative amount, and nothing of the ID `odd`. */
+  async function refusing(amounts: Record<string, number>, batchSize = 500) {
+    const app = await start();
+    const add = (id: string, cents: number) => Order.of(app, id).add(cents);
+    for (const [id, cents] of Object.entries(amounts)) await add(id, cents);
+    const table: Record<string, number> = {};
+    const database = { isDown: false, isFixed: false };
+    const prune = jest.fn();
+    const project = () =>
+      app.project(Order, { name: 'sql', batchSize, prune }, (changes) => {
+        if (database.isDown) throw new Error('the database is down');
+        const bad = changes.find(({ id, state }) => id === 'odd' || (state && state.cents < 0));
+        if (bad && !database.isFixed) throw new Error(`cannot store "${bad.state?.cents}"`);
+        for (const { id, state } of changes)
+          if (state) table[id] = state.cents;
+          else delete table[id];
+      });
+    const listed = async () =>
+      (await app.failures())
+        .flatMap(({ reason, samples }) => samples.map(({ id }) => `${reason} ${id}`))
+        .sort();
+    const orders = await project();
+    await pass(app, 8);
+    return {
+      app,
+      add,
+      table,
+      database,
+      prune,
+      project,
+      orders,
+      listed,
+      [Symbol.asyncDispose]: () => app.close(),
+    };
+  }
+
+  test.each([1, 500])('is listed, set aside and retried, with batches of %i', async (batchSize) => {
+    await using shop = await refusing({ a: -1, b: -2, c: 3 }, batchSize);
+    const { app, table, database, prune, orders, listed } = shop;
+    expect(table).toEqual({ c: 3 });
+    const failures = await app.failures(Order);
+    expect(failures).toMatchObject([{ sort: 'failing', reason: 'NotProjected', name: 'sql', actors: 2 }]);
+    expect(await app.failures(Order, { namespace: 'other' })).toEqual([]);
+    expect(await app.metrics()).toMatch(/^troupe_projection_refused_actors\S+ 2$/m);
+    await expect(orders.caughtUp({ withinMs: 2_000 })).rejects.toThrow('it refuses "a": cannot store "-1"');
+    expect(prune).not.toHaveBeenCalled();
+
+    expect(await app.actor(Order, 'a').cancel({ dryRun: true })).toMatchObject({ work: 1 });
+    expect(await app.actors(Order, { cause: failures[0]!.cause }).cancel()).toMatchObject({ succeeded: 2 });
+    expect(await app.actor(Order, 'a').cancel()).toMatchObject({ work: 0 });
+    await orders.caughtUp();
+    expect(prune).toHaveBeenCalledTimes(1);
+    expect(await app.metrics()).toMatch(/^troupe_projection_refused_actors\S+ 0$/m);
+    await orders.close();
+    database.isFixed = true;
+    const next = await shop.project();
+    await next.caughtUp();
+    expect(await listed()).toEqual(['SetAside a', 'SetAside b']);
+
+    expect(await app.actor(Order, 'a').retry()).toMatchObject({ work: 1 });
+    await next.caughtUp();
+    expect(table).toEqual({ a: -1, c: 3 });
+    await next.rebuild();
+    await next.caughtUp();
+    expect(table).toEqual({ a: -1, b: -2, c: 3 });
+    expect(await listed()).toEqual([]);
+  });
+
+  test('gets its later change or erasure while it is set aside, also across an outage and a restart', async () => {
+    await using shop = await refusing({ a: 1, b: 2, c: 3 });
+    const { app, add, table, database, orders, listed } = shop;
+    for (const id of ['a', 'b']) await add(id, -10);
+    await pass(app, 8);
+    expect(await app.actors(Order, { all: true }).cancel()).toMatchObject({ succeeded: 2 });
+    database.isDown = true;
+    await add('a', 20);
+    await app.actor(Order, 'b').erase();
+    await pass(app, 3);
+    await orders.close();
+    database.isDown = false;
+    await (await shop.project()).caughtUp();
+    expect(table).toEqual({ a: 11, c: 3 });
+    expect(await listed()).toEqual([]);
+  });
+
+  test('can be deleted by its cause, and a refused deletion can be set aside and retried', async () => {
+    await using shop = await refusing({ odd: 1, b: 2 });
+    const { app, database, orders, listed } = shop;
+    const { cause } = (await app.failures())[0]!;
+    expect(await app.actors(Order, { cause }).delete()).toMatchObject({ succeeded: 1 });
+    expect(await app.actor(Order, 'odd').cancel()).toMatchObject({ work: 1 });
+    await orders.caughtUp();
+    expect(await app.actors(Order, { all: true }).retry()).toMatchObject({ succeeded: 1 });
+    expect(await listed()).toEqual(['NotProjected odd']);
+    database.isFixed = true;
+    await orders.caughtUp();
+    expect(await listed()).toEqual([]);
+  });
+
+  test('[long] is not assumed in an outage, which lists one actor after five minutes and skips none', async () => {
+    await using shop = await refusing({ a: 1 });
+    const { app, add, table, database, orders, listed } = shop;
+    database.isDown = true;
+    for (const id of ['b', 'c', 'd']) await add(id, 2);
+    await pass(app, 240);
+    expect(await listed()).toEqual([]);
+    await pass(app, 120);
+    expect(await listed()).toEqual(['NotProjected b']);
+    database.isDown = false;
+    await orders.caughtUp();
+    expect(table).toEqual({ a: 1, b: 2, c: 2, d: 2 });
+    expect(await listed()).toEqual([]);
+  });
+
+  test.each([{ actors: 1 }, { bytes: 250 }])('holds up the projection beyond the limit %j', async (limit) => {
+    injectLimits(REFUSED_LIMITS, limit);
+    await using shop = await refusing({ a: -1, b: -2, c: 3 });
+    expect(await shop.listed()).toEqual(['NotProjected a']);
+    expect((await shop.orders.status()).error).toContain('the list of refused actors is full');
+    shop.database.isFixed = true;
+    await shop.orders.caughtUp();
+    expect(shop.table).toEqual({ a: -1, b: -2, c: 3 });
+  });
+
+  test('[long] leaves the list by cancel once its projection is gone, which rebuilds if it returns', async () => {
+    await using shop = await refusing({ c: 3 });
+    const { app, add, table, database, orders, listed } = shop;
+    for (const id of ['a', 'b']) await add(id, -1);
+    await pass(app, 8);
+    await orders.close();
+    await app.advance('11m');
+    for (const id of ['a', 'b']) await app.actor(Order, id).cancel();
+    expect(await listed()).toEqual([]);
+    database.isFixed = true;
+    await (await shop.project()).caughtUp();
+    expect(table).toEqual({ a: -1, b: -1, c: 3 });
+  });
 });
