@@ -4,6 +4,7 @@ import { UsageError } from '../daemon/usage-error.ts';
 import { isStoreFull } from '../messaging/buckets.ts';
 import { parseServerUrl } from '../messaging/nats/settings.ts';
 import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
+import { printableLine } from './print/printable.ts';
 
 export { UsageError };
 
@@ -23,11 +24,22 @@ export function serverErrorText(error: TroupeError, prefix?: string): string {
     const { kind, name } = error.details;
     if (causes.length > 0 && kind) {
       const lines = causes.map(({ field, message }) => (field ? `${field}: ${message}` : message));
-      const shown = lines.length === 1 ? lines[0] : ['', ...lines.map((line) => `* ${line}`)].join('\n');
-      return `The ${kind} "${name ?? ''}" is invalid: ${shown}`;
+      return `The ${kind} "${printableLine(name ?? '')}" is invalid: ${causesText(lines)}`;
     }
   }
   return `Error from server (${ERRORS[error.code].reason}): ${prefixed(prefix, error.message)}`;
+}
+
+/** One cause follows on the same line, and several form a list. */
+export function causesText(causes: readonly string[]): string {
+  const lines = causes.map(printableLine);
+  return lines.length === 1 ? lines[0]! : ['', ...lines.map((line) => `* ${line}`)].join('\n');
+}
+
+/** For the error of a request, which can quote users' text. A `SETUP` error is local, and can list a log's lines. */
+export function withOneLine<Thrown>(error: Thrown): Thrown | TroupeError {
+  if (!(error instanceof TroupeError) || error.code === 'SETUP') return error;
+  return new TroupeError(error.code, printableLine(error.message), { details: error.details, cause: error });
 }
 
 function prefixed(prefix: string | undefined, message: string): string {

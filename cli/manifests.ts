@@ -2,10 +2,11 @@
 // make the exit code 1; the others are still processed.
 
 import { hasCode, TroupeError } from '../schemas/errors.ts';
-import { locate, type Manifest, parseManifests } from '../schemas/manifest.ts';
+import { locatedCauses, type Manifest, parseManifests } from '../schemas/manifest.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { orThrow } from '../schemas/or-throw.ts';
-import { errorText, serverErrorText, UsageError } from './errors.ts';
+import { causesText, errorText, serverErrorText, UsageError, withOneLine } from './errors.ts';
+import { printableLine } from './print/printable.ts';
 import type { Session } from './session.ts';
 
 export interface FileOptions {
@@ -49,7 +50,7 @@ export async function forEachManifest(
             throw error;
           }
           failed += 1;
-          session.warn(manifestErrorText(error, manifest, operation.gerund));
+          session.io.stderr.write(`${manifestErrorText(error, manifest, operation.gerund)}\n`);
         }
       }
     }
@@ -64,13 +65,12 @@ export function manifestErrorText(error: unknown, manifest: Manifest, gerund: st
   const location = `${manifest.file}:${manifest.line}`;
   const causes = error.details.causes ?? [];
   if (causes.length === 0) {
-    if (error.code === 'UNSUPPORTED') return unknownKindText(error, manifest);
-    return serverErrorText(error, `error when ${gerund} "${location}"`);
+    if (error.code === 'UNSUPPORTED') return printableLine(unknownKindText(error, manifest));
+    return serverErrorText(withOneLine(error), `error when ${gerund} "${location}"`);
   }
-  const lines = locate(error, manifest).message.split('\n');
-  const shown = lines.length === 1 ? lines[0]! : ['', ...lines.map((line) => `* ${line}`)].join('\n');
+  const shown = causesText(locatedCauses(error, manifest));
   if (error.code === 'INVALID') {
-    return `The ${error.details.kind} "${error.details.name ?? ''}" is invalid: ${shown}`;
+    return `The ${error.details.kind} "${printableLine(error.details.name ?? '')}" is invalid: ${shown}`;
   }
   return serverErrorText(new TroupeError(error.code, shown), `error when ${gerund} "${location}"`);
 }

@@ -3,7 +3,7 @@
 import { type Client, kindNamed } from '../client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { BUILT_IN, exactPlural, isSharedName, type Kind, type KindTable } from '../schemas/kinds.ts';
-import { errorText, UsageError } from './errors.ts';
+import { errorText, UsageError, withOneLine } from './errors.ts';
 import type { Session } from './session.ts';
 import { suggestionText } from './suggestions.ts';
 
@@ -132,7 +132,7 @@ export async function runForEach<T>(
       await work(item);
     } catch (error) {
       if (!(error instanceof UsageError) && !hasCode(error, 'NOT_FOUND', 'CONFLICT', 'INVALID')) throw error;
-      session.warn(errorText(error));
+      session.io.stderr.write(`${errorText(withOneLine(error))}\n`);
       failed += 1;
     }
   }

@@ -6,7 +6,7 @@ import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { optionsOf, readCommandLine, verbsOf } from './command-line.ts';
 import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
-import { AlreadyReportedError, errorText, UsageError, unreachableText } from './errors.ts';
+import { AlreadyReportedError, errorText, UsageError, unreachableText, withOneLine } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
@@ -183,7 +183,7 @@ async function runInSession(session: Session, work: () => ReturnType<Action<unkn
     if (signal.aborted && (error instanceof TroupeError || isAbort(error))) return INTERRUPTED;
     // A host that refuses a request, as for a paused actor, gives the reason itself.
     if (error instanceof TroupeError && !error.details.noResponders && (await session.isConnected()))
-      throw error;
+      throw withOneLine(error);
     const text = session.server && unreachableText(session.cluster, session.server, error);
     if (!text) throw error;
     const local = session.localStore?.directory;

@@ -2,6 +2,7 @@
 // at most one connection, and closes it.
 
 // Commands read the columns and schemas of the kinds that the client finds.
+import { printableLine } from './print/printable.ts';
 import '../schemas/built-in-kinds.ts';
 import { resolve } from 'node:path';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
@@ -80,14 +81,19 @@ export class Session {
     return this.#context?.server;
   }
 
-  /** Prints a line on stdout. */
+  /** Prints one line on stdout. A line feed in it is escaped. */
   print(line: string): void {
-    this.io.stdout.write(`${line}\n`);
+    this.io.stdout.write(`${printableLine(line)}\n`);
+  }
+
+  /** Prints indented JSON on stdout. */
+  printJson(value: unknown): void {
+    this.io.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
   }
 
   /** Prints a diagnostic line on stderr. */
   warn(line: string): void {
-    this.io.stderr.write(`${line}\n`);
+    this.io.stderr.write(`${printableLine(line)}\n`);
   }
 
   /** Set once `context` has chosen a local store. */

@@ -140,11 +140,15 @@ function parseError(file: string, line: number, reason: string, cause?: unknown)
  */
 export function locate(error: TroupeError, manifest: Manifest): TroupeError {
   const causes = error.details.causes ?? [];
-  const location = (line: number) => `${manifest.file}:${line}`;
-  const shown = causes.map((cause) => `${location(manifest.lineOf(cause.field))}: ${causeText(cause)}`);
-  const message = shown.length > 0 ? shown.join('\n') : `${location(manifest.line)}: ${error.message}`;
+  const shown = locatedCauses(error, manifest);
+  const message = shown.length > 0 ? shown.join('\n') : `${manifest.file}:${manifest.line}: ${error.message}`;
   const details = { ...error.details, file: manifest.file, line: manifest.lineOf(causes[0]?.field ?? '') };
   return new TroupeError(error.code, message, { details, cause: error });
+}
+
+/** The causes of an error, each after its file and line. */
+export function locatedCauses({ details: { causes = [] } }: TroupeError, manifest: Manifest): string[] {
+  return causes.map((cause) => `${manifest.file}:${manifest.lineOf(cause.field)}: ${causeText(cause)}`);
 }
 
 function causeText({ reason, field, message }: Cause): string {

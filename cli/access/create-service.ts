@@ -87,7 +87,7 @@ export async function createServiceCredential(
       `Give a NATS user only these permissions, and connect with the inbox prefix ${userInbox(id)}`,
     );
     const permissions = servicePermissions(connected.context.cluster, id, service.kinds.map(storagePlural));
-    session.print(JSON.stringify(permissions, null, 2));
+    session.printJson(permissions);
   });
 }
 

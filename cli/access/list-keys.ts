@@ -6,6 +6,7 @@ import { findHolders, type KeysConnection, objectsBucket } from '../../daemon/ro
 import { readTokenKey } from '../../daemon/rotation/token-key-rotation.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
+import { printableLine } from '../print/printable.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
 import type { Session } from '../session.ts';
 
@@ -53,6 +54,6 @@ export async function listKeys(session: Session, connection: KeysConnection, out
     [name, state, rotated, expires].join('\t'),
   );
   session.io.stdout.write(alignTabs(`NAME\tSTATE\tROTATED\tEXPIRES\n${lines.join('\n')}\n`, TABLE_TABS));
-  if (hosts.length > 0) session.print(`\nKey holders: ${hosts.join(', ')}`);
+  if (hosts.length > 0) session.io.stdout.write(`\nKey holders: ${printableLine(hosts.join(', '))}\n`);
   for (const warning of warnings) session.warn(`Warning: ${warning}`);
 }

@@ -76,7 +76,7 @@ async function redeliverEach(session: Session, names: readonly string[]): Promis
     } catch (error) {
       // The later ones must not overtake a message that may still be applied.
       if (hasCode(error, 'TIMEOUT', 'UNAVAILABLE')) throw error;
-      session.io.stderr.write(`${name}: ${errorText(error)}\n`);
+      session.warn(`${name}: ${errorText(error)}`);
       hasFailed = true;
     }
   }

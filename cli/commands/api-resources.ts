@@ -7,7 +7,7 @@ import type { Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
-import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import { alignRows } from '../print/table.ts';
 import type { Session } from '../session.ts';
 
 interface ApiResourcesOptions {
@@ -68,7 +68,7 @@ function tableText(kinds: readonly Kind[], wide: boolean, headers: boolean): str
     const named = ['NAME', 'SHORTNAMES', 'APIVERSION', 'NAMESPACED', 'KIND'];
     lines.unshift(wide ? [...named, 'CATEGORIES'] : named);
   }
-  return `${alignTabs(lines.map((cells) => cells.join('\t')).join('\n'), TABLE_TABS)}\n`;
+  return alignRows(lines);
 }
 
 function toResourceList(kinds: readonly Kind[]) {

@@ -55,6 +55,6 @@ export const command: CommandDefinition = {
   async run(session, [shell = '']) {
     const script = SCRIPTS.get(shell);
     if (!script) throw new UsageError(`unknown shell "${shell}": use bash, zsh or fish`, 'completion');
-    session.print(script);
+    session.io.stdout.write(`${script}\n`);
   },
 };

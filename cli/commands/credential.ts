@@ -180,7 +180,7 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
         ...row,
         expires: expiresAt === NEVER ? undefined : timestamp(expiresAt),
       }));
-      return session.print(JSON.stringify(shown, null, 2));
+      return session.printJson(shown);
     }
     if (rows.length === 0) return session.warn('No credentials found.');
     const lines = rows.map(({ role, name, signs, expiresAt, state }) => {

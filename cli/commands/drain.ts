@@ -91,7 +91,8 @@ async function drain(session: Session, names: string[], options: DrainOptions): 
     }
   }
   if (pending.length === 0) return;
-  session.warn(`There are pending nodes to be drained:\n${pending.map((name) => ` ${name}`).join('\n')}`);
+  session.warn('There are pending nodes to be drained:');
+  for (const name of pending) session.warn(` ${name}`);
   for (const fault of failures) session.warn(fault);
   throw new AlreadyReportedError();
 }

@@ -96,13 +96,15 @@ function printNextSteps(session: Session, directory: string, scripts: Record<str
   for (const [name, script] of Object.entries(SCRIPTS))
     if (scripts[name] !== script)
       session.print(`kept your script "${name}"; the project's is: npx ${script}`);
-  session.print('\nNext, run:');
+  session.print('');
+  session.print('Next, run:');
   if (resolve(directory) !== resolve()) session.print(`  cd ${shellWord(directory)}`);
   session.print('  npm install');
   session.print(scripts.start === SCRIPTS.start ? '  npm start' : `  npx ${SCRIPTS.start}`);
   try {
     findServer(session.io.env);
   } catch (error) {
-    session.warn(`\nWarning: ${(error as Error).message}`);
+    session.warn('');
+    session.warn(`Warning: ${(error as Error).message}`);
   }
 }

@@ -1,4 +1,5 @@
 // `troupe keys`: lists and rotates the cluster's keys and certificate authorities.
+
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
@@ -12,7 +13,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { listKeys } from '../access/list-keys.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
-import { UsageError } from '../errors.ts';
+import { AlreadyReportedError, serverErrorText, UsageError } from '../errors.ts';
 import { asAdministrator, locationFlags } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
 
@@ -149,7 +150,9 @@ async function retire(
   if (dependents.length > 0 && !force) {
     const text =
       'nothing was retired, because the previous keys are still needed (--force retires them anyway)';
-    throw new TroupeError('CONFLICT', `${text}:\n${dependents.join('\n')}`);
+    for (const line of [serverErrorText(new TroupeError('CONFLICT', `${text}:`)), ...dependents])
+      session.warn(line);
+    throw new AlreadyReportedError();
   }
   for (const line of dependents) session.warn(line);
   for (const [key, rotator] of rotators)

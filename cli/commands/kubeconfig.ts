@@ -13,7 +13,7 @@ import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
-import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import { alignRows } from '../print/table.ts';
 import type { Session } from '../session.ts';
 
 interface KubeconfigFlags extends CreateFlags {
@@ -120,10 +120,10 @@ async function list(session: Session, credentials: UserCredentials, flags: Kubec
   if (rows.length === 0) return session.warn('No credentials found.');
   const lines = rows.map(({ id, username, groups, role, type, state, expires }) => {
     const granted = role ? `${role.name} in ${role.namespace ?? 'all namespaces'}` : '<none>';
-    return `${[id, username, groups.join(',') || '<none>', granted, type, state, expires].join('\t')}\n`;
+    return [id, username, groups.join(',') || '<none>', granted, type, state, expires];
   });
   session.io.stdout.write(
-    alignTabs(`ID\tUSER\tGROUPS\tROLE\tTYPE\tSTATE\tEXPIRES\n${lines.join('')}`, TABLE_TABS),
+    alignRows([['ID', 'USER', 'GROUPS', 'ROLE', 'TYPE', 'STATE', 'EXPIRES'], ...lines]),
   );
 }
 

@@ -18,7 +18,7 @@ import { describeTemplate } from '../describe/workload.ts';
 import { DescribeWriter } from '../describe/writer.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, type ObjectFormat, parseOutputFormat, typedName } from '../print/output.ts';
-import { alignTabs } from '../print/tabs.ts';
+import { alignRows, oneLine } from '../print/table.ts';
 import { parseDuration } from '../print/time.ts';
 import { parseSelections, resolveClientPaths, resolveKindName, runForEach } from '../resources.ts';
 import type { Session } from '../session.ts';
@@ -105,7 +105,7 @@ export const command: CommandDefinition<RolloutOptions> = {
     if (named.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
     return runForEach(session, named, ({ plural, path }) =>
       step(session, client, path, { ...options, output, plural }).catch((error: unknown) => {
-        throw error instanceof RolloutError ? new UsageError(error.message) : error;
+        throw error instanceof RolloutError ? new UsageError(oneLine(error.message)) : error;
       }),
     );
   },
@@ -173,15 +173,15 @@ const history: Step = async (session, client, path, options) => {
       utcOffsetMinutes: session.io.utcOffsetMinutes,
     });
     describeTemplate(page, revisions[0]!.template);
-    session.print(`${name} with revision #${revision}\n${page}`);
-  } else session.print(`${name} \n${historyText(revisions)}`);
+    session.io.stdout.write(`${name} with revision #${revision}\n${page}\n`);
+  } else session.io.stdout.write(`${name} \n${historyText(revisions)}\n`);
 };
 
 function historyText(revisions: readonly WorkloadRevision[]): string {
   if (revisions.length === 0) return 'No rollout history found.';
   const causeOf = ({ metadata }: KubeObject) => metadata.annotations?.[CHANGE_CAUSE] || '<none>';
-  const rows = revisions.map(({ number, object }) => `${number}\t${causeOf(object)}`);
-  return `${alignTabs(['REVISION\tCHANGE-CAUSE', ...rows].join('\n'), { minWidth: 0, padding: 2 })}\n`;
+  const rows = revisions.map(({ number, object }) => [number, causeOf(object)]);
+  return alignRows([['REVISION', 'CHANGE-CAUSE'], ...rows], { minWidth: 0, padding: 2 });
 }
 
 const undo: Step = async (session, client, path, options) => {

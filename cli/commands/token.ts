@@ -99,7 +99,7 @@ async function create(
     session.warn(`WARNING: the cluster is reachable only from this machine. To expose it, ${fix}`);
   }
   if (format === 'json') {
-    session.print(JSON.stringify({ id, role, uses, expires: timestamp(expiresAt), token: text }, null, 2));
+    session.printJson({ id, role, uses, expires: timestamp(expiresAt), token: text });
     return;
   }
   session.print(text);
@@ -113,7 +113,7 @@ async function list(session: Session, flags: TokenFlags, connected: ConnectedWor
     const shown = tokens.map(({ id, role, uses, used, expiresAt, createdAt }) => {
       return { id, role, uses, used, created: createdAt, expires: timestamp(expiresAt) };
     });
-    session.print(JSON.stringify(shown, null, 2));
+    session.printJson(shown);
     return;
   }
   if (tokens.length === 0) return session.warn('No tokens found.');

@@ -7,8 +7,7 @@ import type { StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { CommandDefinition } from '../command.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import { UsageError } from '../errors.ts';
-import { oneLine } from '../print/table.ts';
-import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import { alignRows } from '../print/table.ts';
 import type { Session } from '../session.ts';
 import { findLastSnapshot, type LastSnapshot, removeOldLookups } from '../volumes/last-snapshot.ts';
 import {
@@ -88,7 +87,7 @@ async function printPlan(session: Session, plan: readonly PlannedClaim[]): Promi
     const age = snapshot ? humanDuration(Math.max(0, session.clock.now() - snapshot.takenAt)) : '-';
     rows.push([pathOf(claim), `${node} ${loss}`, snapshot?.name ?? '<none>', age, names.join(', ') || '-']);
   }
-  session.print(alignTabs(rows.map((cells) => cells.map(oneLine).join('\t')).join('\n'), TABLE_TABS));
+  session.io.stdout.write(alignRows(rows));
 }
 
 /** Only a user who is asked can accept a snapshot that may not be the newest. */

@@ -16,8 +16,7 @@ import type { Service } from '../../schemas/service/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
-import { oneLine } from '../print/table.ts';
-import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import { alignRows, oneLine } from '../print/table.ts';
 import { parseSelections } from '../resources.ts';
 
 interface WhyOptions {
@@ -76,7 +75,7 @@ export const command: CommandDefinition<WhyOptions> = {
             { kind: 'Diagnosis', ...report, causes, ...(actor && { waits }), ...(moves && { moves }) },
             output,
           )
-        : (isHealthy ? `${kind.kind} ${path} has no problem.\n` : text) +
+        : (isHealthy ? `${kind.kind} ${oneLine(path)} has no problem.\n` : text) +
             formatWaits(object, waits) +
             formatMoves(moves),
     );
@@ -123,7 +122,7 @@ function formatMoves(moves: readonly ShownMove[] = []): string {
 function formatCauses(causes: readonly Cause[]): string {
   const lines = causes.map((cause, depth) => '  '.repeat(depth) + oneLine(formatCause(cause)));
   const { kind, path } = causes.at(-1) ?? {};
-  if (path) lines.push(`See ${path} of the ${kind}.`);
+  if (path) lines.push(oneLine(`See ${path} of the ${kind}.`));
   return lines.map((line) => `${line}\n`).join('');
 }
 
@@ -149,8 +148,7 @@ export function formatPlacementReport(report: PlacementReport): string {
   if (decided) lines.push(...decisionLines(decided));
   lines.push(`${decided ? 'Now' : 'Placement'}: ${message}`, '');
   const rows = nodes.map((node) => [node.name, node.fits ? 'yes' : 'no', scoreOf(node), reasonText(node)]);
-  const table = [['NODE', 'FITS', 'SCORE', 'WHY'], ...rows].map((cells) => cells.map(oneLine).join('\t'));
-  return `${lines.map(oneLine).join('\n')}\n${alignTabs(table.join('\n'), TABLE_TABS)}\n`;
+  return `${lines.map(oneLine).join('\n')}\n${alignRows([['NODE', 'FITS', 'SCORE', 'WHY'], ...rows])}`;
 }
 
 function decisionLines({

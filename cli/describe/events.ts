@@ -11,7 +11,7 @@ export function describeEvents(page: DescribeWriter, events: readonly Event[] | 
     return;
   }
   const { nowMs } = page.timeSettings;
-  page.line(0, 'Events:\n  Type\tReason\tAge\tFrom\tMessage');
+  page.block('Events:\n  Type\tReason\tAge\tFrom\tMessage');
   page.line(1, '----\t------\t----\t----\t-------');
   const sorted = [...events].sort(byLastSeen);
   for (const event of sorted) {

@@ -15,9 +15,9 @@ export function describeNamespace(
   page.map('Labels', object.metadata.labels);
   page.annotations(object.metadata.annotations);
   page.field(0, 'Status', object.status?.phase ?? 'Active');
-  if (quotas) page.line(0, quotas.length > 0 ? '\nResource Quotas' : '\nNo resource quota.');
+  if (quotas) page.block(quotas.length > 0 ? '\nResource Quotas' : '\nNo resource quota.');
   for (const quota of quotas ?? []) describeQuota(page, quota, 1);
-  if (ranges) page.line(0, ranges.length > 0 ? '\nResource Limits' : '\nNo LimitRange resource.');
+  if (ranges) page.block(ranges.length > 0 ? '\nResource Limits' : '\nNo LimitRange resource.');
   for (const range of ranges ?? []) describeLimitRange(page, range, 1);
 }
 

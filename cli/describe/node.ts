@@ -44,7 +44,7 @@ function describeConditions(
   conditions: NonNullable<NonNullable<Node['status']>['conditions']>,
 ): void {
   if (conditions.length === 0) return;
-  page.line(0, 'Conditions:\n  Type\tStatus\tLastHeartbeatTime\tLastTransitionTime\tReason\tMessage');
+  page.block('Conditions:\n  Type\tStatus\tLastHeartbeatTime\tLastTransitionTime\tReason\tMessage');
   page.line(1, '----\t------\t-----------------\t------------------\t------\t-------');
   for (const {
     type,
@@ -105,7 +105,7 @@ function describePods(
       `${namespace}\t${name}\t\t${cpu}\t${memory}\t${ageOf(creationTimestamp, page.timeSettings.nowMs)}`,
     );
   }
-  page.line(0, 'Allocated resources:\n  (Total limits may be over 100 percent, i.e., overcommitted.)');
+  page.block('Allocated resources:\n  (Total limits may be over 100 percent, i.e., overcommitted.)');
   page.line(1, 'Resource\tRequests\tLimits');
   page.line(1, '--------\t--------\t------');
   const { requests, limits } = sumPodAmounts(pods);

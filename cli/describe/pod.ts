@@ -77,12 +77,12 @@ function describeAddresses(page: DescribeWriter, { status = {} }: Pod): void {
 function describeConditions(page: DescribeWriter, { spec, status = {} }: Pod): void {
   const conditions = status.conditions ?? [];
   const gates = spec?.readinessGates ?? [];
-  if (gates.length > 0) page.line(0, 'Readiness Gates:\n  Type\tStatus');
+  if (gates.length > 0) page.block('Readiness Gates:\n  Type\tStatus');
   for (const { conditionType } of gates) {
     const found = findCondition(conditions, conditionType);
     page.line(1, `${conditionType} \t${found?.status ?? '<none>'} `);
   }
-  if (conditions.length > 0) page.line(0, 'Conditions:\n  Type\tStatus');
+  if (conditions.length > 0) page.block('Conditions:\n  Type\tStatus');
   for (const { type, status: value } of conditions) page.line(1, `${type} \t${value} `);
 }
 

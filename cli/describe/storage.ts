@@ -90,7 +90,7 @@ function describeConditions(
   conditions: NonNullable<VolumeClaim['status']>['conditions'] & {},
 ): void {
   if (conditions.length === 0) return;
-  page.line(0, 'Conditions:\n  Type\tStatus\tLastProbeTime\tLastTransitionTime\tReason\tMessage');
+  page.block('Conditions:\n  Type\tStatus\tLastProbeTime\tLastTransitionTime\tReason\tMessage');
   page.line(1, '----\t------\t-----------------\t------------------\t------\t-------');
   for (const { type, status, lastProbeTime, lastTransitionTime, reason = '', message = '' } of conditions) {
     const times = `${page.time(lastProbeTime)} \t${page.time(lastTransitionTime)}`;

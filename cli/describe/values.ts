@@ -13,9 +13,9 @@ export function describeConfigMap(
   events: readonly Event[] | undefined,
 ): void {
   describeMetadata(page, map);
-  page.line(0, '\nData\n====');
-  for (const [key, value] of sortedEntries(map.data)) page.line(0, `${key}:\n----\n${value}\n`);
-  page.line(0, '\nBinaryData\n====');
+  page.block('\nData\n====');
+  for (const [key, value] of sortedEntries(map.data)) page.block(`${key}:\n----\n${value}\n`);
+  page.block('\nBinaryData\n====');
   for (const [key, value] of sortedEntries(map.binaryData))
     page.line(0, `${key}: ${bytesOfBase64(value)} bytes`);
   page.line(0, '');
@@ -24,8 +24,9 @@ export function describeConfigMap(
 
 export function describeSecret(page: DescribeWriter, secret: Secret): void {
   describeMetadata(page, secret);
-  page.line(0, `\nType:\t${secret.type ?? ''}`);
-  page.line(0, '\nData\n====');
+  page.line(0, '');
+  page.line(0, `Type:\t${secret.type ?? ''}`);
+  page.block('\nData\n====');
   for (const [key, value] of sortedEntries(secret.data))
     page.line(0, `${key}:\t${bytesOfBase64(value)} bytes`);
 }

@@ -98,7 +98,7 @@ type Conditions = readonly { type: string; status: string; reason?: string }[];
 
 function describeConditions(page: DescribeWriter, conditions: Conditions = []): void {
   if (conditions.length === 0) return;
-  page.line(0, 'Conditions:\n  Type\tStatus\tReason');
+  page.block('Conditions:\n  Type\tStatus\tReason');
   page.line(1, '----\t------\t------');
   for (const { type, status, reason = '' } of conditions) page.line(1, `${type} \t${status}\t${reason}`);
 }

@@ -1,6 +1,6 @@
 // Builds the output of `describe`: indented lines with tab-separated columns, which are aligned at the end.
 
-import { printable } from '../print/printable.ts';
+import { printableLine } from '../print/printable.ts';
 import { alignTabs, DESCRIBE_TABS } from '../print/tabs.ts';
 import { longTime } from '../print/time.ts';
 
@@ -17,9 +17,14 @@ export class DescribeWriter {
     this.timeSettings = timeSettings;
   }
 
-  /** Adds a line, indented by two spaces per level. Cells are separated by tabs. */
+  /** Adds one line, indented by two spaces per level. Cells are separated by tabs. */
   line(level: number, text: string): void {
-    this.#lines.push('  '.repeat(level) + printable(text));
+    this.#lines.push('  '.repeat(level) + printableLine(text));
+  }
+
+  /** Adds text that keeps its lines, such as a heading or the file in a ConfigMap. */
+  block(text: string): void {
+    for (const line of text.split('\n')) this.line(0, line);
   }
 
   /** Adds a `Name:   value` line. */

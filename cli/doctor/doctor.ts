@@ -1,9 +1,11 @@
 // Runs all checks of `troupe doctor` and formats their results.
+
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import type { Check, ComputerProbe } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';
 import { computerChecks } from './computer-checks.ts';
@@ -35,5 +37,5 @@ export function formatChecks(checks: readonly Check[]): string {
   const lines = checks.map(({ name, verdict, found, cure }) => {
     return `${VERDICT_LABELS[verdict]}\t${name}\t${found}${cure ? ` - fix: ${cure}` : ''}`;
   });
-  return alignTabs(lines.join('\n'), { minWidth: 0, padding: 2 });
+  return alignTabs(lines.map(printableLine).join('\n'), { minWidth: 0, padding: 2 });
 }

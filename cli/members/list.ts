@@ -17,7 +17,7 @@ import { describeDamage } from '../../daemon/store/replica-damage.ts';
 import { decode } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';
 import type { Node } from '../../schemas/node.ts';
-import { alignTabs } from '../print/tabs.ts';
+import { alignRows } from '../print/table.ts';
 import type { Session } from '../session.ts';
 import { type LocalMember, withClient } from './context.ts';
 import { warnOfUnrecorded } from './credentials.ts';
@@ -83,15 +83,11 @@ export async function list(
       damaged,
       streamsAtRisk: atRisk,
     };
-    session.print(JSON.stringify({ ...summary, members }, null, 2));
+    session.printJson({ ...summary, members });
   } else {
-    const rows = members.map((one) =>
-      Object.values(one)
-        .map((value) => value ?? '<unknown>')
-        .join('\t'),
-    );
-    const header = 'NAME\tSTATUS\tADDRESS\tROUTE-PORT\tSTORE\tHOST\tNODE\tNATS\tTROUPE';
-    session.print(alignTabs([header, ...rows].join('\n'), { minWidth: 0, padding: 3 }));
+    const rows = members.map((one) => Object.values(one).map((value) => value ?? '<unknown>'));
+    const header = ['NAME', 'STATUS', 'ADDRESS', 'ROUTE-PORT', 'STORE', 'HOST', 'NODE', 'NATS', 'TROUPE'];
+    session.io.stdout.write(alignRows([header, ...rows], { minWidth: 0, padding: 3 }));
     for (const { member, description } of damaged) session.warn(`Member "${member}": ${description}.`);
     if (hold) session.warn(`${holdAdvice(hold)} See ${local.paths.log('up')}.`);
     warnOfOperations(session, membership);

@@ -1,8 +1,10 @@
 // `-o`: prints objects as YAML, JSON or names instead of a table.
+
 import { type Kind, kindOf } from '../../schemas/kinds.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
+import { printableLine } from './printable.ts';
 
 export const OUTPUTS = ['json', 'yaml', 'name', 'wide'] as const;
 export type OutputFormat = (typeof OUTPUTS)[number];
@@ -35,8 +37,9 @@ export type ObjectFormat = Exclude<OutputFormat, 'wide'>;
 
 /** Formats the result for a changed object: a line that ends in `done`, or the format that `-o` selects. */
 export function changeText(object: KubeObject, done: string, output: ObjectFormat | undefined): string {
-  if (output === 'name') return `${typedName(object)}\n`;
-  if (output === undefined) return `${typedName(object)} ${done}\n`;
+  const name = printableLine(typedName(object));
+  if (output === 'name') return `${name}\n`;
+  if (output === undefined) return `${name} ${done}\n`;
   // Several objects may be printed, each as a separate YAML document.
   return `${output === 'yaml' ? '---\n' : ''}${documentText(object, output)}`;
 }

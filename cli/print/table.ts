@@ -2,8 +2,8 @@
 
 import type { Column } from '../../schemas/columns/column.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { printable } from './printable.ts';
-import { codePointCount, TABLE_TABS } from './tabs.ts';
+import { printableLine } from './printable.ts';
+import { alignTabs, codePointCount, TABLE_TABS } from './tabs.ts';
 
 export interface TableOptions {
   readonly columns: readonly Column[];
@@ -26,8 +26,8 @@ export class Table {
 
   /** Formats the rows of these objects. The first call includes the header. */
   rows(objects: readonly KubeObject[], nowMs: number): string {
-    const lines = objects.map((object) => this.#cells(object, nowMs));
-    if (!this.#isHeaderDone) lines.unshift(this.#headers());
+    const lines = objects.map((object) => this.#cells(object, nowMs).map(oneLine));
+    if (!this.#isHeaderDone) lines.unshift(this.#headers().map(oneLine));
     this.#isHeaderDone = true;
     for (const cells of lines) {
       for (const [column, cell] of cells.slice(0, -1).entries()) {
@@ -47,7 +47,7 @@ export class Table {
   #cells(object: KubeObject, nowMs: number): string[] {
     const { columns, withNamespace, showLabels, prefix = '' } = this.#options;
     const cells = columns.map(({ cell, header }) => {
-      const text = oneLine(cell(object, nowMs));
+      const text = cell(object, nowMs);
       return header === 'NAME' ? prefix + text : text;
     });
     const { namespace = '', labels } = object.metadata;
@@ -63,6 +63,12 @@ export class Table {
   }
 }
 
+/** Aligns rows of cells, each on one line. */
+export function alignRows(rows: readonly (readonly unknown[])[], options = TABLE_TABS): string {
+  const lines = rows.map((cells) => cells.map((cell) => oneLine(String(cell ?? ''))).join('\t'));
+  return `${alignTabs(lines.join('\n'), options)}\n`;
+}
+
 /** `a=1,b=2`, or `<none>`. */
 export function labelsText(labels: Readonly<Record<string, string>> | undefined, separator = ','): string {
   const pairs = Object.entries(labels ?? {})
@@ -73,5 +79,5 @@ export function labelsText(labels: Readonly<Record<string, string>> | undefined,
 
 /** Escapes line breaks and control characters, so that user-supplied text cannot break the table or the terminal. */
 export function oneLine(text: string): string {
-  return printable(text).replace(/[\n\t]/g, (character) => (character === '\n' ? '\\n' : ' '));
+  return printableLine(text).replaceAll('\t', ' ');
 }

@@ -2,8 +2,8 @@
 import { Document, visit } from 'yaml';
 import { plainValue } from './scalars.ts';
 
-/** Characters that JSON leaves unescaped, and that kubectl rejects or treats as line breaks. */
-const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+/** Characters that JSON leaves unescaped, and that kubectl rejects or treats as line breaks, or that reorder text. */
+const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff\p{Bidi_Control}]/gu;
 
 /** YAML as kubectl prints it: sorted keys, unindented lists and no line wrapping. */
 export function toYaml(object: unknown): string {

@@ -68,6 +68,13 @@ test('it prints each cause with its count, stack, samples and next command', asy
   });
 });
 
+test.each(['describe deadletters', 'get deadletters -o wide'])(
+  '%s keeps an error on its line',
+  async (line) => {
+    expect((await rig.run(line)).out).toContain('ouch\\n^[[2J');
+  },
+);
+
 test('the text of an error stays on its line, and cannot control the terminal', async () => {
   const { out } = await run('');
   expect(out).toMatch(

@@ -2,11 +2,14 @@
 import { parse } from 'yaml';
 import { Rig } from './rig.ts';
 
-const ESCAPES = 'one\x1b[2J\r\x9b\x7ftwo';
+const ESCAPES = 'one\x1b[2J\r\x9b\x7ftwo\u202e\u2066\u061c\u2028\nthree';
+const UNPRINTABLE = /[^\P{Cc}\n\t]|\p{Bidi_Control}|\u2028/u;
+/** YAML would print these without quotes, where an escape has no meaning. */
+const PLAIN = { word: 'a\u202eb', block: 'a\u200f\nb' };
 const ROLE = {
   apiVersion: 'rbac.authorization.k8s.io/v1',
   kind: 'Role',
-  metadata: { name: ESCAPES, annotations: { note: ESCAPES } },
+  metadata: { name: ESCAPES, annotations: { note: ESCAPES, ...PLAIN } },
 };
 
 let rig: Rig;
@@ -29,20 +32,25 @@ test.each([
   'label roles --all a=b',
   'apply -f role.json',
   'apply -f unknown.json',
+  'apply -f invalid.json',
+  'create -f role.json',
+  'get roles',
 ])('%s shows escapes as text', async (line) => {
   const files = {
     'role.json': JSON.stringify(ROLE),
+    'invalid.json': JSON.stringify({ ...ROLE, rules: [{}] }),
     'unknown.json': JSON.stringify({ ...ROLE, kind: ESCAPES }),
   };
   const { out, err } = await rig.run(line, { files });
-  expect(out + err).toContain('one^[[2J^M\\u009b\\u007ftwo');
-  expect(out + err).not.toMatch(/[^\P{Cc}\n\t]/u);
+  expect(out + err).toContain('one^[[2J^M\\u009b\\u007ftwo\\u202e\\u2066\\u061c\\u2028\\nthree');
+  expect(out + err).not.toMatch(UNPRINTABLE);
+  expect(out + err).not.toMatch(/^three/m);
 });
 
 test.each(['json', 'yaml'])('-o %s escapes control characters and keeps their value', async (format) => {
   const { out } = await rig.run(`get roles -o ${format}`);
-  expect(out).not.toMatch(/[^\P{Cc}\n\t]/u);
-  expect(parse(out).items[0].metadata.annotations.note).toBe(ESCAPES);
+  expect(out).not.toMatch(UNPRINTABLE);
+  expect(parse(out).items[0].metadata.annotations).toMatchObject({ note: ESCAPES, ...PLAIN });
 });
 
 test.each([
