@@ -438,7 +438,7 @@ export class Outbox {
     await this.writer.update(uid, { forgotten: sequence, to });
   }
 
-  /** Stored and published before the commit, so a crash can repeat a dead letter but not skip it. False if none is due. */
+  /** Stored and published before the commit, so a crash can repeat it but not skip it. False if it needs none. */
   private async deadLetter(
     message: OutboxMessage,
     uid: string,
