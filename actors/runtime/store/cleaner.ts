@@ -16,6 +16,7 @@ import { headersAfter } from './bucket-reads.ts';
 import type { Compaction } from './compaction.ts';
 import { readMark } from './compaction-mark.ts';
 import type { KnownReleases } from './format-7.ts';
+import type { Losses } from './losses.ts';
 import { type ManagedBucket, RESERVE_KEY } from './reserve.ts';
 import { CLEANER_LIMITS, isAged } from './store-age.ts';
 
@@ -36,6 +37,7 @@ export interface CleanerHost {
   readonly world: Pick<World, 'clock' | 'trace'>;
   readonly bucket: ManagedBucket;
   readonly peers: KnownReleases;
+  readonly losses: Pick<Losses, 'bytes' | 'needsCleaning'>;
 }
 
 export class Cleaner {
@@ -45,6 +47,8 @@ export class Cleaner {
   private firstRevision: number;
   private walk = { after: 0, startedAt: 0 };
   private lastStep = { atMs: Number.NEGATIVE_INFINITY, revision: 0, isIdle: false };
+  /** While the check for losses waits: the revision at which it began to, so that it gets one copy of each key. */
+  private demandedUpTo = 0;
   private isRunning = false;
   private failures = 0;
   private readonly reportedAt = new Map<string, number>();
@@ -78,7 +82,13 @@ export class Cleaner {
   }
 
   private shouldClean(usage: BucketUsage): boolean {
-    if (!isAged(usage)) return false;
+    const { bytes, needsCleaning } = this.host.losses;
+    if (!isAged(usage) && !needsCleaning) return false;
+    // A copy of an outdated value would replace the newer one on the intact replicas.
+    if (bytes > 0 && !needsCleaning) {
+      this.report('the store is not cleaned while its server reports lost messages');
+      return false;
+    }
     // COMPAT(0.6.0): it takes a copy for a change.
     if (this.host.peers.allRun(7)) return true;
     this.report('the store is not cleaned until every host and replica is known to run Troupe 0.7');
@@ -91,11 +101,13 @@ export class Cleaner {
     const { compaction } = this;
     const usage = await bucket.usage();
     this.firstRevision = usage.firstRevision;
+    this.demandedUpTo = this.host.losses.needsCleaning ? this.demandedUpTo || compaction.index.revision : 0;
     if (!this.shouldClean(usage)) return false;
     const { compactedRevision } = await readMark(bucket);
     const finished = Math.min(compactedRevision, compaction.cursor()?.after ?? 0);
     // A key is copied at most once in this many writes, also if the history alone exceeds the limits.
-    const upTo = Math.min(finished, compaction.index.revision - CLEANER_LIMITS.perKept * usage.keys);
+    const dueUpTo = compaction.index.revision - CLEANER_LIMITS.perKept * usage.keys;
+    const upTo = Math.min(finished, Math.max(dueUpTo, this.demandedUpTo));
     const maxEntries = Math.min(STEP.maxEntries, Math.max(STEP.minEntries, writes / 10));
     const maxBytes = this.roomBytes(usage);
     if (maxBytes <= 0) return false;

@@ -47,9 +47,9 @@ export class Losses {
     this.host = host;
   }
 
-  /** The number of removed messages that the cleaner must get below. */
-  get maxRemoved(): number {
-    return this.awaited?.maxRemoved ?? Number.POSITIVE_INFINITY;
+  /** True while the leader has not answered, because the stream has too many removed messages. */
+  get needsCleaning(): boolean {
+    return this.awaited !== undefined;
   }
 
   get warning(): string | undefined {

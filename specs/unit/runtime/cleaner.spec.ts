@@ -5,6 +5,7 @@ import { objectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { encodeTombstone } from '../../../actors/runtime/store/record.ts';
 import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
 import { CLEANER_LIMITS } from '../../../actors/runtime/store/store-age.ts';
+import { tooManyRemoved } from '../../../messaging/buckets.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';
 
@@ -62,6 +63,21 @@ test('a store is not cleaned below ten removed entries for each kept one', async
   expect(await stored()).toEqual(['write']);
   await age();
   expect(await stored()).toEqual(['write', 'copy']);
+});
+
+test('a store that is too large to report a loss is cleaned until it can, and then left alone', async () => {
+  const { host, bucket, raw, clock, original, age, stored, restart } = await start();
+  for (let count = 0; count < 50; count += 1) await raw.put(`fillers._.k${count}`, original.value);
+  await age();
+  bucket.lostBytes = async () => {
+    if ((await raw.usage()).removed! > 200) throw tooManyRemoved({ maxRemoved: 200, leader: 'a' });
+    return 70;
+  };
+  restart();
+  await clock.advance(200_000);
+  expect([await stored(), host.losses.bytes]).toEqual([['copy'], 70]);
+  await age(2_000);
+  expect(await stored()).toEqual(['copy']);
 });
 
 test('it waits while an earlier release runs', async () => {

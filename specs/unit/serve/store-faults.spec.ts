@@ -78,11 +78,11 @@ test('a store that cannot be asked needs cleaning once for each leader', async (
     losses.reset();
     losses.check();
     await world.clock.advance(100);
-    return [losses.maxRemoved, losses.bytes];
+    return [losses.needsCleaning, losses.bytes];
   };
-  expect(await after('a')).toEqual([9, 0]);
-  expect(await after(70)).toEqual([Infinity, 70]);
-  expect(await after('a')).toEqual([Infinity, 70]);
-  expect(await after('b')).toEqual([9, 70]);
-  expect(await after(0)).toEqual([Infinity, 0]);
+  expect(await after('a')).toEqual([true, 0]);
+  expect(await after(70)).toEqual([false, 70]);
+  expect(await after('a')).toEqual([false, 70]);
+  expect(await after('b')).toEqual([true, 70]);
+  expect(await after(0)).toEqual([false, 0]);
 });
