@@ -2,7 +2,7 @@
 import type { Point } from '../../../messaging/history.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, WatchOptions } from '../../../messaging/ports.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
 import { clusterId, decodeRecord, epochIn, readCompactedAt, readMark } from '../../runtime/index.ts';
 
@@ -45,13 +45,24 @@ export async function windowStart(source: HistorySource): Promise<Stamp> {
 
 /** The retained entries, oldest first. Errors: `TIMEOUT`. */
 export async function* scan({ bucket, world }: HistorySource, options: WatchOptions): AsyncGenerator<Entry> {
-  const fromRevision = Math.max(options.fromRevision ?? 1, (await bucket.usage()).firstRevision);
+  let fromRevision = Math.max(options.fromRevision ?? 1, (await bucket.usage()).firstRevision);
   const stop = new AbortController();
   const timer = world.clock.after(SCAN_MS, () => stop.abort());
   try {
-    for await (const event of bucket.watch({ ...options, fromRevision, signal: stop.signal })) {
-      if (event.type === 'current') return;
-      yield event.entry;
+    // Not retry(): it yields entries. The cleaner can move the start of the log before the watch has begun.
+    for (let hasBegun = false; ; ) {
+      try {
+        for await (const event of bucket.watch({ ...options, fromRevision, signal: stop.signal })) {
+          if (event.type === 'current') return;
+          hasBegun = true;
+          yield event.entry;
+        }
+        break;
+      } catch (error) {
+        const first = !hasBegun && hasCode(error, 'GONE') ? (await bucket.usage()).firstRevision : 0;
+        if (first <= fromRevision) throw error;
+        fromRevision = first;
+      }
     }
   } finally {
     timer.cancel();

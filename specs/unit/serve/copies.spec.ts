@@ -1,5 +1,6 @@
 // A copy of the cleaner is no change for any reader.
 
+import { scan } from '../../../actors/resources/history/window.ts';
 import { objectBucket } from '../../../actors/runtime/index.ts';
 import { Projections } from '../../../library/projection/projections.ts';
 import { EXPORT_LIMITS, storedActors } from '../../../library/projection/stored-actors.ts';
@@ -93,6 +94,18 @@ test('a list and an export have each actor once, though all move between their p
   };
   injectLimits(EXPORT_LIMITS, { batch: 4 });
   expect(await run(exported())).toEqual(NAMES);
+});
+
+test('a scan of the past continues if the start of the log moves as it begins', async () => {
+  const { world, raw, run } = await start();
+  const outdated = await raw.usage();
+  await run(copyAll(raw));
+  const usage = jest.fn(() => raw.usage()).mockResolvedValueOnce(outdated);
+  const bucket: any = { usage, watch: (options: any) => raw.watch(options) };
+  const keys: string[] = [];
+  const source = { world, bucket, cluster: 'dev' };
+  for await (const { key } of scan(source, { filter: `${CARTS}.>` })) keys.push(key);
+  expect(keys).toHaveLength(NAMES.length);
 });
 
 test('an erasure removes an original and its copy', async () => {
