@@ -23,10 +23,10 @@ import { connectTo, withNewerServer } from './testbed.ts';
 const MIB = 2 ** 20;
 const WRITES = scaled(Number(process.env.AGEING_WRITES ?? 2_000_000));
 /** Each has one call in flight, so that each call is one write. */
-const BUSY_ACTORS = 128;
+const BUSY_ACTORS = Math.max(4, scaled(128));
 /** Each is changed once during the run, which leaves old records all over the log. */
 const IDLE_ACTORS = scaled(1_000);
-const HISTORY_BYTES = 16 * MIB;
+const HISTORY_BYTES = scaled(16) * MIB;
 const SYNC_MS = 2_000;
 const GRACE_MS = 2_500;
 const SAMPLE_MS = 1_000;
@@ -166,7 +166,10 @@ async function write(servers: Servers, from: number, to: number): Promise<Sample
 
 export async function* ageing(serverCount: number): AsyncIterable<Figure> {
   if (!(WRITES >= 10)) throw new Error('AGEING_WRITES must be a number of at least 10');
-  using _originals = override(CLEANER_LIMITS, { originalMs: GRACE_MS });
+  using _originals = override(CLEANER_LIMITS, {
+    originalMs: GRACE_MS,
+    removed: scaled(CLEANER_LIMITS.removed),
+  });
   using _tombstones = override(KERNEL_LIMITS, { tombstoneGraceMs: GRACE_MS });
   using servers = new Servers();
   await servers.start(serverCount);
