@@ -98,6 +98,8 @@ export function planOf(seed: number, isRealTime = false): Plan {
     steps.push({ atMs, name, work: workOf(to, name), selector: draw('selectors', to).name });
   }
   const options = chosen.filter(({ group }) => group === 'options').map(({ name }) => name);
+  // See copier.ts. This includes the full seeds.
+  if (seed % 2 === 0 && !isRealTime) options.push('copies');
   return { seed, actors, options, shapes: generateShapes(random), steps };
 }
 

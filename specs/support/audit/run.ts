@@ -5,6 +5,7 @@ import { ManualClock } from '../../../messaging/memory/index.ts';
 import { usePageTime } from '../recovery/page-time.ts';
 import { audit } from './auditor.ts';
 import { CALLERS, operating, recordAnswer } from './callers.ts';
+import { keepCopying } from './copier.ts';
 import { Coverage } from './coverage.ts';
 import { Journal } from './journal.ts';
 import { memorySite } from './memory-site.ts';
@@ -48,6 +49,7 @@ export async function run(site: Site, journal: Journal, coverage: Coverage): Pro
   await jetStreamOf(tool.store).createStream(STREAM, ['work.>']);
   await service.start();
   watchBucket(site, journal, ended.signal).catch(unexpected);
+  if (plan.options.includes('copies')) keepCopying(site, journal, ended.signal).catch(unexpected);
   for (const id of plan.actors) coverage.met(id, plan.options);
 
   const startedAt = clock.monotonic();
@@ -93,7 +95,7 @@ async function settle(service: Service): Promise<Result['violations']> {
 async function watchBucket({ tool }: Site, journal: Journal, signal: AbortSignal): Promise<void> {
   const bucket = await tool.store.bucket('troupe_dev', { create: false });
   for await (const event of bucket.watch({ fromRevision: 1, signal })) {
-    if (event.type !== 'entry') continue;
+    if (event.type !== 'entry' || event.entry.origin) continue;
     const { key, revision, createdAt, operation, value } = event.entry;
     journal.stored(key, revision, createdAt, operation === 'put' ? Buffer.from(value).toString() : undefined);
   }
