@@ -98,16 +98,18 @@ export type DeadLetter = KubeObject<DeadLetterSpec>;
 /** The annotation on a kind's definition with the milliseconds for which the limits spare its dead letters. */
 export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
 
+/** The annotation on a client's refused message that has the limits of copies. Those that 0.6.0 stores lack it. */
+export const COPY = 'troupe.dev/copy';
+
 /** An event has at most 1 MiB, and a part 256 KiB. A smaller NATS message limit lowers both. */
 const MAX_PARTS = 16;
 
 /**
  * True if it only repeats an answer: an error that a caller has got, or the refusal of a client's message. Any other
- * can be the only copy of accepted work. So can one that had failed before its redelivery was refused.
+ * can be the only copy of accepted work. A refusal that an operator has tried to redeliver is still wanted.
  */
-export function isCopy({ spec }: DeadLetter): boolean {
-  if (spec?.final === 'Refused') return spec.origin === 'client' && !spec.redeliveries;
-  return spec?.final === 'Answered';
+export function isCopy({ metadata, spec }: DeadLetter): boolean {
+  return spec?.final === 'Answered' || (metadata.annotations?.[COPY] === 'true' && !spec?.redeliveries);
 }
 
 /** False if `retry` skips it, so that only a user who names it sends it again. */

@@ -50,6 +50,7 @@ import {
   MUTATION_THREW,
   reportFailedCall,
   reportMutationError,
+  storeFailedCall,
 } from './failures/failed-calls.ts';
 import { FailingEffects } from './failures/failing-effects.ts';
 import { StuckTracker } from './failures/stuck.ts';
@@ -397,6 +398,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
       blockedKinds: () => this.invocations?.blockedKinds ?? [],
+      storeFailedCall: (message, uid) => storeFailedCall(this, message, uid),
       isConfirmed: async (id) => (await this.callers?.openConfirmations().isConfirmed(id)) === true,
       onUnconfirmed: ({ event, failure }) => {
         const call = {

@@ -3,7 +3,7 @@
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { type DeadLetter, type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { COPY, type DeadLetter, type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
@@ -24,7 +24,7 @@ export function ownDeadLetter(
   given: ActorId,
   event: { readonly type?: unknown; readonly body?: unknown },
 ): { id: ActorId; event: object } {
-  const { spec } = (event.body ?? {}) as Partial<DeadLetter>;
+  const { spec, metadata: sent } = (event.body ?? {}) as Partial<DeadLetter>;
   if (event.type !== CREATE || typeof spec?.kind !== 'string' || labelErrors(given.namespace).length > 0)
     throw new TroupeError('FORBIDDEN', 'a service may only create dead letters');
   checkKind(grant, 'kinds', storagePlural(spec.kind));
@@ -32,7 +32,8 @@ export function ownDeadLetter(
     checkMayNameCaller(grant, storagePlural(spec.receiver.kind), spec.receiver.namespace ?? '');
   const id = { ...given, namespace: grant.namespace ?? given.namespace };
   const { apiVersion, kind } = deadLetterKind;
-  const annotations = grant.serviceAccount && { [FROM_POD]: grant.serviceAccount };
+  const copy = sent?.annotations?.[COPY] === 'true' ? { [COPY]: 'true' } : undefined;
+  const annotations = grant.serviceAccount ? { ...copy, [FROM_POD]: grant.serviceAccount } : copy;
   const metadata = { name: id.name, namespace: id.namespace, annotations };
   // A redelivery has the permissions of its user, who must see that the service lacked them.
   const body = {

@@ -9,6 +9,7 @@ import type { DurableOwner } from '../definition/definition.ts';
 import {
   type FailedMessage,
   isOwnCall,
+  limitsRefusals,
   originOfSender,
   partiesOf,
   storeDeadLetter,
@@ -98,6 +99,7 @@ export class Deferrals {
       notes,
       caller,
       release,
+      isLimited: error.details.refused === true && limitsRefusals(definition, from),
     };
   }
 }

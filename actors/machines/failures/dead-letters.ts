@@ -9,8 +9,15 @@ import { wasApplied } from '../../../messaging/outcome.ts';
 import { exponential, retryUntilAborted } from '../../../messaging/retry.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
-import { type DeadLetterSpec, deadLetterKind, partNames } from '../../../schemas/dead-letter.ts';
+import {
+  COPY,
+  DEAD_LETTER_RETENTION,
+  type DeadLetterSpec,
+  deadLetterKind,
+  partNames,
+} from '../../../schemas/dead-letter.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorMessage,
   type CallNotes,
@@ -18,7 +25,7 @@ import {
   type Publication,
   type Runtime,
 } from '../../runtime/index.ts';
-import type { DurableOwner } from '../definition/definition.ts';
+import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
@@ -59,6 +66,8 @@ export interface FailedMessage
   readonly publication?: Publication;
   /** Its `details` can have the `stack` and the `release` of the receiver. */
   readonly error: TroupeError;
+  /** It has the limits of copies. See {@link limitsRefusals}. */
+  readonly isLimited?: boolean;
 }
 
 type SentCall = { readonly from?: string; readonly notes?: CallNotes };
@@ -125,6 +134,14 @@ export function originOfSender(from: string | undefined): FailedMessage['origin'
   return from.startsWith('stream.') ? 'stream' : 'actor';
 }
 
+/** True if this sender's refused messages are copies. A kind that has asked for a retention keeps them that long. */
+export function limitsRefusals(
+  { crd }: DurableDefinition & { readonly crd?: KubeObject },
+  from: string | undefined,
+): boolean {
+  return originOfSender(from) === 'client' && !crd?.metadata.annotations?.[DEAD_LETTER_RETENTION];
+}
+
 /** A receiver names only itself as `sender`, since the erasure of a sender removes the dead letter. */
 export function partiesOf(
   key: string,
@@ -158,8 +175,9 @@ async function storeCopy(host: DeadLetterHost, failed: FailedMessage): Promise<v
 }
 
 /** False if a caller has got the error, or if the event is also in a stream or was never stored. */
-function mustKeepEvent({ origin, final, error }: FailedMessage): boolean {
-  return final !== 'Answered' && !error.details.refused && origin !== 'stream' && origin !== 'invocation';
+function mustKeepEvent({ origin, final, error, isLimited }: FailedMessage): boolean {
+  const isAnswer = final === 'Answered' || error.details.refused || isLimited;
+  return !isAnswer && origin !== 'stream' && origin !== 'invocation';
 }
 
 function packed(event: string): string {
@@ -243,7 +261,8 @@ async function create(
 ): Promise<TroupeError | undefined> {
   const { apiVersion, kind } = deadLetterKind;
   const { plural, namespace } = deadLetterIdOf(failed);
-  const body = { apiVersion, kind, metadata: { name, namespace }, spec };
+  const metadata = { name, namespace, ...(failed.isLimited && { annotations: { [COPY]: 'true' } }) };
+  const body = { apiVersion, kind, metadata, spec };
   const error = await router
     .ask(
       { plural, namespace, name },

@@ -12,7 +12,7 @@ import type { DurableOwner } from '../definition/definition.ts';
 import { reportError, shortMessageOf } from '../effects/user-code.ts';
 import { Refusal } from '../record/stored-call.ts';
 import type { Effect } from '../xstate/step.ts';
-import { type DeadLetterHost, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
+import { limitsRefusals, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
 
 /** The effect whose parameters are a {@link FailedCall}. */
 export const CALL_FAILED = 'troupe.callFailed';
@@ -70,12 +70,12 @@ export function failureMessage({ key }: ActorHandle, { event, error, ...fields }
 
 /** Stores the dead letter of a {@link failureMessage}. Errors: those of `storeDeadLetter`. */
 export function storeFailedCall(
-  host: DeadLetterHost,
-  { id: to, key }: ActorHandle,
+  { host, actor: { id: to, key }, definition }: DurableOwner,
   { event, failure }: EventMessage,
   uid: string,
 ): Promise<void> {
-  const { id, from, caller, stack, release, run, notes, isReported } = failure!;
+  const { id, from, caller, stack, release, run, notes, isReported, isRefusal, code } = failure!;
+  const hasNoMethod = definition.handlers && isReported && code === 'CONFLICT';
   const error = errorOfFailure(failure!);
   const final = isReported && ('Reported' as const);
   const content = {
@@ -88,6 +88,7 @@ export function storeFailedCall(
     run,
     notes,
     final,
+    isLimited: (isRefusal || hasNoMethod) && limitsRefusals(definition, from),
     ...partiesOf(key, uid, { from, notes }),
   };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });

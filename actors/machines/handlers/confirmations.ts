@@ -129,7 +129,7 @@ export class Confirmations {
     if (actor.closed || isQueued()) throw new TroupeError('UNAVAILABLE', 'its actor is paused or has moved');
     if (queued && this.isUnstored(queued)) return true;
     const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
-    if (message) await storeFailedCall(host, actor, message as EventMessage, record!.object.metadata.uid!);
+    if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
     try {

@@ -26,7 +26,6 @@ import {
 } from '../../runtime/index.ts';
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
-import { storeFailedCall } from '../failures/failed-calls.ts';
 import { whileStoring } from '../failures/letters-under-way.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
@@ -53,6 +52,7 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 export interface OutboxHooks {
   onBlocked(sequence: number, text: string): void;
   blockedKinds(): readonly string[];
+  storeFailedCall(message: EventMessage, uid: string): Promise<void>;
   /** Resolves to true if the caller of a failed call has got its error. */
   isConfirmed(failureId: string): Promise<boolean>;
   /** Such a call has become a dead letter instead. */
@@ -387,7 +387,7 @@ export class Outbox {
 
   private async storeFailure(message: EventMessage & OutboxMessage, uid: string): Promise<void> {
     const { id, isAwaited } = message.failure!;
-    const store = () => storeFailedCall(this.host, this.actor, message, uid);
+    const store = () => this.hooks.storeFailedCall(message, uid);
     if (!isAwaited) return store();
     if ((await this.hooks.isConfirmed(id)) || this.actor.closed) return;
     await whileStoring(this.host, id, store, async () => {

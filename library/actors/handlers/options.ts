@@ -153,7 +153,7 @@ export interface CommonOptions<
   readonly retry?: RetryPolicy;
   /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
-  /** The age before which no limit deletes a dead letter of this kind, except a copy. Default: 30 days. */
+  /** The age before which no limit deletes a dead letter of this kind. Default: 30 days. */
   readonly deadLetterRetention?: number | string;
   /** Gets the state, and returns what callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
   readonly publicState?: (state: NoInfer<State>) => Public;

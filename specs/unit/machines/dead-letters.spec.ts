@@ -232,6 +232,9 @@ test('a limited service stores only its own dead letters, and one beyond its gra
       body: { metadata: { finalizers: ['a/b'] }, spec: { kind: INBOXES, code: 'X', ...spec } },
     });
   expect(relayed({}).event.body.metadata).toEqual({ name: 'l', namespace: 'shop' });
+  const body = { metadata: { annotations: { 'troupe.dev/copy': 'true', a: 'b' } }, spec: { kind: INBOXES } };
+  const { event }: any = ownDeadLetter(grant, id, { type: 'object.create', body });
+  expect(event.body.metadata.annotations).toEqual({ 'troupe.dev/copy': 'true' });
   const to = (kind: string, namespace: string) => ({ event: '{}', receiver: { kind, namespace, name: 'a' } });
   const specs = [
     to(INBOXES, 'shop'),

@@ -172,3 +172,45 @@ test.each([{ count: 2 }, { bytes: 25_000 }])(
     );
   },
 );
+
+describe("the limits on clients' sends", () => {
+  async function afterFourSends(type: string, options = {}) {
+    injectLimits(PER_KIND, { count: 2 });
+    const Lot = defineHandlers({
+      kind: 'Lot',
+      state: {},
+      mutations: { open() {}, bid: ({ refuse }) => refuse('too low') },
+      ...options,
+    });
+    const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+    const own = await serve({ kinds: [Lot], time: 'virtual', logger: quiet });
+    const actor: any = own.actor(Lot, 'a');
+    for (const one of ['open', type, type, type, type]) await actor.send({ type: one });
+    const letters = async () => {
+      await own.advance('3s');
+      return (await own.resource('deadletters').list()).items;
+    };
+    return Object.assign(own, { letters });
+  }
+
+  test('apply to a method that does not exist', async () => {
+    await using own = await afterFourSends('unknown');
+    expect(await own.letters()).toHaveLength(2);
+    expect(await own.failures()).toHaveLength(1);
+  });
+
+  test.each(['bid', 'unknown'])('spare "%s" for a deadLetterRetention that is set', async (type) => {
+    await using own = await afterFourSends(type, { deadLetterRetention: '2h' });
+    expect(await own.letters()).toHaveLength(4);
+    await own.advance('4h');
+    expect(await own.letters()).toHaveLength(2);
+  });
+
+  test('spare refusals in the form of 0.6.0', async () => {
+    await using own = await afterFourSends('bid');
+    const { spec } = (await own.letters())[0]!;
+    for (const name of ['a', 'b', 'c'])
+      await own.resource('deadletters').create({ metadata: { name }, spec });
+    expect(await own.letters()).toHaveLength(5);
+  });
+});
