@@ -118,10 +118,11 @@ async function ask(
   isAwaited: () => boolean,
 ): Promise<JsonResponse> {
   const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal };
-  const sort = target.definition.kind.functions?.get(event.type);
+  const { functions } = target.definition.kind;
+  const sort = functions?.get(event.type);
   const [isQuery, isCall] = [sort === 'query', sort === 'handler'];
-  // A query calls no other actor.
-  const mayHide = isCall || (isQuery && settings.hideExceptions);
+  // A query calls no other actor. During a deploy, the actor can have a handler that this process does not know.
+  const mayHide = functions && (!isQuery || settings.hideExceptions);
   const repliesWithException = mayHide && options.until && wantsExceptionAsReply(event);
   const body = repliesWithException ? { ...event, throws: true } : event;
   let answer: Awaited<ReturnType<typeof askUntil>>;

@@ -5,6 +5,8 @@ import { setup } from 'xstate';
 import { z } from 'zod';
 import { KindEvents } from '../../../lab/explore/events.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { meteredService } from '../../support/growth/service.ts';
+import { webProcess } from '../../support/web-processes.ts';
 import { answer, Cart, call, snapshotsIn } from './cart.ts';
 import { eventually, SILENT, siteOf } from './site.ts';
 
@@ -179,4 +181,15 @@ describe('internal methods', () => {
       'Typo: internal: "mutat" is neither',
     );
   });
+});
+
+test("a web tier hides another actor's exception also for a method that its older kind lacks", async () => {
+  const service = meteredService();
+  await service.run(service.start([Shop, Vault]));
+  const web = webProcess(service, 'web', [defineHandlers({ kind: 'Shop', state: {}, handlers: OWN })]);
+  const { reply } = await service.run(
+    web.post('shops/s/ask?until=returned', 'ada', { type: 'passed', call: 'c' }),
+  );
+  expect(reply.error).toEqual({ name: 'Error', message: expect.not.stringContaining('hunter2') });
+  await service.run(service.stop());
 });
