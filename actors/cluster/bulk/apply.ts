@@ -106,7 +106,7 @@ async function examine(
     (labelSelector ?? fieldSelector) === undefined ? undefined : { labelSelector, fieldSelector };
   // No actor has the empty UID, so one that is created meanwhile is not erased.
   if (!record && verb === 'erase') return { type: 'ready', condition: { uid: '' } };
-  const isRepair = verb === 'retry' || verb === 'cancel';
+  const isRepair = verb === 'retry' || (verb === 'cancel' && cause !== undefined);
   const isRefused =
     (cause !== undefined || (isRepair && !record)) && (await isRefusedChange(bucket, target.key, cause));
   // The host checks the cause of a projection's refusal, which needs neither the actor nor its turn.

@@ -40,6 +40,8 @@ export async function repairWithRefusals(
   if ((body as { continue?: unknown } | undefined)?.continue !== undefined) return repair(host, request);
   const key = keyOf(id);
   const { cause, ...condition } = conditionOf(message) ?? {};
+  // A set's `cancel` has the actor's UID. Without a cause, it would also skip the actor that an outage has listed.
+  if (request.operation === 'cancel' && condition.uid && !cause) return repair(host, request);
   const { items } = await readRefusals(host.bucket, id.plural, { confirmed: true }).catch(throwNoLeader);
   const refusals = items.filter(
     (one) =>

@@ -203,7 +203,7 @@ describe('an actor that the function refuses', () => {
     const { app, add, table, database, orders, listed } = shop;
     for (const id of ['a', 'b']) await add(id, -10);
     await pass(app, 8);
-    expect(await app.actors(Order, { all: true }).cancel()).toMatchObject({ succeeded: 2 });
+    for (const id of ['a', 'b']) expect(await app.actor(Order, id).cancel()).toMatchObject({ work: 1 });
     database.isDown = true;
     await add('a', 20);
     await app.actor(Order, 'b').erase();
@@ -214,6 +214,17 @@ describe('an actor that the function refuses', () => {
     expect(table).toEqual({ a: 11, c: 3 });
     expect(await listed()).toEqual([]);
   });
+
+  test.each([{ all: true }, { fieldSelector: 'metadata.name=a' }] as const)(
+    'is not set aside by a cancel of %j',
+    async (selector) => {
+      await using shop = await refusing({ a: -1, b: 2 });
+      await shop.app.actors(Order, selector).cancel();
+      shop.database.isFixed = true;
+      await shop.orders.caughtUp();
+      expect(shop.table).toEqual({ a: -1, b: 2 });
+    },
+  );
 
   test('can be deleted by its cause, and a refused deletion can be set aside and retried', async () => {
     await using shop = await refusing({ odd: 1, b: 2 });
