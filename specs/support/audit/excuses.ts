@@ -21,7 +21,6 @@ export const EXCUSES: Record<string, string[]> = {
     'scope.progress',
     'troupe/actors.progressOf',
   ],
-  'It only refuses a request before any actor gets it.': ['defineHandlers.internal'],
   'It makes the same request as a member that is drawn.': [
     ...of('resource', 'apply patch ref'),
     'actors.run',

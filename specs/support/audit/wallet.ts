@@ -54,6 +54,7 @@ export function walletOf(program: Program) {
     state: program.initial,
     retry: program.retryPolicy,
     inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : undefined,
+    internal: [ring, 'refused', 'tick'],
     publicState: ({ applied }: any) => ({ applied }),
     queries: { tokens: (scope: any) => Object.keys(coverage.watch('scope', scope).state.applied) },
     mutations: {

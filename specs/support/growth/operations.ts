@@ -35,14 +35,16 @@ async function firstSnapshot({ body }: Response) {
   }
 }
 
-/** The IDs that a projection of the notes delivers until it has caught up. */
-async function project({ world }: Application) {
+function startProjection({ world }: Application, apply: (ids: string[]) => unknown) {
   const options = { world: world('projector'), cluster: 'dev', credential: undefined };
   const projections = new Projections({ ...options, inTime: (work) => work });
+  return projections.start(Note, { name: 'ids' }, (all) => apply(all.map(({ id }) => id)));
+}
+
+/** The IDs that a projection of the notes delivers until it has caught up. */
+async function project(app: Application) {
   const ids: string[] = [];
-  await using notes = await projections.start(Note, { name: 'ids' }, (all) =>
-    ids.push(...all.map(({ id }) => id)),
-  );
+  await using notes = await startProjection(app, (batch) => ids.push(...batch));
   await notes.caughtUp();
   return ids;
 }
@@ -314,6 +316,23 @@ export const OPERATIONS: Record<string, Operation> = {
     async run(app) {
       await app.note('aged').send(ADD);
       expect(await project(app)).toEqual(['aged']);
+    },
+  },
+  'set aside and retry an actor that a projection refuses': {
+    async run(app) {
+      const refused = new Set(['aged']);
+      const delivered: string[] = [];
+      for (const id of ['aged', 'n0']) await app.note(id).send(ADD);
+      await using notes = await startProjection(app, (ids) => {
+        if (ids.some((id) => refused.has(id))) throw new Error('out of range');
+        delivered.push(...ids);
+      });
+      await until(app, async () => delivered.includes('n0'));
+      expect(await app.note('aged').cancel()).toMatchObject({ work: 1 });
+      refused.clear();
+      expect(await app.note('aged').retry()).toMatchObject({ work: 1 });
+      await notes.caughtUp();
+      expect(delivered).toContain('aged');
     },
   },
   export: {
