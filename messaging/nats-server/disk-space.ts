@@ -10,7 +10,7 @@ const RESERVE_BYTES = { min: 64 * 2 ** 20, max: 512 * 2 ** 20 };
 
 /** Returns false if the directory's file system is almost full. */
 export function hasFreeDiskSpace(directory: string): boolean {
-  return diskSpace(directory).freeBytes >= MIN_FREE_BYTES;
+  return freeBytesIn(directory) >= MIN_FREE_BYTES;
 }
 
 /** Reports the free space below the directory, cheaply enough to be called before every write. */
@@ -20,13 +20,19 @@ export function diskGauge(directory: string, clock: Clock): () => number {
     const atMs = clock.monotonic();
     if (atMs - sample.atMs < SAMPLE_MS) return sample.bytes;
     try {
-      sample = { bytes: diskSpace(directory).freeBytes, atMs };
+      sample = { bytes: freeBytesIn(directory), atMs };
     } catch {
       // There is no store on this computer, or its disk cannot be measured.
       sample = { bytes: Number.POSITIVE_INFINITY, atMs };
     }
     return sample.bytes;
   };
+}
+
+/** A file system without a size, such as ramfs and some that use FUSE, reports no blocks at all. */
+function freeBytesIn(directory: string): number {
+  const { freeBytes, totalBytes } = diskSpace(directory);
+  return totalBytes > 0 ? freeBytes : Number.POSITIVE_INFINITY;
 }
 
 export interface DiskSpace {

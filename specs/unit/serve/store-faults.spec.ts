@@ -3,6 +3,7 @@ import { LOSS_LIMITS } from '../../../actors/runtime/store/losses.ts';
 import { defineHandlers } from '../../../library/actors/index.ts';
 import { staleRevision, storeFull, tooManyRemoved } from '../../../messaging/buckets.ts';
 import { encode } from '../../../messaging/envelope.ts';
+import { diskGauge, hasFreeDiskSpace } from '../../../messaging/nats-server/disk-space.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -85,4 +86,11 @@ test('a store that cannot be asked needs cleaning once for each leader', async (
   expect(await after('a')).toEqual([false, 70]);
   expect(await after('b')).toEqual([true, 70]);
   expect(await after(0)).toEqual([false, 0]);
+});
+
+test('a file system that reports no size does not count as full', () => {
+  expect([diskGauge('/proc', new RuntimeWorld().clock)(), hasFreeDiskSpace('/proc')]).toEqual([
+    Infinity,
+    true,
+  ]);
 });
