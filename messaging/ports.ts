@@ -253,6 +253,8 @@ export interface BucketUsage {
   readonly firstRevision: number;
   /** @internal The removed entries after the first revision, which a server keeps track of. */
   readonly removed?: number;
+  /** @internal The servers that store the bucket. Default: 1. */
+  readonly replicas?: number;
   /** The remaining quota of the bucket or its account; undefined without a quota. */
   readonly freeBytes: number | undefined;
   /** False if the bucket's settings prevent overwriting removed values on disk. */

@@ -18,6 +18,7 @@ export function usageOf({ config, state }: StreamInfo, account: AccountInfo | un
     sizeBytes: state.bytes,
     firstRevision: Math.max(1, state.first_seq),
     removed: state.messages > 0 ? Math.max(0, state.last_seq - state.first_seq + 1 - state.messages) : 0,
+    replicas: config.num_replicas,
     freeBytes: free.length > 0 ? Math.max(0, Math.min(...free)) : undefined,
     canErase: config.deny_delete !== true,
     ...(watches.length > 0 && { maxWatches: Math.min(...watches) }),

@@ -126,6 +126,36 @@ test('[long] it needs no purges and few consumers, and works under a quota', asy
   await service.expectCleaned();
 });
 
+test('[long] it moves an actor that has grown to max_payload', async () => {
+  await using nats = await userNats(`${JETSTREAM}\nmax_payload: 128KB`);
+  const Note = defineHandlers({
+    kind: 'Note',
+    state: { text: '' },
+    mutations: {
+      append({ state }, length: number) {
+        state.text += 'x'.repeat(length);
+      },
+    },
+  });
+  const servers = nats.url;
+  await using app = await serve({
+    nats: { servers },
+    kinds: [Note],
+    historyRetention: { maxBytes: 2 ** 20 },
+  });
+  const fits = (length: number) =>
+    Note.of(app, 'full')
+      .append(length)
+      .then(
+        () => true,
+        (error) => void expect(error.code).toBe('TOO_LARGE'),
+      );
+  for (let length = 2 ** 15; length >= 1; ) if (!(await fits(length))) length /= 2;
+  await app.close();
+  await using service = await agedService({ servers });
+  await service.expectCleaned();
+});
+
 test('[long] on three servers, it finishes after the leader is killed in the middle', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-cleaner-'));
   const cluster = await startNatsCluster({ directory, environment: newerServer, syncAlways: false });

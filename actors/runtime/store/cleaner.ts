@@ -85,7 +85,7 @@ export class Cleaner {
     const { bytes, needsCleaning } = this.host.losses;
     if (!isAged(usage) && !needsCleaning) return false;
     // A copy of an outdated value would replace the newer one on the intact replicas.
-    if (bytes > 0 && !needsCleaning) {
+    if (bytes > 0 && !needsCleaning && (usage.replicas ?? 1) > 1) {
       this.report('the store is not cleaned while its server reports lost messages');
       return false;
     }
@@ -156,9 +156,22 @@ export class Cleaner {
     // A leader that has lost the key's last write would pass the compare-and-set.
     if (positionOf(newest) > upTo || index.lastWriteOf(key) > positionOf(newest)) return;
     stopped.throwIfAborted();
-    await bucket.copy!(newest).catch((error: unknown) => {
-      if (!hasCode(error, 'STALE_REVISION')) throw error;
-    });
+    await this.copy(newest);
+  }
+
+  /** A record near the payload limit has no room for another header. Without terms, the indexer reads the record. */
+  private async copy(entry: Entry): Promise<void> {
+    try {
+      await this.host.bucket.copy!(entry);
+    } catch (error) {
+      if (hasCode(error, 'STALE_REVISION')) return;
+      if (!hasCode(error, 'TOO_LARGE')) throw error;
+      if (entry.terms) return this.copy({ ...entry, terms: undefined });
+      this.report('a record is too large for the cleaner to copy', {
+        key: entry.key,
+        message: error.message,
+      });
+    }
   }
 
   private async removeLeftovers(key: string, position: number, finished: number): Promise<void> {

@@ -94,6 +94,9 @@ export async function holdReserve(
 export async function renewReserve(bucket: Bucket, position: number, maxPayloadBytes: number): Promise<void> {
   const kept = await readPlainRecord(bucket, ID);
   if (!kept || isFreed(kept.record) || !(await bucket.getRevision(RESERVE_KEY, position))) return;
+  // The padding is removed first, and in a nearly full store other writes would take its space.
+  const { sizeBytes, freeBytes = Number.POSITIVE_INFINITY } = await bucket.usage();
+  if (freeBytes < Math.min(MAX_BYTES, (sizeBytes + freeBytes) * QUOTA_SHARE)) return;
   await bucket.trim(RESERVE_KEY, kept.revision - 1);
   await holdReserve(bucket, 0, maxPayloadBytes);
   await bucket.trim(RESERVE_KEY, kept.revision);

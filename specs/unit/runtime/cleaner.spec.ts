@@ -6,6 +6,8 @@ import { encodeTombstone } from '../../../actors/runtime/store/record.ts';
 import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
 import { CLEANER_LIMITS } from '../../../actors/runtime/store/store-age.ts';
 import { tooManyRemoved } from '../../../messaging/buckets.ts';
+import { encode } from '../../../messaging/envelope.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';
 
@@ -65,7 +67,7 @@ test('a store is not cleaned below ten removed entries for each kept one', async
   expect(await stored()).toEqual(['write', 'copy']);
 });
 
-test('a store that is too large to report a loss is cleaned until it can, and then left alone', async () => {
+test('a store that is too large to report a loss is cleaned until it can', async () => {
   const { host, bucket, raw, clock, original, age, stored, restart } = await start();
   for (let count = 0; count < 50; count += 1) await raw.put(`fillers._.k${count}`, original.value);
   await age();
@@ -76,8 +78,52 @@ test('a store that is too large to report a loss is cleaned until it can, and th
   restart();
   await clock.advance(200_000);
   expect([await stored(), host.losses.bytes]).toEqual([['copy'], 70]);
-  await age(2_000);
-  expect(await stored()).toEqual(['copy']);
+});
+
+test.each([
+  [1, ['write', 'copy']],
+  [3, ['write']],
+])('a loss stops it only if another replica may be intact: %i replicas', async (replicas, entries) => {
+  const { host, bucket, raw, age, stored, restart } = await start();
+  bucket.lostBytes = async () => 70;
+  bucket.usage = async () => ({ ...(await raw.usage()), replicas });
+  restart();
+  await age();
+  expect([await stored(), host.losses.bytes]).toEqual([entries, 70]);
+});
+
+test('a record that is too large for a copy is named, and those after it are copied', async () => {
+  const { host, bucket, raw, original, age, stored } = await start();
+  const log = jest.spyOn(host.world.trace, 'log');
+  const { copy } = bucket;
+  bucket.copy = (entry) =>
+    entry.key === OLD ? Promise.reject(new TroupeError('TOO_LARGE', OLD)) : copy!(entry);
+  for (let count = 0; count < 210; count += 1) await raw.put(`fillers._.k${count}`, original.value);
+  injectLimits(CLEANER_LIMITS, { perKept: 1 });
+  await age(700);
+  expect([await stored(), await stored('fillers._.k209')]).toEqual([['write'], ['write', 'copy']]);
+  expect(log).toHaveBeenCalledWith(
+    'warn',
+    expect.stringContaining('too large'),
+    expect.objectContaining({ key: OLD }),
+  );
+});
+
+test('a nearly full store keeps its reserve where it is', async () => {
+  const { bucket, raw, clock } = await start();
+  const usage = raw.usage.bind(raw);
+  let quota = 2 ** 20;
+  raw.usage = () => usage().then((found) => ({ ...found, freeBytes: quota - found.sizeBytes }));
+  const heldAt = (await holdReserve(bucket, 0, 2 ** 20))!;
+  await raw.put(
+    'fillers._.large',
+    encode({ object: { metadata: { name: 'x'.repeat(2 ** 20) } }, actor: {} }),
+  );
+  quota = (await usage()).sizeBytes + 1_000;
+  const revisions = async () => (await raw.history(RESERVE_KEY)).map(({ revision }) => revision);
+  const before = await revisions();
+  await clock.until(bucket.renewReserve(heldAt));
+  expect(await revisions()).toEqual(before);
 });
 
 test('it waits while an earlier release runs', async () => {
