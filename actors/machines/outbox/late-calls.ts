@@ -53,13 +53,9 @@ function callsOfHandler(calls: Calls): Omit<LateCall, 'untilMs'>[] {
   return Object.entries(calls).flatMap(([run, logs]) =>
     Object.entries(withoutFailedCalls(withoutPacks(logs))).map(([name, { results }]) => ({
       call: { run, name, index: 0 },
-      result: ifSmall(results?.[0]),
+      result: results?.[0],
     })),
   );
-}
-
-function ifSmall(result: DeliveryResult | undefined): DeliveryResult | undefined {
-  return result && bytesOf(result) <= MAX_BYTES / 2 ? result : undefined;
 }
 
 /** The calls to restore if the handler of `record` has failed before, and its caller has called it again. */
@@ -82,7 +78,7 @@ export function withLateResult(
   const late = lateCalls?.find((one) => callId(one.call) === callId(call));
   if (!late) return lateCalls;
   const outcome = isKept ? { refusal: statusOf(acceptedWithoutResult(KEPT)) } : result;
-  return newest(lateCalls!.map((one) => (one === late ? { ...late, result: ifSmall(outcome) } : one)));
+  return newest(lateCalls!.map((one) => (one === late ? { ...late, result: outcome } : one)));
 }
 
 /** The calls for a failure to store. Those that still wait for a reply are marked. */
@@ -111,7 +107,15 @@ export function withRestoredCalls(outbox: StoredOutbox, restored: StoredOutbox['
   return { ...outbox, calls, lateCalls: newest(lateCalls.filter(({ call }) => !restored[call.run])) };
 }
 
-function newest(all: readonly LateCall[]): LateCalls {
+/** The calls of the last run keep their names before their results, since a call without its name is made again. */
+function newest(given: readonly LateCall[]): LateCalls {
+  const isOfLast = ({ call }: LateCall) => call.run === given.at(-1)!.call.run;
+  let excess = bytesOf(given.filter(isOfLast)) - MAX_BYTES;
+  const all = given.map((one) => {
+    if (excess <= 0 || !one.result || !isOfLast(one)) return one;
+    excess -= bytesOf(one.result);
+    return { ...one, result: undefined };
+  });
   let bytes = 0;
   const dropped = all.findLastIndex((one) => {
     bytes += bytesOf(one);

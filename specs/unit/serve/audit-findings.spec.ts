@@ -370,3 +370,24 @@ test.each([1, 2])('retry repeats no call of a handler that has failed %d calls d
   expect(await app.actor(Step, 's1').get()).toMatchObject({ status: { state: { receipt: cents } } });
   expect(await app.failures()).toEqual([]);
 });
+
+test('retry repeats no call of a called handler whose results are too large to keep', async () => {
+  const Shop: any = defineHandlers({
+    kind: 'Shop',
+    state: { prints: 0 },
+    mutations: { print: ({ state }) => `${++state.prints}`.repeat(16_000) },
+    handlers: {
+      order: ({ call }: any) => call(Shop, 'desk').bill(),
+      async bill({ call }: any) {
+        await Promise.all([1, 2, 3].map((page) => call(Shop, 'printer').print(page)));
+        throw new Error('no stamp');
+      },
+    },
+  });
+  await using app = await serve({ kinds: [Shop], time: 'virtual', logger });
+  const door: any = app.actor(Shop, 'door');
+  await door.send({ type: 'order' });
+  await app.advance('5s').then(() => door.retry());
+  await app.advance('1m');
+  expect(await app.actor(Shop, 'printer').get()).toMatchObject({ status: { state: { prints: 3 } } });
+});
