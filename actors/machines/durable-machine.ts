@@ -488,7 +488,7 @@ class HandlersActor extends DurableActor {
   };
 
   override enrich(message: ActorMessage): Promise<ActorMessage> | undefined {
-    if (mayEndCall(message)) this.callers.suspend();
+    if (mayEndCall(message)) this.callers.suspend(message.id);
     if (message.origin.type !== 'report') return super.enrich(message);
     this.deferrals?.asks.offerFirst(true);
     const merged = this.afterEdits(message);

@@ -35,8 +35,8 @@ export class Callers {
   private timer: Timer | undefined;
   /** The ID of the running call's request, if this activation has started it and has issued no ticket. */
   private withoutTicket: string | undefined;
-  /** True while a commit that may end the call is under way. */
-  private isEnding = false;
+  /** While a commit that may end the call is under way, the ID of its message. */
+  private endingId: string | undefined;
   /** Created when a call fails. */
   confirmations: Confirmations | undefined;
 
@@ -58,7 +58,8 @@ export class Callers {
     if (mayEndCall(message)) {
       const answer = (reply: ActorReply) => {
         message.answer(reply);
-        this.isEnding = false;
+        // A full mailbox refuses other such messages during that commit.
+        if (this.endingId === message.id) this.endingId = undefined;
         this.startTimer();
       };
       return { ...message, answer };
@@ -102,8 +103,8 @@ export class Callers {
   }
 
   /** Issues no ticket until the message that may end the call is answered, since its decision relies on that. */
-  suspend(): void {
-    this.isEnding = true;
+  suspend(messageId = ''): void {
+    this.endingId = messageId;
     this.timer?.cancel();
     this.timer = undefined;
   }
@@ -111,12 +112,12 @@ export class Callers {
   /** `id` is that of the request that this activation has started; undefined after a load. */
   started(id: string | undefined): void {
     this.withoutTicket = id;
-    this.isEnding = false;
+    this.endingId = undefined;
     this.startTimer();
   }
 
   private startTimer(): void {
-    if (this.isEnding || this.unanswered.size === 0 || !this.running?.ticket) return;
+    if (this.endingId !== undefined || this.unanswered.size === 0 || !this.running?.ticket) return;
     this.timer ??= this.owner.host.world.clock.after(TICKET_DELAY_MS, () => this.issueTickets());
   }
 
