@@ -1,4 +1,4 @@
-// The calls of failed work that its stored failure lacks. The record keeps them until `retry` continues that work. Pure.
+// The calls of failed work that its stored failure lacks. The record keeps them until `retry` continues it. Pure.
 //
 // A call that was still in the outbox gets its outcome after the failure. A handler whose error a calling actor has got
 // has no stored failure at all, and the `retry` of that caller starts it again with the same ref.

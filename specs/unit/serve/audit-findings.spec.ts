@@ -391,3 +391,27 @@ test('retry repeats no call of a called handler whose results are too large to k
   await app.advance('1m');
   expect(await app.actor(Shop, 'printer').get()).toMatchObject({ status: { state: { prints: 3 } } });
 });
+
+test('a caller gets its result if a full mailbox refuses a timer during a slow commit', async () => {
+  const { client, clock, network, run, start } = meteredService();
+  const Wallet: any = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    limits: { mailbox: 1 },
+    mutations: { arm: ({ timers }: any) => timers.set('ring', 500).ring(), ring() {} },
+    handlers: {
+      async pay() {
+        const delays = [2_000];
+        network.faults = { onWrite: () => ({ delayMs: delays.pop() ?? 0 }) };
+        return 'paid';
+      },
+    },
+  });
+  await run(start([Wallet]));
+  const wallet = Wallet.of(client, 'a');
+  const label = () => client.actor(Wallet, 'a').patch({ metadata: { labels: { seen: 'yes' } } });
+  const [paid] = await run<any>(
+    wallet.arm().then(() => Promise.all([wallet.pay(), clock.sleep(100).then(label)])),
+  );
+  expect(paid).toBe('paid');
+});
