@@ -56,6 +56,8 @@ export async function diagnoseActor(client: Source, kind: Kind, object: KubeObje
     const { cause, name: type = 'a message', message } = failureOfDeadLetter(letter);
     problems.push({ reason: 'DeadLetter', message: `${type} was not applied (cause ${cause}): ${message}` });
   }
+  for (const { name: projection, reason, message } of inspection?.refusedBy ?? [])
+    problems.push({ reason, message: `the projection "${projection}" has refused it: ${message}` });
   if (inspection?.isUnserved) problems.push(noHost(kind.kind));
   const walk = new Walk(client, keyOf(id));
   await walk.follow(kind.kind, id, inspection, [keyOf(id)]);

@@ -87,6 +87,8 @@ export interface ActorInspection {
   readonly kind: 'Inspection';
   /** Set for a user's kind that has no running replica. */
   readonly isUnserved?: true;
+  /** The projections that have refused the actor, with the reason and message of each failure. */
+  readonly refusedBy?: readonly Readonly<Record<'name' | 'reason' | 'message', string>>[];
   /** For a user's actor: up to five for each reason. */
   readonly waits?: readonly InspectedWait[];
   /** Absent if no host owns the actor, as when the service that hosts its kind is down. */

@@ -2,6 +2,7 @@
 import { ActorRef } from '../../client/handle.ts';
 import { parseObjectId } from '../../client/target.ts';
 import type { ActorId } from '../../messaging/identity.ts';
+import { escapeId } from '../../schemas/custom/actor-name.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
@@ -33,6 +34,9 @@ export async function actorTarget(
     const many = 'for many, give KIND with --selector, --field-selector, --cause or --all';
     throw new UsageError(`expected one actor, as KIND NAME or KIND/NAME${more}; ${many}`, command);
   }
+  const name = length === 1 ? args[0]!.slice(args[0]!.indexOf('/') + 1) : args[1]!;
+  if (name.includes('/'))
+    throw new UsageError(`a name has no "/"; the actor with that ID has the name ${escapeId(name)}`, command);
   const [selection, ...others] = await discoverSelections(session, args.slice(0, length), command);
   if (!selection || others.length > 0) throw new UsageError('expected one kind', command);
   const { kind, names } = selection;

@@ -26,6 +26,7 @@ import {
   type View,
 } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import { failureOfRefusal, readRefusals } from '../operations/refused-changes.ts';
 import { statechartOf } from './statechart.ts';
 import { bounded, waitsOfActivation } from './waits.ts';
 
@@ -91,6 +92,8 @@ export class Inspector {
     const ofOwner = found || isUnserved ? live : [NO_OWNER];
     const waits =
       isUsers && stored ? bounded([...ofOwner, ...storedWaits(stored.record, release)]) : undefined;
+    const refusals = isUsers && stored ? (await readRefusals(this.host.bucket, id.plural)).items : [];
+    const refused = refusals.filter(({ key }) => key === keyOf(id)).map(failureOfRefusal);
     return {
       apiVersion: 'troupe.dev/v1',
       kind: 'Inspection',
@@ -98,6 +101,9 @@ export class Inspector {
       actor: stored?.actor,
       waits: waits?.map((wait) => withVisibleActors(wait, shown)),
       ...(isUnserved && { isUnserved }),
+      ...(refused.length > 0 && {
+        refusedBy: refused.map(({ name = '', reason, message }) => ({ name, reason, message })),
+      }),
     };
   }
 

@@ -75,6 +75,10 @@ test.each([
   expect(await run(line)).toEqual({ code: 1, out: '', err: expect.stringContaining(text) });
 });
 
+test.each([`door 'a b/c'`, `'door/a b/c'`])('the ID in %s is refused with its name', async (target) => {
+  expect((await run(`cancel ${target}`)).err).toContain('has the name a~20b~2Fc');
+});
+
 test('a selector applies a command to many actors, and the exit code tells of failures', async () => {
   for (const id of ['m1', 'm2', 'm3'])
     await rig.client.actor(Door, id).apply({} as never, { labels: { wing: 'west' } });

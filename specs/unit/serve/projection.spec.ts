@@ -172,6 +172,8 @@ describe('an actor that the function refuses', () => {
     expect(table).toEqual({ c: 3 });
     const failures = await app.failures(Order);
     expect(failures).toMatchObject([{ sort: 'failing', reason: 'NotProjected', name: 'sql', actors: 2 }]);
+    expect((await app.actor(Order, 'a').why()).causes).toMatchObject([{ reason: 'NotProjected' }]);
+    expect((await app.actor(Order, 'c').why()).causes).toEqual([]);
     expect(await app.failures(Order, { namespace: 'other' })).toEqual([]);
     expect(await app.metrics()).toMatch(/^troupe_projection_refused_actors\S+ 2$/m);
     await expect(orders.caughtUp({ withinMs: 2_000 })).rejects.toThrow('it refuses "a": cannot store "-1"');
