@@ -1,7 +1,7 @@
 // Watches over HTTPS: every change once and in order, from the requested resourceVersion until the timeout.
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { View } from '../../../actors/runtime/index.ts';
+import { Backlog } from '../../../actors/runtime/store/backlog.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
@@ -90,7 +90,7 @@ test('a watch without a resourceVersion starts with existing objects, and ends a
 });
 
 test('a compacted resourceVersion gets an Expired error, so that clients relist', async () => {
-  const changes = jest.spyOn(View.prototype, 'since').mockImplementation(() => {
+  const changes = jest.spyOn(Backlog.prototype, 'since').mockImplementation(() => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
   });
   const { text } = await gateway.request('GET', `${MAPS}?watch=true&resourceVersion=1`);
