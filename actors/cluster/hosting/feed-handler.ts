@@ -145,9 +145,7 @@ export async function changesAfter(
     unsubscribe();
     if (changed.size === 0 && after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
     // The listener has seen every change since the first read, but no copy. A gap in the view fails any read.
-    changes = read(
-      changed.size > 0 ? plurals.filter((one) => changed.has(one) || isCustomPlural(one)) : plurals,
-    );
+    changes = read(changed.size > 0 && view.backlog.lastCopy <= after ? [...changed] : plurals);
   }
   return batchOf(host, caller, changes, Math.max(after, view.revision));
 }

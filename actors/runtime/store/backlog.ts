@@ -33,6 +33,8 @@ export function backlogLimits(limits: RuntimeLimits): { backlog: number; backlog
 }
 
 export class Backlog {
+  /** @internal The position of the newest copy of any kind. */
+  lastCopy = 0;
   private readonly maxPerKind: number;
   private readonly maxBytes: number;
   private readonly queues = new Map<string, Queue>();
@@ -58,6 +60,7 @@ export class Backlog {
     atMs: number,
     isWhole: boolean,
   ): void {
+    if (isCopy) this.lastCopy = revision;
     const queue = this.queues.get(plural) ?? { changes: [], head: 0, bytes: 0, floor: this.floor };
     this.queues.set(plural, queue);
     if (isErased) {

@@ -169,7 +169,7 @@ export class Indexer {
       const header = decodeTerms(entry.terms);
       if (entry.origin) this.writer.observeCopy(entry, header);
       else this.writer.observeCommit(entry, header);
-      this.sampler.observe(asVersion(entry), header?.shape);
+      this.sampler.observe(entry.origin ? asVersion(entry) : entry, header?.shape);
       this.hasIndexedKeys = true;
     } else if (this.writer.observeOther(entry)) this.hasIndexedKeys = true;
     this.resume?.();

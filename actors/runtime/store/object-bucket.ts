@@ -74,7 +74,8 @@ export class ObjectBucket implements Bucket {
   private readonly owner: BucketOwner;
   private readonly clusterKey: string;
   private readonly watches = new Set<AbortController>();
-  private readonly copied = new RecentCache<Pick<Entry, 'revision' | 'copiedTo'>>(MAX_COPIED_KEYS);
+  /** Created when a read finds a copy. */
+  private copied: RecentCache<Pick<Entry, 'revision' | 'copiedTo'>> | undefined;
   /** Of the cluster record. Undefined until that has been read. */
   private uid: string | undefined;
   private newest: KnownWrite = { revision: 0 };
@@ -103,7 +104,7 @@ export class ObjectBucket implements Bucket {
       raw.copy &&
       ((entry) => {
         const version = asVersion(entry);
-        this.copied.take(entry.key);
+        this.copied?.take(entry.key);
         return this.writeAt(entry.key, positionOf(entry), (copiedTo) =>
           raw.copy!({ ...version, revision: this.sequenceOf(version.revision), copiedTo }),
         );
@@ -293,13 +294,14 @@ export class ObjectBucket implements Bucket {
 
   private remembered(version: Entry): Entry {
     const { key, revision, copiedTo } = version;
+    this.copied ??= new RecentCache(MAX_COPIED_KEYS);
     this.copied.set(key, { revision, copiedTo }, 1);
     return version;
   }
 
   /** A refused write was not stored, so it can be sent again if only a copy has replaced the expected version. */
   private write(key: string, expected: number, send: (expected: number) => Promise<number>): Promise<number> {
-    const known = this.copied.take(key);
+    const known = this.copied?.take(key);
     const position = known?.revision === expected ? positionOf(known) : expected;
     const written = this.writeAt(key, position, send);
     if (expected <= 0 || !this.copy) return written;

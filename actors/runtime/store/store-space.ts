@@ -54,6 +54,7 @@ class StoreSpace {
   readonly bucket: ManagedBucket;
   private readonly raw: Bucket;
   private readonly options: StoreSpaceOptions;
+  private readonly failures: WriteFailures;
   private readonly queued = new Map<string, Promise<void>>();
   private lastStep: Promise<void> = Promise.resolve();
   private cachedCompaction: { readonly compaction: Compaction; readonly drop: () => void } | undefined;
@@ -64,6 +65,7 @@ class StoreSpace {
   constructor(raw: EpochBucket, options: StoreSpaceOptions) {
     this.raw = raw;
     this.options = options;
+    this.failures = WriteFailures.of(options);
     this.bucket = {
       name: raw.name,
       get epoch() {
@@ -126,20 +128,14 @@ class StoreSpace {
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */
   private write(key: string, value: Uint8Array | undefined, send: () => Promise<number>): Promise<number> {
     if (key === MARK_KEY) return send();
-    return WriteFailures.of(this.options).observe(this.writeIfItFits(key, value, send), value?.length ?? 0);
-  }
-
-  private writeIfItFits(
-    key: string,
-    value: Uint8Array | undefined,
-    send: () => Promise<number>,
-  ): Promise<number> {
-    if (this.isReserveInUse || this.freeDiskBytes < diskBytesFor(value?.length ?? 0))
-      return this.writeWhenFull(key, value, send);
-    return send().catch((error) => {
+    const bytes = value?.length ?? 0;
+    if (this.isReserveInUse || this.freeDiskBytes < diskBytesFor(bytes))
+      return this.failures.observe(this.writeWhenFull(key, value, send), bytes);
+    const written = send().catch((error) => {
       if (!isStoreFull(error)) throw error;
       return this.writeWhenFull(key, value, send);
     });
+    return this.failures.observe(written, bytes);
   }
 
   private async writeWhenFull(

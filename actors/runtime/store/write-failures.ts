@@ -43,12 +43,9 @@ export class WriteFailures {
     return streak?.isReported ? `writes to the store keep failing: ${streak.cause}` : undefined;
   }
 
-  /** Returns `write`. */
+  /** Returns `write`. Only a write that starts after a failure can show that the fault has ended. */
   observe(write: Promise<number>, bytes: number): Promise<number> {
-    write.then(
-      () => this.onStored(bytes),
-      (error: Error) => this.onFailed(error, bytes),
-    );
+    write.then(this.last && (() => this.onStored(bytes)), (error: Error) => this.onFailed(error, bytes));
     return write;
   }
 

@@ -13,7 +13,8 @@ export function usePageTime(clock: Clock, random: Random): Disposable {
     Math.random = globals.random;
   };
   install({
-    setTimeout: (run: () => void, ms = 0) => clock.after(ms, run),
+    // The handler times its readers with a timer of Node.js.
+    setTimeout: (run: () => void, ms = 0) => Object.assign(clock.after(ms, run), { unref() {} }),
     clearTimeout: (timer?: Timer) => (timer?.cancel ? timer.cancel() : real.clearTimeout(timer as any)),
     now: () => Math.floor(startedAt + clock.monotonic()),
     timeout(ms: number) {
