@@ -130,7 +130,7 @@ export function subjectsOf(cluster: string) {
     beats: `${root}.beat.*`,
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,
     hostBeats: `${root}.beat.host.*`,
-    /** A host replies on this subject for as long as it is connected. */
+    /** A host answers pings here for as long as it is connected. It is unrelated to the `presence` of a kind. */
     hostPresence: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
     /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
     hosted: (plural: string) => hostedSubjects(root, plural),

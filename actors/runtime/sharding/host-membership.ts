@@ -3,7 +3,7 @@
 // a running host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only
 // while this process was subscribed and running, so a host that was paused does not declare the others dead.
 //
-// A host whose heartbeat is late is pinged on its own subject, `hostPresence`. "No responders" means that its
+// A host whose heartbeat is late is pinged on its own subject (host-pings.ts). "No responders" means that its
 // connection is closed and its process has most likely exited, so its lease ends early. A starting host pings the
 // holders of leases at once, so that it need not wait for the heartbeats of a process that it replaces.
 //
@@ -18,7 +18,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { ReadableVersions } from '../store/versions.ts';
 import { type HostHeartbeat, heartbeatIn, releaseFields } from './heartbeat.ts';
-import { isAbsent } from './presence.ts';
+import { isUnsubscribed } from './host-pings.ts';
 import { isNewerIncarnation } from './unique-name.ts';
 
 interface ReceivedHeartbeat {
@@ -251,7 +251,7 @@ export class HostMembership {
     const subject = subjects.hostPresence(name);
     const graceMs = heartbeatMs * (this.options.runsUsersCode ? USERS_GRACE_HEARTBEATS : GRACE_HEARTBEATS);
     const check = { bus, clock, subject, heartbeatMs, graceMs, untilMs: received.at + leaseMs, isLate };
-    const isGone = await isAbsent(check).finally(() => this.pinging.delete(name));
+    const isGone = await isUnsubscribed(check).finally(() => this.pinging.delete(name));
     if (!isGone || !isLate() || !this.hasRecentHeartbeat) return;
     this.peers.delete(name);
     this.declareDead(received.beat.incarnation);
@@ -271,7 +271,8 @@ export class HostMembership {
     for (const [incarnation, host] of holders) {
       if (host === '' || host === own) continue;
       const isLate = () => !this.stopping.signal.aborted && !this.peers.has(host);
-      void isAbsent({ bus, clock, subject: subjects.hostPresence(host), isLate, ...times }).then((isGone) => {
+      const subject = subjects.hostPresence(host);
+      void isUnsubscribed({ bus, clock, subject, isLate, ...times }).then((isGone) => {
         if (isGone && isLate() && this.hasRecentHeartbeat) this.declareDead(incarnation);
       });
     }

@@ -34,7 +34,7 @@ export async function untilNameIsFree(options: NameOptions): Promise<void> {
   }
 }
 
-/** True if a host with that name responds on its ping subject, `hostPresence`. */
+/** True if a host with that name responds on its ping subject. */
 export async function isHostResponding(
   host: string,
   { bus, subjects, withinMs }: Pick<NameOptions, 'bus' | 'subjects'> & { readonly withinMs: number },

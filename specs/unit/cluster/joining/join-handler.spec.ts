@@ -162,12 +162,10 @@ test("reserves a host's name while its credential is valid", async () => {
 
 test('reserves the name of the first host, which never joined, while it responds', async () => {
   const { join, host, used } = await setup({ role: 'host' });
-  const presence = host.subscribe(subjects.hostPresence('h1'), (message) =>
-    message.respond(new Uint8Array(0)),
-  );
+  const pings = host.subscribe(subjects.hostPresence('h1'), (message) => message.respond(new Uint8Array(0)));
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
   expect(await used()).toBe(0);
-  presence.unsubscribe();
+  pings.unsubscribe();
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
 

@@ -7,10 +7,10 @@ import { hasCode } from '../../../schemas/errors.ts';
 const EMPTY = new Uint8Array(0);
 const PINGS_PER_HEARTBEAT = 8;
 
-export interface PresenceCheck {
+export interface PingOptions {
   readonly bus: Bus;
   readonly clock: Clock;
-  /** The host's `hostPresence`. */
+  /** The host's ping subject. */
   readonly subject: string;
   readonly heartbeatMs: number;
   /** How long it must have had no subscription, since its connection may be moving to another server. */
@@ -22,22 +22,22 @@ export interface PresenceCheck {
 }
 
 /** Resolves to true if the pings of `graceMs` have had no responders. */
-export async function isAbsent(check: PresenceCheck): Promise<boolean> {
-  const { bus, clock, subject, heartbeatMs, graceMs } = check;
+export async function isUnsubscribed(options: PingOptions): Promise<boolean> {
+  const { bus, clock, subject, heartbeatMs, graceMs } = options;
   const decided = new AbortController();
-  let absentSince: number | undefined;
+  let unsubscribedSince: number | undefined;
   let verdict = false;
   const onFailure = (sentAt: number, error: unknown) => {
     if (hasCode(error, 'UNAVAILABLE') && bus.status === 'connected') {
-      absentSince ??= sentAt;
-      verdict ||= sentAt - absentSince >= graceMs;
+      unsubscribedSince ??= sentAt;
+      verdict ||= sentAt - unsubscribedSince >= graceMs;
       if (verdict) decided.abort();
-    } else if (sentAt >= (absentSince ?? Infinity)) absentSince = undefined;
+    } else if (sentAt >= (unsubscribedSince ?? Infinity)) unsubscribedSince = undefined;
   };
   // Not retry(): a ping does not wait for the one before it.
-  for (let isFirst = true; !decided.signal.aborted && check.isLate(); isFirst = false) {
+  for (let isFirst = true; !decided.signal.aborted && options.isLate(); isFirst = false) {
     const sentAt = clock.monotonic();
-    if (!isFirst && absentSince === undefined && sentAt >= check.untilMs) break;
+    if (!isFirst && unsubscribedSince === undefined && sentAt >= options.untilMs) break;
     bus.request(subject, EMPTY, { timeoutMs: heartbeatMs }).then(
       () => decided.abort(),
       (error) => onFailure(sentAt, error),
