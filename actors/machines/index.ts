@@ -49,7 +49,6 @@ export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outco
 export { storedWorkFor } from './handlers/stored-work.ts';
 export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
 export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.ts';
-export { OWN_LOGIC } from './invocations/plain-promise.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { finishedWorkName } from './invocations/work.ts';
 export { scheduleEvents } from './lifecycle/kernel-timers.ts';

@@ -15,12 +15,12 @@ import { callErrorHook, reportError, runUserCode, shortMessageOf, stackOf } from
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
+import { isPromiseLogic } from '../xstate/internals.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
 import { Ending } from './ending.ts';
 import { LiveActor } from './live-actor.ts';
 import type { Permit } from './permits.ts';
-import { isPromiseLogic } from './plain-promise.ts';
 import { Reports } from './reports.ts';
 import { type Hold, Starts } from './starts.ts';
 import { hasTimeLimit, traceOfWork, type WorkName, workNameOf } from './work.ts';

@@ -1,21 +1,18 @@
 // Runs one promise, callback or observable as an xstate actor of its own. Its parent, and every other actor that it can
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
-// A plain promise gets its actor only if it uses it (plain-promise.ts).
 
 import { type AnyEventObject, type AnyStateMachine, createActor } from 'xstate';
 import type { World } from '../../../messaging/ports.ts';
-import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
 import { runAsWaiter, type Waiter } from '../../../messaging/system/waiter.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
 import { idempotencyKeyOf } from '../xstate/causes.ts';
-import type { XActor, XSnapshot } from '../xstate/internals.ts';
+import { isPromiseLogic, type XActor, type XSnapshot } from '../xstate/internals.ts';
 import { ASKING_LOGIC, isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
-import { isPlainPromise, isPromiseLogic, OWN_LOGIC, PlainPromise } from './plain-promise.ts';
 import { KEY_USERS } from './retry.ts';
 
 export interface InvocationStart {
@@ -54,8 +51,6 @@ export class LiveActor {
   private readonly ref: Ref;
   private readonly host: LiveActorHost;
   private actor: XActor | undefined;
-  private promise: PlainPromise | undefined;
-  private isAsk = false;
 
   constructor(ref: Ref, host: LiveActorHost) {
     this.ref = ref;
@@ -73,12 +68,10 @@ export class LiveActor {
     const isAttempt = (reader.logicOf(parent) as AnyStateMachine).id === RETRY_MACHINE;
     const work = isAttempt ? parent : from;
     const names = { sessionId: this.sessionIdOf(work), [REF]: from, _parent: this.handle(parent) };
-    const create = () => {
-      this.actor = Object.assign(createActor(logic, options) as unknown as XActor, names);
-      bySelf.set(this.actor, { host, work });
-      this.connect(this.actor);
-      return this.actor;
-    };
+    const actor = Object.assign(createActor(logic, options) as unknown as XActor, names);
+    this.actor = actor;
+    bySelf.set(actor, { host, work });
+    this.connect(actor);
     const finish = (result: InvocationResult): void =>
       host.report(
         'output' in result
@@ -86,17 +79,7 @@ export class LiveActor {
           : { type: 'error', from, value: result.error },
       );
     const { simulateInvocation, clock } = host.world;
-    this.isAsk = ASKING_LOGIC.has(logic);
-    const isSimulated = simulateInvocation && isPromiseLogic(logic) && !this.isAsk;
-    if (!isSimulated && isPlainPromise(logic)) {
-      const self = OWN_LOGIC.has(logic) ? names : undefined;
-      if (self) bySelf.set(self, { host, work });
-      this.promise = new PlainPromise(logic, options.input, self);
-      runAsWaiter(host.waiter, () => this.promise!.start(create, finish));
-      return;
-    }
-    const actor = create();
-    if (!isSimulated) {
+    if (!simulateInvocation || !isPromiseLogic(logic) || ASKING_LOGIC.has(logic)) {
       this.run(actor, finish);
       return;
     }
@@ -133,9 +116,7 @@ export class LiveActor {
 
   /** Aborts the signal of a promise, runs the cleanup of a callback, or unsubscribes from an observable. */
   stop(): void {
-    // The step that applies the reply of an `askActor` stops it, and no code reads the reason.
-    if (this.promise) this.promise.stop(this.isAsk ? ABORTED : undefined);
-    else this.actor?._stop();
+    this.actor?._stop();
   }
 
   private connect(actor: XActor): void {

@@ -5,7 +5,6 @@ import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
 import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
-import { OWN_LOGIC } from '../invocations/plain-promise.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
@@ -80,7 +79,6 @@ export function askActor<
       });
     },
   );
-  OWN_LOGIC.add(logic);
   ASKING_LOGIC.set(logic, check);
   return logic;
 }

@@ -1,14 +1,15 @@
 // The private members of xstate's actors that Troupe uses. The differential spec pins their behaviour, and
 // compatibility.ts checks them in the installed version.
 
-import type {
-  AnyActorLogic,
-  AnyActorScope,
-  AnyEventObject,
-  AnyMachineSnapshot,
-  AnyStateMachine,
-  createMachine,
-  UnknownAction,
+import {
+  type AnyActorLogic,
+  type AnyActorScope,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type createMachine,
+  fromPromise,
+  type UnknownAction,
 } from 'xstate';
 import type { Ref } from '../../runtime/index.ts';
 import type { REF } from './json.ts';
@@ -96,4 +97,11 @@ export function isMachine(logic: unknown): logic is AnyStateMachine {
 /** True for logic that does I/O when it starts: a promise, a callback or an observable. */
 export function isInvocation(logic: AnyActorLogic): boolean {
   return !isMachine(logic) && logic.start !== undefined;
+}
+
+const PROMISE_START = String(fromPromise(async () => {}).start);
+
+/** xstate does not mark the kinds of logic. A promise has the members and snapshot of a callback, but other code. */
+export function isPromiseLogic(logic: AnyActorLogic): boolean {
+  return String(logic.start) === PROMISE_START;
 }

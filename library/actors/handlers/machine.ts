@@ -15,7 +15,6 @@ import {
   IDLE,
   invocationOf,
   messagesOfInvocation,
-  OWN_LOGIC,
   RETURNED,
   Refusal,
   type RetryPolicy,
@@ -49,8 +48,7 @@ type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
-  return fromPromise<Returned, Run>(async (args) => {
-    const { input, self } = args;
+  return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { world, record } = startOfInvocation(self) ?? {};
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
@@ -59,7 +57,7 @@ function handlerLogic(code: KindCode) {
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const stored = contextOf(actor, self);
     const state = copyOfState(stored, initial);
-    const others = new OtherActors(code.kind(), () => messagesOfInvocation(self, args.signal));
+    const others = new OtherActors(code.kind(), () => messagesOfInvocation(self, signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
     const progress = (name: string) => progressOf(self, name);
@@ -69,10 +67,7 @@ function handlerLogic(code: KindCode) {
       state,
       id: actor.id,
       caller: stored.running?.caller,
-      // It is created on first use.
-      get signal() {
-        return args.signal;
-      },
+      signal,
       call,
       send,
       log,
@@ -111,7 +106,6 @@ function handlerLogic(code: KindCode) {
 export function handlersMachine(code: KindCode, retry?: RetryPolicy): AnyStateMachine {
   const { initial, handlers, mutations } = code;
   const handler = handlerLogic(code);
-  OWN_LOGIC.add(handler);
   const on = (functions: object, transition: object) =>
     Object.fromEntries(Object.keys(functions).map((name) => [name, transition]));
   return setup({

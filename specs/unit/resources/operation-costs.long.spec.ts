@@ -8,11 +8,11 @@ const ROOT = resolve(import.meta.dirname, '../../..');
 /** The index's checkpoint adds up to 0.01 writes. */
 const BUDGETS = {
   event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
-  handler: { calls: 1_810, writes: 2, writtenBytes: 3_100, reads: 0, messages: 6 },
-  busyHandler: { calls: 1_710, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 4.2 },
+  handler: { calls: 1_845, writes: 2, writtenBytes: 3_100, reads: 0, messages: 6 },
+  busyHandler: { calls: 1_735, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 4.2 },
   mutation: { calls: 780, writes: 1, writtenBytes: 980, reads: 0, messages: 4 },
   busyMutation: { calls: 475, writes: 0.1, writtenBytes: 250, reads: 0, messages: 2.2 },
-  saga: { calls: 6_200, writes: 5.1, reads: 1.1, messages: 18.5 },
+  saga: { calls: 6_220, writes: 5.1, reads: 1.1, messages: 18.5 },
   fiveCallsOfFanOut: { calls: 10_500, writes: 10.5, writtenBytes: 9_000, messages: 46 },
   configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3.01, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },

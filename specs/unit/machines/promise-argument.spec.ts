@@ -1,4 +1,4 @@
-// A promise runs without an xstate actor until it uses one. Its argument must behave as under `createActor`.
+// The argument of an invoked promise behaves as under `createActor`.
 import { Actor, assign, createActor, createMachine, fromPromise } from 'xstate';
 import { MachineHost } from '../../support/machine-host.ts';
 
@@ -42,7 +42,7 @@ const CASES = ['at its start', 'while it runs', 'after its end'].flatMap((time) 
   ['resolves', 'rejects', 'throws', 'is stopped'].map((end) => [end, time]),
 );
 
-test.each(CASES)('a promise that %s can first use its argument %s', async (end, time) => {
+test.each(CASES)('a promise that %s can use its argument %s', async (end, time) => {
   const observe = async (start: (logic: unknown) => Promise<any>) => {
     const seen: unknown[] = [];
     let args: any;
