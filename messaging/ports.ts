@@ -177,8 +177,6 @@ export interface Entry {
   readonly replaced?: number;
   /** @internal In a watch with `filters`, if the store knows it: about how many matching entries follow. */
   readonly pending?: number;
-  /** @internal See {@link WatchOptions.takesOwnWrites}. It has its value, and the time of this process. */
-  readonly isOwn?: true;
   /** @internal For a copy in the log (copies.ts). It then has `replaced` in every watch. */
   readonly origin?: Origin;
   /** @internal For a version that was copied: its position in the log. */
@@ -208,11 +206,6 @@ export interface WatchOptions {
   readonly onInterrupted?: () => void;
   /** @internal Entries have `replaced` and no values, and a `fromRevision` that is no longer retained is no error. */
   readonly headersOnly?: boolean;
-  /**
-   * @internal With `headersOnly` and no filter: after `current`, the writes of this process may come from their
-   * acknowledgements. Any entry can then be a fraction of a second late.
-   */
-  readonly takesOwnWrites?: boolean;
   readonly signal?: AbortSignal;
 }
 

@@ -22,7 +22,6 @@ import { duringFailover, isFailoverError, READ_MS } from './failover.ts';
 import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import type { LostMessages } from './lost-messages.ts';
-import type { OwnWrites } from './own-writes.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
 import { arePurgesCheap, purgeAll, REVIVED, type RemovalInput, recordRemovals, trimAll } from './removal.ts';
@@ -75,7 +74,6 @@ export class NatsBucket implements Bucket {
   readonly #quorum: Quorum;
   readonly #wasClustered: boolean;
   readonly #batches: AtomicBatches | undefined;
-  readonly #ownWrites = new Set<OwnWrites>();
 
   constructor(input: BucketInput) {
     this.name = input.name;
@@ -248,7 +246,6 @@ export class NatsBucket implements Bucket {
       closing,
       ensureStream,
       removals,
-      ownWrites: this.#ownWrites,
     });
   }
 
@@ -309,19 +306,9 @@ export class NatsBucket implements Bucket {
   }
 
   #write(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
-    checkSize(value, headers, this.#input.link.maxPayloadBytes, key);
+    const { link, quota, config } = this.#input;
+    checkSize(value, headers, link.maxPayloadBytes, key);
     const write = { key, value, headers };
-    const stored = this.#sendWithinQuota(write);
-    if (this.#ownWrites.size === 0) return stored;
-    return stored.then((revision) => {
-      for (const own of this.#ownWrites) own.acknowledged(write, revision);
-      return revision;
-    });
-  }
-
-  #sendWithinQuota(write: BucketWrite): Promise<number> {
-    const { quota, config } = this.#input;
-    const { key, value, headers } = write;
     if (!quota.appliesTo(config)) return this.#batches?.write(write) ?? this.#send(write);
     const bytes =
       Buffer.byteLength(this.#prefix + key + JSON.stringify(headers)) + value.length + FRAMING_BYTES;

@@ -77,15 +77,9 @@ export async function purgeAll(
 ): Promise<boolean> {
   using deletions = new Deletions(input);
   const stored = await input.bucket.getRevision(witness.key, witness.revision);
-  if (!stored || !isSameWrite(stored, witness)) return false;
+  if (!stored || Math.abs(stored.createdAt - witness.createdAt) > ROUNDING_MS) return false;
   deletions.heard();
   return arePurgesCheap(input.link) && (await deletions.purgeUpTo(entries));
-}
-
-/** An acknowledgement has no time, so the value identifies a write of this process. */
-function isSameWrite(stored: Entry, { isOwn, value, createdAt }: Entry): boolean {
-  if (isOwn) return value.length > 0 && Buffer.compare(stored.value, value) === 0;
-  return Math.abs(stored.createdAt - createdAt) <= ROUNDING_MS;
 }
 
 /** The revision to delete, given what the server stores at `obsoletedBy`. 0 if that proves nothing. */

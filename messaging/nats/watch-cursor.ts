@@ -52,11 +52,6 @@ export class WatchCursor {
     return this.#isCurrent;
   }
 
-  /** Of the last entry. */
-  get revision(): number {
-    return this.#cursor;
-  }
-
   get startRevision(): number {
     return this.#startRevision;
   }

@@ -9,8 +9,6 @@
 //
 // Without `fromRevision`, the newest entry of each key comes first. That snapshot is complete when the server has
 // nothing pending, or when a revision arrives that is newer than the bucket was once the consumer existed.
-//
-// With `takesOwnWrites`, it has no consumer while this process is the only writer (own-writes.ts).
 
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -18,7 +16,6 @@ import type { WatchEvent, WatchOptions } from '../ports.ts';
 import { onCodes, retry } from '../retry.ts';
 import { isJetStreamError, isRefusal, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
-import { OwnWrites } from './own-writes.ts';
 import type { RemovalRecords } from './removal-list.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 import { WatchConsumer } from './watch-consumer.ts';
@@ -54,8 +51,6 @@ export interface StreamWatchInput {
   /** `$KV.<bucket>.` */
   readonly prefix: string;
   readonly removals: RemovalRecords | undefined;
-  /** The bucket reports its acknowledged writes to each of these. */
-  readonly ownWrites: Set<OwnWrites>;
   readonly options: WatchOptions;
   readonly closing: AbortSignal;
   readonly ensureStream: () => Promise<StreamInfo>;
@@ -76,8 +71,6 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
   const stale = new Set<string>();
   let active: WatchConsumer | undefined;
   let drops = 0;
-  const own = input.options.takesOwnWrites ? new OwnWrites(input.link.clock) : undefined;
-  if (own) input.ownWrites.add(own);
   try {
     // Not retry(): it yields events, and each one resets the back-off.
     for (let failures = 0; !end.signal.aborted; ) {
@@ -89,10 +82,8 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
       }
       if (stale.size > 0) input.options.onInterrupted?.();
       void deleteStaleConsumers(input, stale);
-      let isLost = false;
-      while (!(cursor.isCurrent && own?.continues(cursor.revision))) {
+      for (;;) {
         const event = await active.next();
-        isLost = !event;
         if (!event) break;
         failures = 0;
         const yielded = cursor.accept(event);
@@ -100,14 +91,6 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
       }
       active.close();
       stale.add(active.consumer);
-      while (own && !isLost) {
-        const entries = await own.after(cursor.revision, end.signal);
-        if (!entries) break;
-        for (const entry of entries) {
-          const yielded = cursor.accept({ type: 'entry', entry });
-          if (yielded && !end.signal.aborted) yield yielded;
-        }
-      }
       // In a cluster this is usually a failover, which the reader should not delay with requests to the lost server.
       if (!end.signal.aborted && !input.link.isClustered) input.options.onInterrupted?.();
       drops = active.drops;
@@ -117,7 +100,6 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
     }
   } finally {
     active?.close();
-    if (own) input.ownWrites.delete(own);
     for (const signal of [input.closing, input.options.signal]) signal?.removeEventListener('abort', stop);
   }
 }

@@ -11,8 +11,7 @@ const POLL_MS = 500;
 /** More entries than this pay for a consumer. */
 const POLLED_ENTRIES = 16;
 
-export interface EntryRange
-  extends Pick<WatchOptions, 'filter' | 'headersOnly' | 'takesOwnWrites' | 'signal'> {
+export interface EntryRange extends Pick<WatchOptions, 'filter' | 'headersOnly' | 'signal'> {
   /** 0 is the start of the log in any epoch. Without it, the read may leave out entries that were replaced. */
   readonly after?: number;
 }

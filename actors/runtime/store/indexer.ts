@@ -143,8 +143,7 @@ export class Indexer {
     if (this.revision === this.options.stored.checkpoint?.revision) await this.reindexChangedKinds();
     const after = Math.min(this.revision, compaction.index.revision);
     await using missing = new MissingHeaders(bucket, rules, { signal });
-    const range = { after, headersOnly: true, takesOwnWrites: true, signal };
-    for await (const event of followEntries(bucket, world.clock, range)) {
+    for await (const event of followEntries(bucket, world.clock, { after, headersOnly: true, signal })) {
       if (event.type === 'current') {
         await missing[Symbol.asyncDispose]();
         this.skipTo(event.revision);

@@ -369,8 +369,7 @@ export class ObjectBucket implements Bucket {
     const entry = offset === 0 ? stored : inEpoch(stored, this.epoch);
     const isCluster = entry.key === this.clusterKey && entry.operation === 'put' && entry.value.length > 0;
     if (isCluster && epochIn(decodeRecord(entry.value, entry.key)).revision > revision) this.doubt();
-    // Its write has been observed, and its time is not the one that `lacks` would find.
-    if (!entry.isOwn) this.observe(entry);
+    this.observe(entry);
     return entry;
   }
 
