@@ -13,7 +13,7 @@ import type { Effect } from '../xstate/step.ts';
 /** Child machines that end after a timer leave their entries behind. The oldest are dropped. */
 const MAX_STATES = 256;
 
-type TimedEffect = Effect & { readonly isByTimer?: true };
+export type TimedEffect = Effect & { readonly isByTimer?: true };
 
 /** The runs of one effect that retry each other. */
 interface Attempts {
