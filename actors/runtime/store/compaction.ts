@@ -21,12 +21,12 @@ import type { Checkpoint, CompactionCursor } from './index-checkpoint.ts';
 import { ackInTombstone } from './lost-acks.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
 import {
-  BATCH_ENTRIES,
   batchOf,
   EXCESS_LIMITS,
   isWorthWaiting,
-  PURGED_ENTRIES,
+  LARGE_BATCH,
   purgesOf,
+  SMALL_BATCH,
 } from './removal-batch.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 import { CLEANER_LIMITS } from './store-age.ts';
@@ -248,7 +248,7 @@ export class Compaction {
     if (!isOver && !isOverdue) return 0;
     const keepBytes = (isOver ? budget * 0.75 : budget) - (earlier?.rest.bytes ?? 0);
     const { canPurge } = this;
-    const maxCount = canPurge ? PURGED_ENTRIES : BATCH_ENTRIES;
+    const maxCount = canPurge ? LARGE_BATCH : SMALL_BATCH;
     const due = index.expired(clock.monotonic() - maxAgeMs, keepBytes, maxCount).filter(isNext);
     if (canPurge && !isOverdue && this.mayExceed(maxBytes) && isWorthWaiting(index.history, due.length))
       return 0;
@@ -298,10 +298,10 @@ export class Compaction {
 
   /** Urgent entries wait for at most one batch. */
   private async inBatches<T>(all: readonly T[], remove: (batch: T[]) => Promise<void>): Promise<void> {
-    for (let at = 0; at < all.length; at += BATCH_ENTRIES) {
+    for (let at = 0; at < all.length; at += SMALL_BATCH) {
       await this.removeUrgent();
       this.stopping.signal.throwIfAborted();
-      await remove(all.slice(at, at + BATCH_ENTRIES));
+      await remove(all.slice(at, at + SMALL_BATCH));
     }
   }
 
@@ -392,7 +392,7 @@ export class Compaction {
 
   private olderThan(queue: readonly ObsoleteEntry[], ageMs: number): ObsoleteEntry[] {
     const untilMs = this.clock.monotonic() - ageMs;
-    const end = queue.findIndex(({ sinceMs }, at) => sinceMs > untilMs || at === BATCH_ENTRIES);
+    const end = queue.findIndex(({ sinceMs }, at) => sinceMs > untilMs || at === SMALL_BATCH);
     return queue.slice(0, end < 0 ? undefined : end);
   }
 
