@@ -101,8 +101,16 @@ test('[long] it waits beside the last release, which opens the cleaned store aft
   for (const name of NAMES) await view(name, 'first');
   await using service = await agedService({ servers: nats.url });
   await expect(until('a copy', service.isCopied, 5_000)).rejects.toThrow('a copy');
+  const age = async () =>
+    Number(/^troupe_store_removed_entries\S* (\d+)/m.exec(await service.app.metrics())![1]);
+  expect(await age()).toBeGreaterThan(CLEANER_LIMITS.removed);
   await old.close();
   await service.expectCleaned();
+  await until(
+    'the metric falls',
+    async () => (await age()) <= CLEANER_LIMITS.removed || undefined,
+    WITHIN_MS,
+  );
 
   using _again = await lastRelease(nats.url);
   for (const [at, name] of NAMES.entries()) {

@@ -53,6 +53,18 @@ test('a store without a retention policy removes only old Secret values, and a p
   expect(JSON.stringify(await retentionChecks(bucket, 'spec'))).toMatch(/kept for 1m.*up to revision \d+/);
 });
 
+test("doctor gives the store's age, and warns when cleaning has fallen behind", async () => {
+  const { bucket } = await start({});
+  const usage = await bucket.usage();
+  const ageAt = async (removed: number) => {
+    const aged = Object.create(bucket, { usage: { value: async () => ({ ...usage, removed }) } });
+    return JSON.stringify((await retentionChecks(aged, 'spec'))[1]);
+  };
+  expect(await ageAt(60_000)).toContain('tracks 60000 removed entries, and cleaning starts above 50000');
+  expect(await ageAt(60_000)).toContain('"ok"');
+  expect(await ageAt(3_000_000)).toContain('upgrade every host and replica');
+});
+
 test('validates the retention flags and options', async () => {
   expect(parseHistoryRetention({}, 'up')).toBeUndefined();
   expect(parseHistoryRetention({ historyRetention: '2h' }, 'up')).toStrictEqual({ maxAgeMs: 120 * MINUTE });
