@@ -296,16 +296,19 @@ describe('explore', () => {
       ...record,
       actor: { ...record.actor, context: { count: record.actor.context.count * factor } },
     });
-    const release = (count: number, upgrades: unknown[]) => [
-      door({ open: { entry: assign({ count }) } }, { upgrades }),
-    ];
-    const { failure } = await failedReport({
+    // What `down` loses is kept, so it does harm only when the earlier release changes the value.
+    const release = (step: number, upgrades: unknown[]) => {
+      const add = assign({ count: ({ context }: any) => context.count + step });
+      return [door({ open: { entry: add, on: { push: { actions: add } } } }, { upgrades })];
+    };
+    const app = (downFactor: number) => ({
       from: release(1, []),
-      kinds: release(100, [{ up: scaled(100), down: scaled(1) }]),
+      kinds: release(1_024, [{ up: scaled(1_024), down: scaled(downFactor) }]),
       events: { Door: ['push'] },
-      atRest: ({ actors }) => actors('Door').every(({ context }) => context.count === 100),
+      atRest: ({ actors }: any) => actors('Door').every(({ context }: any) => context.count < 1_024 ** 2),
     });
-    expect(failure.check).toBe('atRest');
+    expect((await failedReport(app(1))).failure.check).toBe('atRest');
+    expect((await explore(app(1 / 1_024), { runs: 25 })).runs).toBe(25);
   });
 
   test('only warns about a rollback that needs a move', async () => {
