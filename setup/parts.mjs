@@ -10,7 +10,7 @@ const PARTS = {
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
   lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats'),
-  members: named('system', 'members? hosts'),
+  members: named('system', 'members? hosts bad-week'),
   data: named(
     'system',
     'advice data-lifecycle backup scheduled-backup store stored aged-store cleaner key-rotation retention',

@@ -12,6 +12,7 @@ const { default: Sequencer } = createRequire(import.meta.url)('@jest/test-sequen
 const FIRST = [
   'data-lifecycle',
   'call-contract',
+  'bad-week',
   'advice',
   'lab-volumes',
   'run-a-service',

@@ -9,9 +9,12 @@ import { until } from './real-cluster.ts';
 
 const VERSIONS = '/usr/lib/postgresql';
 
+/** The folder with the programs of the newest installed version. */
+export const postgresPrograms = () =>
+  join(VERSIONS, String(Math.max(...readdirSync(VERSIONS).map(Number))), 'bin');
+
 export async function startPostgres() {
-  const version = Math.max(...readdirSync(VERSIONS).map(Number));
-  const program = (name: string) => join(VERSIONS, String(version), 'bin', name);
+  const program = (name: string) => join(postgresPrograms(), name);
   const idOf = (flag: string) => Number(execFileSync('id', [flag, 'postgres']));
   const user = process.getuid!() === 0 ? { uid: idOf('-u'), gid: idOf('-g') } : undefined;
   const directory = mkdtempSync(join(tmpdir(), 'troupe-postgres-'));
