@@ -19,12 +19,12 @@ const WAIT_SECONDS = 300;
 const POLL_MS = 1_000;
 
 /**
- * Runs the supervisor at boot if the machine has the plan $1, with its log in $2. As under systemd, only a supervisor
- * that fails is restarted, so `troupe stop` works.
+ * Runs the supervisor at boot if the machine has the plan $1, with its log in $2. It is never restarted: `troupe stop`
+ * and `troupe down` cannot stop the unit, and a supervisor that starts among half-erased files creates a new cluster.
  */
 const BOOT = `plan=$1 log=$2
 shift 2
-if [ -e "$plan" ]; then "$@" 2>> "$log" || exit; fi
+if [ -e "$plan" ]; then "$@" 2>> "$log"; fi
 exec sleep infinity`;
 
 interface WaitOptions {
