@@ -216,6 +216,7 @@ function routeMonitorOf(
   return new RouteMonitor({
     ...scope,
     routes: () => peers.routesToProbe(),
+    isLost: (name) => peers.isLost(name),
     probe: routes.probe.bind(routes),
     onFailure: (failure) => onFailure(POD_NETWORK_UNAVAILABLE, failure),
   });

@@ -109,11 +109,17 @@ export class Peers {
     const routes = new Map<string, PodRoute>();
     for (const [name, { spec, status }] of this.nodesByName) {
       const route = this.routesByCidr.get(spec?.podCIDR ?? '');
-      const isLive =
-        isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, HEARTBEAT_LATE);
-      if (route && isLive && status?.nodeInfo?.kubeProxyVersion) routes.set(name, route);
+      if (route && isLive(status) && status?.nodeInfo?.kubeProxyVersion) routes.set(name, route);
     }
     return routes;
+  }
+
+  /** Whether the node is late, unready or deleted now. No fact announces a late node. False if no host answers. */
+  isLost(name: string): Promise<boolean> {
+    return this.readNode(name).then(
+      ({ status }) => !isLive(status),
+      (error: unknown) => hasCode(error, 'NOT_FOUND'),
+    );
   }
 
   private async reconcile(): Promise<void> {
@@ -155,10 +161,13 @@ export class Peers {
     this.listAt = clock.monotonic() + limits.resyncMs / 2 + random.below(limits.resyncMs);
   }
 
+  private async readNode(name: string): Promise<Node> {
+    return (await this.options.client.callApi('get', { plural: 'nodes', namespace: '', name })) as Node;
+  }
+
   private async fetchNode(name: string): Promise<void> {
     try {
-      const id = { plural: 'nodes', namespace: '', name };
-      this.nodesByName.set(name, (await this.options.client.callApi('get', id)) as Node);
+      this.nodesByName.set(name, await this.readNode(name));
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
       this.nodesByName.delete(name);
@@ -225,6 +234,10 @@ export class Peers {
     this.dueAt = dueAt;
     this.timer = clock.after(Math.max(0, delayMs), () => void this.reconcile());
   }
+}
+
+function isLive(status: Node['status']): boolean {
+  return isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, HEARTBEAT_LATE);
 }
 
 /** Checks only for Ready=Unknown, which a fact announces. The rest of the cached status may be stale. */

@@ -22,6 +22,8 @@ export interface RouteMonitorOptions
   readonly routes: () => ReadonlyMap<string, PodRoute>;
   /** Resolves to true if the node with this pod CIDR answers. Never rejects. */
   readonly probe: (podCIDR: string) => Promise<boolean>;
+  /** Reads the Node, because `routes` can be older than the loss of its machine. Never rejects. */
+  readonly isLost: (name: string) => Promise<boolean>;
   /** Called when the report changes, and with undefined when all routes work again. */
   readonly onFailure: (failure: string | undefined) => void;
 }
@@ -55,8 +57,9 @@ export class RouteMonitor {
     await Promise.all(
       due.map(async ([name, count]) => {
         const hasAnswered = await options.probe(routes.get(name)!.podCIDR);
+        const isLost = !hasAnswered && count + 1 === FAILURE_THRESHOLD && (await options.isLost(name));
         failures.delete(name);
-        failures.set(name, hasAnswered ? 0 : count + 1);
+        failures.set(name, hasAnswered || isLost ? 0 : count + 1);
       }),
     );
     const broken = [...routes].filter(([name]) => failures.get(name)! >= FAILURE_THRESHOLD);

@@ -77,6 +77,7 @@ function setup(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   return {
     clock,
     peers,
+    nodes,
     requestCounts,
     recordedEvents,
     zones,
@@ -311,4 +312,16 @@ test('an agent creates routes once it has a pod CIDR, and keeps them when it res
   await fixture.clock.advance(60_000);
   expect(await routes.list()).toEqual(kept);
   await next.stop({ leavePods: true });
+});
+
+test('a late, unready or deleted node is lost, even without a fact', async () => {
+  const { peers, nodes, clock } = setup();
+  for (const [name, types] of Object.entries({
+    live: ['Ready'],
+    late: ['Ready', 'HeartbeatLate'],
+    unready: [],
+  }))
+    nodes.set(name, { status: { conditions: types.map((type) => ({ type, status: 'True' })) } });
+  const answers = Promise.all([...nodes.keys(), 'deleted'].map((name) => peers.isLost(name)));
+  expect(await clock.until(answers)).toEqual([false, true, true, true]);
 });

@@ -11,6 +11,7 @@ function setup(nodes: number) {
   for (let at = 1; at <= nodes; at += 1)
     routes.set(`n${at}`, { podCIDR: `10.244.${at}.0/24`, via: `192.0.2.${at}`, how: 'direct' });
   const probe = jest.fn(async (_podCIDR: string) => true);
+  const isLost = jest.fn(async (_name: string) => false);
   const reports: (string | undefined)[] = [];
   const recordEvent = jest.fn();
   const scope = { node: 'n0', clock, trace: silentTrace, recordEvent, signal: stopping.signal };
@@ -18,9 +19,10 @@ function setup(nodes: number) {
     ...scope,
     routes: () => routes,
     probe,
+    isLost,
     onFailure: (text) => reports.push(text),
   }).run();
-  return { clock, stopping, routes, probe, reports, recordEvent };
+  return { clock, stopping, routes, probe, isLost, reports, recordEvent };
 }
 
 test('reports three failures in a row once, and forgets a node that is no longer ready', async () => {
@@ -38,6 +40,15 @@ test('reports three failures in a row once, and forgets a node that is no longer
   expect(recordEvent).toHaveBeenCalledTimes(1);
   stopping.abort();
   expect(clock.armed).toBe(0);
+});
+
+test('does not blame the network for a lost machine that still has a route', async () => {
+  const { clock, probe, isLost, reports } = setup(2);
+  probe.mockResolvedValue(false);
+  isLost.mockImplementation(async (name) => name === 'n1');
+  await clock.advance(55_000);
+  expect(reports).toEqual([expect.stringContaining('the pods of n2 (direct route to 192.0.2.2): ')]);
+  expect(isLost).toHaveBeenCalledTimes(2);
 });
 
 test('in a large cluster, every node gets its turn in rounds of at most 32 probes', async () => {
