@@ -148,7 +148,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.requester = new ActorRequester(this);
     this.deadlines = new Deadlines(clock, this);
     this.facts = new FactPublisher(world, subjects, `troupe/${cluster}/${name}`);
-    const onChange = () => this.onMembersOrLeases();
+    const onChange = () => this.shards?.scheduleBalance();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
     this.revisionAges = new RevisionAges(clock);
     const hosts = new HostMembership({
@@ -172,6 +172,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       onReplaced: () => this.stopAsReplaced(),
     });
     this.hosts = hosts;
+    if (mail && !shardGroup) mail.hosts = hosts;
     this.releases = new MixedReleases(hosts, name, clock);
     const objects = view.isSelective ? this.objects : undefined;
     const routing = { address: mail?.address, directory: shardGroup ? undefined : mail?.directory };
@@ -190,11 +191,6 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.departures = new Departures(shared);
     this.shards = this.createShards();
     this.ownership = this.createOwnership(listener);
-  }
-
-  private onMembersOrLeases(): void {
-    if (!this.shardGroup) this.mail?.observePeers(this.hosts, this.leases);
-    this.shards?.scheduleBalance();
   }
 
   private createRouter(listener: MailboxListener): Router {

@@ -4,20 +4,15 @@
 // - Its address. Senders that know the owner of a shard send there. For a shard that the replica does not serve, it
 //   replies "no responders", which is true because no other process subscribes to the address.
 // - The mailbox subjects of all shards, in one queue group with the other replicas. It forwards these to their owner.
-//
-// COMPAT(0.5.0): a peer without an address subscribes to each of its shards outside that queue group, so the wildcard
-// would get a second copy of its messages. While such a peer runs, this replica also subscribes to each of its shards.
-// It does so in the same queue group, so a message has one receiver even while the replicas change over.
 import { safeReplySubject } from '../../../messaging/checks.ts';
 import { asTroupeError, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { decline, noResponders } from '../../../messaging/no-responders.ts';
 import type { Bus, Message, RequestOptions, Subscription, World } from '../../../messaging/ports.ts';
 import { addressOf, withAddress, withoutAddress } from '../../../messaging/replica-address.ts';
-import { type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { actorMovedError } from '../message.ts';
 import type { HostMembership } from './host-membership.ts';
-import type { Leases } from './leases.ts';
 import { ShardDirectory, type ShardId } from './shard-directory.ts';
 
 const QUEUE = { queue: 'mail' };
@@ -32,51 +27,38 @@ type Receiver = (message: Message, mailbox: string) => void;
 export class ReplicaMail {
   readonly address: string;
   readonly directory: ShardDirectory;
+  /** The members of the built-in kinds, which every replica runs before it starts its own kinds. */
+  hosts: HostMembership | undefined;
   private readonly bus: Bus;
-  private readonly subjects: Subjects;
-  /** The shards that this replica serves, by {@link patternOf}. */
+  private readonly prefix: string;
+  /** The shards that this replica serves, by {@link nameOf}. */
   private readonly receivers = new Map<string, Receiver>();
-  /** By subject. */
-  private readonly subscriptions = new Map<string, Subscription>();
+  /** Empty while this replica serves no shard. */
+  private readonly subscriptions: Subscription[] = [];
   /** The drains and forwards that a graceful stop waits for. */
   private readonly inFlight = new Set<Promise<void>>();
-  /** `unknown` while the holder of a lease without an address may be running, and has not been heard. */
-  private peers: 'addressed' | 'mixed' | 'unknown' = 'unknown';
-  private hosts: HostMembership | undefined;
 
   constructor({ world, cluster, name }: { world: World; cluster: string; name: string }) {
     this.bus = world.bus;
-    this.subjects = subjectsOf(cluster);
+    this.prefix = `${subjectsOf(cluster).root}.mail`;
     this.address = addressOf(`${name} ${world.random.uuid()}`);
     this.directory = new ShardDirectory(world, cluster);
   }
 
-  /** Takes the members and leases of the built-in kinds, which every replica runs before it starts its own kinds. */
-  observePeers(hosts: HostMembership, leases: Leases): void {
-    const before = this.peers;
-    this.hosts = hosts;
-    if (hosts.runningPeers().some(({ address }) => !address)) this.peers = 'mixed';
-    else if (leases.isCurrent) {
-      const isUnheard = [...leases.byShard.values()].some((one) => !one.address && leases.isHeld(one));
-      this.peers = isUnheard ? 'unknown' : 'addressed';
-    }
-    if (this.peers !== before) this.updateSubscriptions();
-  }
-
   listen(id: ShardId, receiver: Receiver): Subscription {
-    const pattern = this.patternOf(id);
-    this.receivers.set(pattern, receiver);
+    const name = nameOf(id);
+    this.receivers.set(name, receiver);
     this.directory.set(id, { address: this.address });
-    if (this.receivers.size === 1) this.updateSubscriptions();
-    else if (this.peers === 'mixed') this.subscribe(pattern);
+    if (this.subscriptions.length === 0) this.subscribe();
     const unsubscribe = () => {
-      if (this.receivers.get(pattern) !== receiver) return;
-      this.receivers.delete(pattern);
-      void this.release(pattern);
-      if (this.receivers.size === 0) this.updateSubscriptions();
+      if (this.receivers.get(name) !== receiver) return;
+      this.receivers.delete(name);
+      if (this.receivers.size > 0) return;
+      // They drain, so that the messages on their way get an answer.
+      for (const subscription of this.subscriptions.splice(0)) this.track(subscription.drain());
     };
     const drain = async () => {
-      await (this.release(pattern) ?? this.bus.flush().catch(() => {}));
+      await this.bus.flush().catch(() => {});
       unsubscribe();
       if (this.receivers.size > 0) return;
       while (this.inFlight.size > 0) await Promise.all(this.inFlight);
@@ -90,69 +72,41 @@ export class ReplicaMail {
     if (!id) return this.bus.request(subject, data, options);
     const address = this.ownerOf(id);
     try {
-      if (!address && this.peers === 'addressed') throw noResponders(subject);
-      return await this.bus.request(address ? withAddress(subject, address) : subject, data, options);
+      if (!address) throw noResponders(subject);
+      return await this.bus.request(withAddress(subject, address), data, options);
     } catch (error) {
       this.directory.doubt(id.group);
       throw error;
     }
   }
 
-  /** The header with which a client reaches the owners of a kind. Undefined if it must not use addresses. */
-  ownersHeader(group: string, shards: number): string | undefined {
-    return this.peers === 'addressed' ? this.directory.header(group, shards) : undefined;
+  /** The header with which a client reaches the owners of a kind. */
+  ownersHeader(group: string, shards: number): string {
+    return this.directory.header(group, shards);
   }
 
   private ownerOf(id: ShardId): string | undefined {
-    return this.receivers.has(this.patternOf(id)) ? this.address : this.directory.get(id)?.address;
+    return this.receivers.has(nameOf(id)) ? this.address : this.directory.get(id)?.address;
   }
 
-  private patternOf({ group, shard }: ShardId): string {
-    return `${this.subjects.root}.mail.${group ? `k${shard}.${group}` : shard}.>`;
+  private subscribe(): void {
+    const { bus, prefix, address } = this;
+    if (bus.status === 'closed') return;
+    this.subscriptions.push(
+      bus.subscribe(`${prefix}.${address}.*.*.*.*`, (message) => this.receiveAddressed(message)),
+      bus.subscribe(`${prefix}.*.*.*.*`, (message) => this.receiveUnaddressed(message), QUEUE),
+    );
   }
 
-  private get addressPattern(): string {
-    return `${this.subjects.root}.mail.${this.address}.*.*.*.*`;
-  }
-
-  private updateSubscriptions(): void {
-    const mailboxes = {
-      addressed: [`${this.subjects.root}.mail.*.*.*.*`],
-      mixed: this.receivers.keys(),
-      unknown: [],
-    }[this.peers];
-    const wanted = new Set(this.receivers.size > 0 ? [this.addressPattern, ...mailboxes] : []);
-    // The releases come first, because the connection may be at its limit.
-    for (const pattern of this.subscriptions.keys()) if (!wanted.has(pattern)) void this.release(pattern);
-    for (const pattern of wanted) this.subscribe(pattern);
-  }
-
-  private subscribe(pattern: string): void {
-    if (this.subscriptions.has(pattern) || this.bus.status === 'closed') return;
-    const subscription =
-      pattern === this.addressPattern
-        ? this.bus.subscribe(pattern, (message) => this.receiveAddressed(message))
-        : this.bus.subscribe(pattern, (message) => this.receiveUnaddressed(message), QUEUE);
-    this.subscriptions.set(pattern, subscription);
-  }
-
-  /** It drains, so that the messages on their way get an answer. */
-  private release(pattern: string): Promise<void> | undefined {
-    const subscription = this.subscriptions.get(pattern);
-    this.subscriptions.delete(pattern);
-    return subscription && this.track(subscription.drain());
-  }
-
-  private track(work: Promise<void>): Promise<void> {
+  private track(work: Promise<void>): void {
     const done = work.finally(() => this.inFlight.delete(done));
     this.inFlight.add(done);
-    return done;
   }
 
   private receiveAddressed(message: Message): void {
     const mailbox = withoutAddress(message.subject);
     const id = shardIn(mailbox);
-    const receiver = id && this.receivers.get(this.patternOf(id));
+    const receiver = id && this.receivers.get(nameOf(id));
     if (!receiver) decline(message);
     else receiver(HEADER.replyTo in message.headers ? this.confirmForwarded(message) : message, mailbox);
   }
@@ -170,11 +124,11 @@ export class ReplicaMail {
 
   private receiveUnaddressed(message: Message): void {
     const id = shardIn(message.subject);
-    const receiver = id && this.receivers.get(this.patternOf(id));
+    const receiver = id && this.receivers.get(nameOf(id));
     if (!id) decline(message);
     else if (receiver) receiver(message, message.subject);
     // If even the refusal cannot be sent, the sender times out.
-    else void this.track(this.forward(message, id).catch(() => {}));
+    else this.track(this.forward(message, id).catch(() => {}));
   }
 
   private async forward(message: Message, id: ShardId): Promise<void> {
@@ -196,13 +150,22 @@ export class ReplicaMail {
     }
   }
 
-  /** If a peer without an address may have received a copy, the reply is "moved", which leaves the outcome open. */
+  /**
+   * A cluster that adopts the store of a frozen replica subscribes to each shard, outside the queue group. If its host
+   * may have received a copy, the reply is "moved", which leaves the outcome open.
+   */
   private refuse(message: Message, id: ShardId): void {
+    const { hosts } = this;
     const owner = this.directory.get(id);
-    const knowsPeers = this.hosts?.hasHeardAll && this.hosts.hasRecentHeartbeat;
-    if (knowsPeers && this.peers === 'addressed' && (!owner || owner.address)) decline(message);
+    const hasOnlyReplicas =
+      hosts?.hasHeardAll && hosts.hasRecentHeartbeat && hosts.runningPeers().every(({ address }) => address);
+    if (hasOnlyReplicas && (!owner || owner.address)) decline(message);
     else respondError(message, actorMovedError(message.subject.split('.').slice(-3).join('.')));
   }
+}
+
+function nameOf({ group = '', shard }: ShardId): string {
+  return `${group} ${shard}`;
 }
 
 function shardIn(mailbox: string): ShardId | undefined {

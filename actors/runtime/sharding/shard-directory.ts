@@ -15,7 +15,7 @@ export interface ShardId {
 }
 
 interface Owner {
-  /** Undefined if the owner subscribes to each of its shards. */
+  /** Undefined if the owner belongs to a cluster, and so subscribes to each of its shards. */
   readonly address?: string;
 }
 

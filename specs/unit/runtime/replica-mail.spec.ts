@@ -9,11 +9,9 @@ const NO_RESPONDERS = { code: 'UNAVAILABLE', details: { noResponders: true } };
 function twoReplicas() {
   const ports = { clock: new ManualClock(), random: seededRandom(1) };
   const network = memoryNetwork(ports);
-  const setPeers = (mail: ReplicaMail, peers: object[], hasHeardAll = true, leases: object[] = []) =>
-    mail.observePeers(
-      { runningPeers: () => peers, hasHeardAll, hasRecentHeartbeat: true } as any,
-      { isCurrent: true, byShard: leases, isHeld: () => true } as any,
-    );
+  const setPeers = (mail: ReplicaMail, peers: object[], hasHeardAll = true) => {
+    mail.hosts = { runningPeers: () => peers, hasHeardAll, hasRecentHeartbeat: true } as any;
+  };
   const start = (name: string, shard: number) => {
     const mail = new ReplicaMail({
       world: { ...ports, bus: network.bus(name) } as any,
@@ -39,21 +37,12 @@ function twoReplicas() {
   return { network, owner, other, client, shard, received, ask, beat, setPeers };
 }
 
-test.each([
-  [false, false],
-  [false, true],
-  [true, false],
-  [true, true],
-])(
-  'a message arrives once, if the owner (%s) or the other replica (%s) has heard a peer without an address',
-  async (...hasHeard) => {
-    const { owner, other, client, received, ask, setPeers } = twoReplicas();
-    for (const [index, mail] of [owner, other].entries()) setPeers(mail, hasHeard[index] ? [{}] : []);
-    for (let count = 1; count <= 30; count += 1)
-      expect(await ask([owner, other, client][count % 3]!)).toBe(count);
-    expect(received).toEqual(Array(30).fill(MAILBOX));
-  },
-);
+test('a message arrives once, from its owner, another replica or a client', async () => {
+  const { owner, other, client, received, ask } = twoReplicas();
+  for (let count = 1; count <= 30; count += 1)
+    expect(await ask([owner, other, client][count % 3]!)).toBe(count);
+  expect(received).toEqual(Array(30).fill(MAILBOX));
+});
 
 test.each(['handover', 'crash'])('after a %s, every sender gets "no responders"', async (cause) => {
   const { network, other, client, shard, ask } = twoReplicas();
@@ -63,16 +52,18 @@ test.each(['handover', 'crash'])('after a %s, every sender gets "no responders"'
     await expect(ask(sender)).rejects.toMatchObject(NO_RESPONDERS);
 });
 
-test.each(['has not heard all peers', 'knows an owner without an address'])(
-  'a replica that %s leaves the outcome open',
-  async (cause) => {
-    const { network, other, client, ask, setPeers } = twoReplicas();
-    network.crash('owner');
-    if (cause === 'has not heard all peers') setPeers(other, [], false);
-    else other.directory.set(SHARD, {});
-    await expect(ask(client)).rejects.toMatchObject({ details: { moved: true } });
-  },
-);
+test.each([
+  'has not heard all peers',
+  'hears a peer without an address',
+  'knows an owner without an address',
+])('a replica that %s leaves the outcome open', async (cause) => {
+  const { network, other, client, ask, setPeers } = twoReplicas();
+  network.crash('owner');
+  if (cause === 'has not heard all peers') setPeers(other, [], false);
+  else if (cause === 'hears a peer without an address') setPeers(other, [{}]);
+  else other.directory.set(SHARD, {});
+  await expect(ask(client)).rejects.toMatchObject({ details: { moved: true } });
+});
 
 describe.each([
   ['names a former owner', { address: 'r000000000000' }],
@@ -83,9 +74,11 @@ describe.each([
     ['serving', 'client'],
     ['leaving', 'other'],
   ] as const)('the heartbeat of a %s owner corrects it for the sender "%s"', async (state, sender) => {
-    const { owner, ask, beat, setPeers, ...senders } = twoReplicas();
+    const { network, owner, ask, beat, ...senders } = twoReplicas();
     // The owner leaves the queue group, so that the other replica gets each of the client's messages.
-    setPeers(owner, [], true, [{}]);
+    const match = network.interests.match.bind(network.interests);
+    network.interests.match = (subject) =>
+      match(subject).filter(({ client, queue }) => !queue || client.name !== 'owner');
     senders.other.directory.set(SHARD, stale);
     await expect(ask(senders[sender])).rejects.toMatchObject(NO_RESPONDERS);
     await beat({ state, address: owner.address });
@@ -94,11 +87,9 @@ describe.each([
 });
 
 test('the heartbeat of an owner without an address replaces the address of a former owner', async () => {
-  const { network, other, ask, beat, setPeers } = twoReplicas();
+  const { network, client, ask, beat } = twoReplicas();
   network.crash('owner');
-  network.bus('older').subscribe(MAILBOX, (message) => message.respond(encode('older')));
-  setPeers(other, [{}]);
-  await expect(ask(other)).rejects.toMatchObject(NO_RESPONDERS);
+  await expect(ask(client)).rejects.toMatchObject(NO_RESPONDERS);
   await beat({ state: 'serving' });
-  expect(await ask(other)).toBe('older');
+  await expect(ask(client)).rejects.toMatchObject({ details: { moved: true } });
 });
