@@ -43,8 +43,6 @@ export type StandaloneOptions = Pick<
 > & {
   readonly historyRetention?: Retention;
   readonly factRetention?: Retention | false;
-  /** Set if the clock can skip hours at any moment. A selective view could not tell that from missing a compaction. */
-  readonly skipsTime?: boolean;
 };
 
 export interface Standalone extends Omit<KindHosts, 'crash'> {
@@ -105,10 +103,9 @@ async function startKernel(
   const collector = new HostedCollector(owners.rule);
   const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
   const keptKinds = reconciledKinds(options.definitions);
-  const isSelective = !options.skipsTime && (await allowsSelection(opened.buckets.objects));
+  const isSelective = await allowsSelection(opened.buckets.objects);
   const followedKinds = isSelective ? BUILT_IN.map(({ kind }) => kind.plural) : undefined;
-  // The replay files of simulations depend on the subjects and the order of messages.
-  const mail = options.skipsTime ? undefined : new ReplicaMail(options);
+  const mail = new ReplicaMail(options);
   const kernel = await Host.start(
     { ...options, ...own, mail, keptKinds, followedKinds, omitsWaiting: true },
     opened,

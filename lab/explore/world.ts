@@ -64,14 +64,7 @@ export class ExploreWorld extends SimCluster {
     const replica: Replica = { process: this.newProcess(name) };
     this.#replicas.set(name, replica);
     const world = { ...replica.process.world, ...this.hooks };
-    const options = {
-      world,
-      cluster: CLUSTER,
-      name,
-      definitions,
-      limits: { shards: SHARDS },
-      skipsTime: true,
-    };
+    const options = { world, cluster: CLUSTER, name, definitions, limits: { shards: SHARDS } };
     replica.running = await startStandalone(options);
   }
 

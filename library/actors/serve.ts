@@ -86,7 +86,6 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
     ...given,
     ...onNats,
     isStoreExternal,
-    skipsTime: options.time === 'virtual',
     historyRetention,
     world: { ...given.world, onError: options.onError },
     drainMs: drainMsOf(options.drain),

@@ -1,4 +1,5 @@
 // `explore` on five applications with four planted bugs each. `RUNS=200` gives the correct ones the default search.
+import { readFileSync } from 'node:fs';
 import { type ExploredApp, explore } from '../../lab/index.ts';
 import { failedReport } from './support/explored-shop.ts';
 import { APPROVAL_BUGS, approvals } from './support/planted/approvals.ts';
@@ -10,6 +11,10 @@ import { SUBSCRIPTION_BUGS, subscriptions } from './support/planted/subscription
 const runs = Number(process.env.RUNS ?? 15);
 /** The guide says why. */
 const MISSED = ['mail-without-key', 'frees-other-build', 'lapse-keeps-approvals'];
+/** By bug, the first line and the replay that 0.6.0 printed with `{ runs: 15, maxFailures: 1 }`. */
+const RELEASED = JSON.parse(
+  readFileSync(`${import.meta.dirname}/support/planted/replays-0.6.0.json`, 'utf8'),
+);
 
 jest.setTimeout(300_000);
 
@@ -22,6 +27,11 @@ describe.each<[string, (bug?: any) => ExploredApp, readonly string[]]>([
 ])('explore on %s', (_, app, bugs) => {
   test('passes the correct version', async () => {
     expect((await explore(() => app(), { runs })).passed).toBe(true);
+  });
+
+  test.each(bugs.filter((bug) => bug in RELEASED))('repeats %s from a replay of 0.6.0', async (bug) => {
+    const { title, replay } = RELEASED[bug];
+    await expect(explore(() => app(bug), { replay })).rejects.toThrow(title);
   });
 
   test.each(bugs.filter((bug) => !MISSED.includes(bug)))(

@@ -7,6 +7,7 @@ import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { Cleaner, type CleanerHost } from './cleaner.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
+import { COMPLETE_MS } from './filtered-log.ts';
 import type { AuditHost } from './index-audit.ts';
 import { readCheckpoint } from './index-checkpoint.ts';
 import type { IndexReader } from './index-reader.ts';
@@ -16,6 +17,7 @@ import type { Losses } from './losses.ts';
 import { removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
+import { RevisionAges } from './revision-ages.ts';
 import type { View } from './view.ts';
 
 const INTERVAL_MS = 1_000;
@@ -40,6 +42,8 @@ export class Compactor {
   private unsaved: Retention | undefined;
   private compaction: Compaction | undefined;
   private readonly logSweep: LogSweep;
+  /** Only with a selective view on a clock that skips idle time. */
+  private readonly backgroundAges: RevisionAges | undefined;
   private indexer: Indexer | undefined;
   private cleaner: Cleaner | undefined;
   private resets = 0;
@@ -54,6 +58,8 @@ export class Compactor {
     this.host = host;
     this.unsaved = retention;
     this.logSweep = new LogSweep(host);
+    if (view.isSelective && world.clock.background)
+      this.backgroundAges = new RevisionAges(world.clock.background);
     this.subscriptions = [
       // A server that crashed may have lost writes or removals, so work continues from what it has stored.
       world.bus.onStatus(() => this.reset()),
@@ -126,6 +132,15 @@ export class Compactor {
     this.ignoresCursor = false;
   }
 
+  /**
+   * A selective view reloads if a tombstone is removed before its cursor has passed it. The cursor moves on the
+   * background clock, so the grace period does not prevent that if idle time is skipped.
+   */
+  private tombstoneLimit({ tombstoneLimit }: Indexer): number {
+    this.backgroundAges?.observe(this.host.view.revision);
+    return Math.min(tombstoneLimit, this.backgroundAges?.olderThan(COMPLETE_MS) ?? Infinity);
+  }
+
   private async pass(): Promise<boolean> {
     const { bucket, cluster, view } = this.host;
     const id = clusterId(cluster);
@@ -144,7 +159,7 @@ export class Compactor {
     this.ignoresCursor = await compaction.hasUntrackedHistory();
     if (this.ignoresCursor) return true;
     const readTo = indexer.isStalled ? await bucket.lastRevision() : 0;
-    const hasMore = await compaction.pass(readTo, retention, indexer.tombstoneLimit);
+    const hasMore = await compaction.pass(readTo, retention, this.tombstoneLimit(indexer));
     const { clock, trace } = this.host.world;
     compaction.recordRemovals().catch((error: unknown) => {
       if (compaction === this.compaction)

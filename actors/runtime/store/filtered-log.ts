@@ -17,6 +17,8 @@ const ADVANCE_MS = 5_000;
 const RETRY_MS = 250;
 /** After this long, the mark is read again before anything is reported. Tombstones are kept for much longer. */
 const MARK_MS = 30_000;
+/** On the background clock, a log that is not stalled has passed a write and read the mark within this time. */
+export const COMPLETE_MS = MARK_MS + 2 * ADVANCE_MS;
 /** The revisions that are remembered in order to detect a missed one. */
 const MAX_RECEIVED = 10_000;
 

@@ -22,6 +22,11 @@ export class RevisionAges {
     if (samples.push({ revision, at: clock.monotonic() }) > MAX_SAMPLES) samples.shift();
   }
 
+  /** The newest revision that has at least this age, or 0. */
+  olderThan(ageMs: number): number {
+    return this.samples.findLast(({ at }) => this.clock.monotonic() - at >= ageMs)?.revision ?? 0;
+  }
+
   /** 0 for a revision that has not been observed. */
   ageMs(revision: number): number {
     const first = this.samples.find((sample) => sample.revision >= revision);
