@@ -93,9 +93,9 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     layout,
     maxRecordBytes: () => host.world.bus.maxPayloadBytes,
     hasLongKeys() {
-      // A kind never returns to long keys, except while a replica of 0.5.0 can take its work over.
+      // A running replica never returns to long keys.
       hasShortKeys ||= !hasLongKeys(releasesIn(host.view, definition), kindRules);
-      return !hasShortKeys || host.peers.sharesShardsWith(5);
+      return !hasShortKeys;
     },
   };
   // A record stores the facts of only its last step.

@@ -26,7 +26,6 @@ export interface Call {
   readonly event: UncheckedEvent;
   /** On the monotonic clock. */
   readonly arrivedAt: number;
-  /** It is not among the options, because a replica of 0.5.0 that has the page's stream would refuse it there. */
   readonly caller?: string | undefined;
   readonly options: { requestId?: string; until?: string[]; withinMs?: number };
   /** The caller has asked not to wait for the state. */

@@ -87,7 +87,7 @@ export function releasesOf(definition: KubeObject | undefined): Releases {
   return parsed.get(annotations)!;
 }
 
-// COMPAT(0.5.0): it writes format 5 only while the mark is listed, and a record may be too large for format 4.
+// COMPAT(0.4.0): the mark makes it check the records at its start, so that it stops before it registers the kind again.
 /** The value of {@link CHECKED_RELEASE}, with a mark in the form of a release. */
 export function releaseAnnotation(checked: CheckedRelease): string {
   const mark = {

@@ -37,7 +37,11 @@ async function replica(checkout: string, url: string, name: string) {
     child.send('close');
     await once(child, 'exit');
   };
-  return { error, logged, close, [Symbol.asyncDispose]: async () => void child.kill('SIGKILL') };
+  const kill = async () => {
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+  };
+  return { error, logged, close, kill, [Symbol.asyncDispose]: async () => void child.kill('SIGKILL') };
 }
 
 async function storedPage(servers: string, name: string): Promise<any> {
@@ -173,13 +177,24 @@ test('[long] a replica is refused beside 0.4.0, and opens the store once 0.4.0 h
   expect(await storedPage(nats.url, 'a')).toEqual(before);
 });
 
-test('[long] a replica is refused beside 0.5.0, which keeps running', async () => {
+test('[long] a replica is refused beside 0.5.0, and starts on the leases of one that was killed', async () => {
   await using nats = await userNats(JETSTREAM);
-  await using _old = await replica(built('0.5.0'), nats.url, 'old');
+  await using old = await replica(built('0.5.0'), nats.url, 'old');
+  await using client = await connect({ servers: nats.url });
+  const view = (id: string) => client.actor(Page, 'a').ask({ type: 'view', id } as any, { requestId: id });
+  expect(await view('before')).toEqual([9_000, 1]);
+
   await using early = await replica('.', nats.url, 'early');
   expect(early.error).toMatch(REFUSAL);
-  await using client = await connect({ servers: nats.url });
-  expect(await client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any)).toEqual([9_000, 1]);
+  expect(await view('beside')).toEqual([9_000, 2]);
+  await old.kill();
+
+  await using current = await replica('.', nats.url, 'current');
+  expect(current.error).toBeUndefined();
+  expect(await view('beside')).toEqual([9_000, 2]);
+  expect(await view('after')).toEqual([9_000, 3]);
+  const { entries } = await client.actor(Page, 'a').readLog();
+  expect(entries.map(({ value }) => value)).toEqual(['before', 'beside', 'after']);
 });
 
 // The store has no record in format 5, which would make 0.4.0 stop by itself before a heartbeat can tell it to.

@@ -68,3 +68,18 @@ test('[long] request IDs with the default retention keep their replies in a roll
     });
   }
 }, 480_000);
+
+test('[long] packed calls are not repeated in a rollback or after it', async () => {
+  await using nats = await userNats(JETSTREAM);
+  for (const [checkout, count] of [
+    ['.', 60],
+    [lastRelease, 90],
+    ['.', 120],
+  ] as const) {
+    const replies = Array.from({ length: count }, (_, at) => at + 1);
+    expect(await outputOf('rollback-calls.mjs', checkout, nats.url, String(count))).toEqual({
+      handler: replies,
+      effect: replies,
+    });
+  }
+}, 480_000);

@@ -143,7 +143,7 @@ const MESSAGE_READERS = [
   'lab/explore/bare-events.ts',
   'lab/explore/clients.ts',
 
-  // A receiver of 0.5.0 gives no details for a message that a later one has overtaken.
+  // A receiver of 0.6.0 gives no details for a message that a later one has overtaken.
   'actors/runtime/ledger/deliveries.ts',
   // Kubernetes' VolumeSnapshotError has only a message and a time.
   'cli/volumes/last-snapshot.ts',

@@ -5,7 +5,7 @@ import { ADMINISTRATOR } from '../../../schemas/access/user.ts';
 import type { BulkOperation, BulkOperationSpec } from '../../../schemas/bulk-operation.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { type Admission, checkDepth, forbidden, WEBHOOK_ORDER } from '../../resources/index.ts';
-import { authorizeOperation, checkReleases, planOf } from './plan.ts';
+import { authorizeOperation, planOf } from './plan.ts';
 
 export const bulkAdmission: Admission<BulkOperation> = {
   // After the webhooks, so that they cannot change the creator.
@@ -21,9 +21,7 @@ export const bulkAdmission: Admission<BulkOperation> = {
     checkBody(object.spec!);
     await host.view.freshness.confirm();
     try {
-      const plan = planOf(host, object);
-      await authorizeOperation(host, plan);
-      checkReleases(host, plan);
+      await authorizeOperation(host, planOf(host, object));
     } catch (error) {
       if (!hasCode(error, 'UNSUPPORTED')) throw error;
       // The details tell this refusal from that of a host which does not have bulk operations.

@@ -9,14 +9,8 @@ import type { Kind } from '../../../schemas/kind.ts';
 import { authorize, checkCredentialOf } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
 import { type AdmissionHost, parseListCriteria, unknownKind } from '../../resources/index.ts';
-import type { Runtime } from '../../runtime/index.ts';
 
 export type BulkHost = Pick<AdmissionHost, 'world' | 'view' | 'bucket' | 'registry'>;
-
-/** A host of 0.5.0 does not know the kind, and its replicas lack some verbs. Errors: `UNSUPPORTED`, `UNAVAILABLE`. */
-export function checkReleases(host: BulkHost, { kind }: Plan): void {
-  (host as BulkHost & Pick<Runtime, 'peers'>).peers.require(6, 'a bulk operation', kind.plural);
-}
 
 export interface Plan {
   readonly object: BulkOperation;

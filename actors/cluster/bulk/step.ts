@@ -11,7 +11,7 @@ import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import { type EffectScope, isDeferral } from '../../machines/index.ts';
 import { applyTo, isLetter } from './apply.ts';
 import { type Outcome, type Progress, type Selected, type Target, withUnconfirmed } from './machine.ts';
-import { authorizeOperation, checkReleases, type Plan, planOf } from './plan.ts';
+import { authorizeOperation, type Plan, planOf } from './plan.ts';
 import type { Window } from './select.ts';
 import { selections } from './selections.ts';
 
@@ -44,9 +44,7 @@ export async function step({ progress }: { progress: Progress }, scope: EffectSc
     await view.freshness.confirm();
     const plan = planOf(held.host, object);
     await authorizeOperation(held.host, plan);
-    // During a rollback the operation waits.
     isAbortable = false;
-    checkReleases(held.host, plan);
     next = await withBatchApplied(held, plan, next, startedAt);
     next = await withNextBatch(held, plan, next);
   } catch (thrown) {

@@ -174,7 +174,7 @@ async function routed(
     .catch(async (error: unknown) => {
       if (!hasCode(error, 'UNAVAILABLE') || !error.details.noResponders) throw error;
       await checkHosted(world.bus, subjects, kind);
-      throw cannotRedeliver(id, `the replicas of ${kind.kind} have no subscription, or run Troupe 0.5.0`);
+      throw cannotRedeliver(id, `the replicas of ${kind.kind} have no subscription`);
     });
   const { to, event } = decodeReply(reply) as Rerouted;
   if (!to) return undefined;

@@ -1,6 +1,6 @@
 // The stages that store a step's appends and trims in its commit. Pure.
 
-import { busyError, TroupeError } from '../../../schemas/errors.ts';
+import { busyError } from '../../../schemas/errors.ts';
 import { type Decision, EMPTY_LOG, PROGRESS } from '../../runtime/index.ts';
 import {
   appendedBytes,
@@ -29,8 +29,8 @@ export function checkLogChanges(decision: Commit, { definition }: DurableTurn): 
   return decision;
 }
 
-/** Errors: `TOO_MANY_REQUESTS` while too many entries wait for their pages; `UNAVAILABLE`. */
-export function withLog(decision: Decision, { definition, host, memory, message }: DurableTurn): Decision {
+/** Errors: `TOO_MANY_REQUESTS` while too many entries wait for their pages. */
+export function withLog(decision: Decision, { definition, memory, message }: DurableTurn): Decision {
   const { record } = decision;
   if (!record || !definition.log) return decision;
   const outbox = outboxOf(record);
@@ -48,11 +48,5 @@ export function withLog(decision: Decision, { definition, host, memory, message 
       `the actor's log has ${waitingBytes} bytes to write; ${writer?.failure ?? 'try again later'}`,
     );
   const stored = { sequence: 0, ...outbox, log: withChanges(log, changes) };
-  // COMPAT(0.5.0): its processes would show dropped entries.
-  if (stored.log.positions && !log.positions && !host.peers.allRun(6, definition.kind.plural))
-    throw new TroupeError(
-      'UNAVAILABLE',
-      'a log drops its newest entries only once heartbeats show that every process runs Troupe 0.6',
-    );
   return { ...decision, effects, record: withOutbox(record, stored) };
 }

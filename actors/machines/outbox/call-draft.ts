@@ -16,13 +16,12 @@ import {
   recentLogs,
   sizeOfCalls,
   withFinishedPacked,
-  withoutPacks,
 } from '../record/stored-calls.ts';
 import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 
-/** The limit of the calls while they cannot be packed. */
-const MAX_UNPACKED_BYTES = 128 * 1024;
+/** The calls always get this much, however large the rest of the record is. */
+const MIN_CALL_BYTES = 128 * 1024;
 /** Beyond the limit, this much is left for the results of the calls that were made before. */
 const RESULT_HEADROOM_BYTES = 128 * 1024;
 /** What results leave of a record for its messages, and for the names of held calls. */
@@ -32,8 +31,6 @@ const MEASURED_APART = { messages: undefined, unreleased: undefined, calls: unde
 export interface RecordLimits {
   /** The size up to which calls may grow the record. */
   readonly maxRecordBytes: number;
-  /** Every replica that can take the actor over reads packs (record/stored-calls.ts). */
-  readonly mayPack: boolean;
 }
 
 /** By group, the names of the calls that only an earlier run of a handler has made. */
@@ -54,28 +51,22 @@ export function bytesBesideCalls(record: ActorRecord): number {
   return otherBytes.get(record)!;
 }
 
-/** Beyond the limit without packs, the calls get only the room that the rest of the record leaves. */
-export function maxCallBytes(
-  record: ActorRecord | undefined,
-  { mayPack, maxRecordBytes }: RecordLimits,
-): number {
-  if (!mayPack) return MAX_UNPACKED_BYTES;
-  if (!record || sizeOfCalls(outboxOf(record)?.calls).bytes <= MAX_UNPACKED_BYTES) return CALL_LIMITS.bytes;
+/** Beyond {@link MIN_CALL_BYTES}, the calls get only the room that the rest of the record leaves. */
+export function maxCallBytes(record: ActorRecord | undefined, { maxRecordBytes }: RecordLimits): number {
+  if (!record || sizeOfCalls(outboxOf(record)?.calls).bytes <= MIN_CALL_BYTES) return CALL_LIMITS.bytes;
   const roomBytes = maxRecordBytes - bytesBesideCalls(record) - RESULT_HEADROOM_BYTES - OUTBOX_ROOM_BYTES;
-  return Math.min(CALL_LIMITS.bytes, Math.max(MAX_UNPACKED_BYTES, roomBytes));
+  return Math.min(CALL_LIMITS.bytes, Math.max(MIN_CALL_BYTES, roomBytes));
 }
 
 export class CallDraft {
   private readonly before: StoredOutbox['calls'];
-  private readonly mayPack: boolean;
   private readonly maxBytes: number;
   private readonly changed = new Map<string, Record<string, CallLog>>();
   private addedBytes = 0;
   private unrepeated: { readonly made: ReadonlySet<string>; readonly all: Unrepeated[] } | undefined;
 
-  constructor(before: StoredOutbox['calls'], mayPack: boolean, maxBytes: number) {
+  constructor(before: StoredOutbox['calls'], maxBytes: number) {
     this.before = before;
-    this.mayPack = mayPack;
     this.maxBytes = maxBytes;
   }
 
@@ -136,14 +127,10 @@ export class CallDraft {
   finish(messages: readonly OutboxMessage[]): StoredOutbox['calls'] {
     if (this.changed.size === 0) return this.before;
     const calls = { ...this.before, ...Object.fromEntries(this.changed) };
-    if (this.mayPack && this.bytes < CALL_LIMITS.packBytes) return calls;
+    if (this.bytes < CALL_LIMITS.packBytes) return calls;
     const queued = new Set<string>();
     for (const message of messages) if ('to' in message && message.call) queued.add(message.call.name);
-    for (const [run, logs] of this.changed) {
-      if (!this.mayPack) calls[run] = withoutPacks(logs, MAX_UNPACKED_BYTES + RESULT_HEADROOM_BYTES);
-      else if (logs.packs || isOfHandler(logs) || this.bytes > CALL_LIMITS.firstMachinePackBytes)
-        calls[run] = withFinishedPacked(logs, queued);
-    }
+    for (const [run, logs] of this.changed) calls[run] = withFinishedPacked(logs, queued);
     return calls;
   }
 
@@ -151,11 +138,6 @@ export class CallDraft {
     if (!this.changed.has(run)) this.changed.set(run, { ...this.before?.[run] });
     this.changed.get(run)![name] = log;
   }
-}
-
-/** Only the names of a handler's calls have a group. */
-function isOfHandler(logs: CallLogs): boolean {
-  return Object.keys(logs)[0]!.includes('.');
 }
 
 function groupOf(name: string): string {

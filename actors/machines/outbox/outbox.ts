@@ -318,8 +318,6 @@ export class Outbox {
     const events: OutboxMessage[] = [];
     const messages = this.outbox?.messages ?? [];
     if (messages.length - this.heads.size < SEND_AHEAD.minMessages || !isPlainEvent(head)) return events;
-    // COMPAT(0.5.0): it would retry an event that its receiver has left behind.
-    if (this.host.peers.sharesShardsWith(5)) return events;
     const lane = laneOf(head);
     for (const message of messages) {
       if (message.sequence <= head.sequence || !('to' in message) || message.to !== lane) continue;

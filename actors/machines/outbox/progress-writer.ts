@@ -129,8 +129,7 @@ export class ProgressWriter {
     const { run, name, index } = call.message.call;
     const limits = recordLimitsOn(this.host);
     // It must not overtake those that are held.
-    if (!limits.mayPack || record?.object.metadata.uid !== uid || !isRunActive(record, run))
-      return void this.release();
+    if (record?.object.metadata.uid !== uid || !isRunActive(record, run)) return void this.release();
     const calls = outboxOf(record)?.calls;
     if (index < (callLogOf(calls?.[run], name)?.count ?? 0)) return undefined;
     return { ...call, wasWithinLimit: sizeOfCalls(calls).weight <= maxCallBytes(record, limits) };

@@ -21,9 +21,8 @@ import { isRunActive } from './runs.ts';
 /** Room in a NATS message for headers and for the smallest outcome table. */
 const RESERVE_BYTES = 64 * 1024;
 
-export function recordLimitsOn({ world, peers }: Pick<Runtime, 'world' | 'peers'>): RecordLimits {
-  // COMPAT(0.5.0): it has no packs.
-  return { maxRecordBytes: world.bus.maxPayloadBytes - RESERVE_BYTES, mayPack: !peers.sharesShardsWith(5) };
+export function recordLimitsOn({ world }: Pick<Runtime, 'world'>): RecordLimits {
+  return { maxRecordBytes: world.bus.maxPayloadBytes - RESERVE_BYTES };
 }
 
 export type Update =
@@ -71,7 +70,7 @@ export interface Applied {
 
 export function applyProgress(
   record: ActorRecord | undefined,
-  { updates, calls, maxRecordBytes, mayPack }: Omit<Progress, 'uid'>,
+  { updates, calls, maxRecordBytes }: Omit<Progress, 'uid'>,
 ): Applied {
   if (!record)
     return {
@@ -79,7 +78,7 @@ export function applyProgress(
       verdicts: calls.map(({ isResumed }) => (isResumed ? 'abandoned' : 'gone')),
     };
   const before = outboxOf(record);
-  const draft = new CallDraft(before?.calls, mayPack, maxCallBytes(record, { maxRecordBytes, mayPack }));
+  const draft = new CallDraft(before?.calls, maxCallBytes(record, { maxRecordBytes }));
   const updated = withUpdates(before, updates, draft);
   const { outbox, verdicts } = withCalls(updated.outbox, calls, draft, record, maxRecordBytes);
   if (!outbox || outbox === before) return { outbox, verdicts };

@@ -18,8 +18,6 @@ export const CALL_LIMITS = {
   /** The sizes from which the finished calls of a run are packed. A run with 100 small ones needs no page. */
   firstPackBytes: 8 * 1024,
   packBytes: 2 * 1024,
-  // COMPAT(0.5.0): its machines would repeat packed calls, so theirs are packed only beyond what it stores.
-  firstMachinePackBytes: 256 * 1024,
 };
 /** Packs are merged up to this size of their JSON. */
 const MAX_MERGED_BYTES = 512 * 1024;
@@ -44,7 +42,7 @@ interface Pack {
 interface Packed {
   /** By position, oldest first. The path of a page cannot lead through an array. */
   readonly packs?: Readonly<Record<number, Pack>>;
-  // COMPAT(0.5.0): it cannot read packs. Its handlers stop at this field, instead of making the packed calls again.
+  // COMPAT(0.6.0): a marker in the records that it has stored. It carries no data.
   readonly unreadable?: null;
 }
 
@@ -85,7 +83,7 @@ function packOf(logs: CallLogs): Pack {
 }
 
 function withPacks(recent: CallLogs, packs: readonly Pack[]): CallLogs {
-  return Object.assign({ unreadable: null, packs: { ...packs } } satisfies Packed, recent);
+  return Object.assign({ packs: { ...packs } } satisfies Packed, recent);
 }
 
 function merged(oldestFirst: readonly CallLogs[]): CallLogs {
@@ -127,10 +125,8 @@ export function withFinishedPacked(logs: CallLogs, queued: ReadonlySet<string>):
   return withPacks(open, [...packs, packOf(merged([...packedLogs(logs).slice(packs.length), finished]))]);
 }
 
-/** Returns the same logs if their packs hold more than `maxBytes`. */
-export function withoutPacks(logs: CallLogs, maxBytes = Infinity): CallLogs {
-  if (!logs.packs || unpackedBytes(logs) > maxBytes) return logs;
-  return merged([...packedLogs(logs), recentLogs(logs)]);
+export function withoutPacks(logs: CallLogs): CallLogs {
+  return logs.packs ? merged([...packedLogs(logs), recentLogs(logs)]) : logs;
 }
 
 function unpackedBytes(logs: CallLogs): number {

@@ -144,10 +144,7 @@ async function unroutedBefore(
   { stored, to }: RoutedMessage,
 ): Promise<(RoutedMessage & { readonly error: TroupeError }) | undefined> {
   for (const key of new Set([to.namespace, ''].map((one) => keyOf(letterIdOf(source, stored, one))))) {
-    const entry = await bucket.get(key, { confirmed: true }).catch((error: unknown) => {
-      // COMPAT(0.5.0): its hosts let no limited service read a dead letter.
-      if (!hasCode(error, 'FORBIDDEN')) throw error;
-    });
+    const entry = await bucket.get(key, { confirmed: true });
     const { spec } = ((entry && recordIn(entry)?.object) ?? {}) as Partial<DeadLetter>;
     if (!spec || spec.type !== undefined) continue;
     const named = spec.receiver ? to : { ...to, namespace: '', name: source.stream };

@@ -179,7 +179,7 @@ async function progressOfReplica(
   }
 }
 
-/** COMPAT(0.5.0): its replicas report no upgrade, and a list of their kind neither waits nor warns. */
+/** Undefined if a replica runs, but does not report progress, as one with a credential of 0.4.0 cannot. */
 async function noReplicaText({ world, subjects }: VerbHost, kind: Kind): Promise<string | undefined> {
   if (await hasHost(world.bus, subjects, kind.plural)) return undefined;
   return `${kind.kind}: no replica is running, so some actors may not be upgraded`;

@@ -40,7 +40,7 @@ type InspectorHost = Runtime & VerbHost;
 /** Decides which other actors `inspect` and `history` reveal to a limited user. */
 export type IsAllowed = (view: View, user: UserInfo, attributes: Attributes) => unknown;
 
-// COMPAT(0.5.0): its hosts send no body, and would not hide the other actors in `waits` from a limited user.
+// COMPAT(0.6.0): its owners report `waits` only if the request has a body.
 const WANTS_WAITS = encode({ waits: true });
 const NO_OWNER = {
   reason: 'Handover',
@@ -174,8 +174,10 @@ export class Inspector {
       activation: this.host.catalog.find(key)?.workload,
       ...this.host.messageLog.of(key),
     };
-    const hasWaits = message.data.length > 0 && isDurable(definition);
-    const waits = hasWaits && { waits: waitsOfActivation(this.host, key), release: definition.release() };
+    const waits = isDurable(definition) && {
+      waits: waitsOfActivation(this.host, key),
+      release: definition.release(),
+    };
     message.respond(encode({ ...owner, ...waits }));
   }
 }

@@ -43,7 +43,7 @@ const POLL_MS = 20;
 
 const searches = new WeakMap<Bucket, KeySearch>();
 
-/** Errors: `UNSUPPORTED` while Troupe 0.5 runs, which would keep the actor in memory; those of the store. */
+/** Errors: those of the store. */
 export async function erase(
   host: ResourceHost,
   request: OperationRequest,
@@ -53,7 +53,6 @@ export async function erase(
   const { id, body, message } = request;
   const key = keyOf(id);
   checkedOptions('erase', body);
-  host.peers.require(6, 'erase', id.plural);
   const value = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success' };
   if (isDryRun(message.options)) return { value, headers: { [HEADER.result]: 'configured' } };
   const { erasedAt, isDuplicate } = await eraseRecord(host, request);

@@ -76,8 +76,6 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
     return record && 0;
   }
   if (isDryRun(message.options)) return work;
-  // COMPAT(0.5.0): its replicas would pass the event to the machine.
-  host.peers.require(6, operation, id.plural);
   await host.router.ask(id, message.event, {
     from: 'api',
     id: message.id,

@@ -67,7 +67,7 @@ export class KindUpgrade {
   private requests: Subscription | undefined;
   /** The last sign of another release: its start, or a heartbeat. */
   private other = { serial: 0, seenAt: 0 };
-  /** Progress that the cluster has refused to store, as a full store does, and a host of Troupe 0.5. */
+  /** Progress that the cluster has refused to store, as a full store does. */
   private unstored: { readonly progress: UpgradeProgress; readonly at: number } | undefined;
   /** By `namespace/name`, the first of the skipped actors. True if the reason may pass without an operator. */
   private skipped = new Map<string, boolean>();
@@ -135,10 +135,8 @@ export class KindUpgrade {
     return codec.heldVersion?.() ?? newestVersion(codec);
   }
 
-  /** COMPAT(0.5.0): its replicas ignore the request to store a record again. */
   private get mayRewrite(): boolean {
-    const { host, plural } = this;
-    return host.newestCommonVersion(plural) >= this.targetVersion && host.peers.allRun(6, plural);
+    return this.host.newestCommonVersion(this.plural) >= this.targetVersion;
   }
 
   private isOwn({ release }: UpgradeProgress): boolean {

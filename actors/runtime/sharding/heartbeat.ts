@@ -34,8 +34,8 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly moves?: ShardMoves;
 }
 
-// COMPAT(0.5.0): it has flags in place of the number, and takes a process without them for 0.4.0 or older.
-// They are always sent, because a process of 0.5.0 may start at any time, and acts on the first heartbeat that it gets.
+// COMPAT(0.5.0): it can hear this process before one of the two is refused. Without these flags, it would take that for
+// a rollback to 0.4.0 or older, rewrite records outside their owners, and stop keeping receipts.
 const FORMER_FLAGS = {
   heartbeat: { sessions: true, receipts: true, format: 5 },
   opened: { readsFormat: true },
@@ -46,11 +46,9 @@ export function releaseFields(of: keyof typeof FORMER_FLAGS, release = RELEASE):
   return { troupe: release, ...FORMER_FLAGS[of] };
 }
 
-/** The inverse of {@link releaseFields}. It is 4 for 0.4.0 and all earlier releases. */
-export function releaseOf(fields: { readonly troupe?: number }): number {
-  const { troupe, format, readsFormat } = fields as Record<string, unknown>;
-  if (typeof troupe === 'number') return troupe;
-  return format === 5 || readsFormat === true || readsFormat === null ? 5 : 4;
+/** The inverse of {@link releaseFields}. It is 5 for 0.5.0 and all earlier releases, which send no number. */
+export function releaseOf({ troupe }: { readonly troupe?: number }): number {
+  return typeof troupe === 'number' ? troupe : 5;
 }
 
 /** Any client can publish on the subject, so a heartbeat counts only if it is valid and on its own host's subject. */

@@ -29,7 +29,7 @@ const LOG_MS = 60_000;
 
 /** The oldest release that runs. */
 export interface OldestRelease {
-  /** 5 for 0.5.x. */
+  /** 6 for 0.6.x. */
   readonly release: number;
   /** A process that runs it, such as `host "h1"`. */
   readonly process: string;
@@ -83,22 +83,7 @@ export class PeerReleases {
 
   /** True if every running process is known to have that release or a newer one. */
   allRun(release: number, plural?: string): boolean {
-    return release <= OLDEST_PEER || (this.oldest(plural)?.release ?? 0) >= release;
-  }
-
-  /** True if a host of the same shards is known to run that release. */
-  sharesShardsWith(release: number): boolean {
-    return this.options.hosts.runningPeers().some((beat) => releaseOf(beat) === release);
-  }
-
-  /** Errors: `UNSUPPORTED` while an earlier release runs, and `UNAVAILABLE` while that is not known. */
-  require(release: number, what: string, plural?: string): void {
-    const oldest = this.oldest(plural);
-    if (!oldest) throw new TroupeError('UNAVAILABLE', `${what} waits for the heartbeats of the other hosts`);
-    if (oldest.release >= release) return;
-    const found = `${oldest.process} runs 0.${oldest.release}`;
-    const text = `${what} needs Troupe 0.${release} in every process, and ${found}: finish the upgrade first`;
-    throw new TroupeError('UNSUPPORTED', text);
+    return (this.oldest(plural)?.release ?? 0) >= release;
   }
 
   /** Call it once the leases are loaded. Errors: `SETUP` if a process that is too old holds one. */

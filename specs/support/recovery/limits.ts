@@ -37,7 +37,7 @@ export const LIMITS = {
     design: { fanOut: 3 },
     inject() {
       injectLimits(WINDOW_LIMITS, { width: 1 });
-      injectLimits(CALL_LIMITS, { firstPackBytes: 1, packBytes: 1, firstMachinePackBytes: 1 });
+      injectLimits(CALL_LIMITS, { firstPackBytes: 1, packBytes: 1 });
       jest.spyOn(CallWindow.prototype, 'hold');
     },
     wasReached: () => jest.mocked(CallWindow.prototype.hold).mock.calls.length > 0,

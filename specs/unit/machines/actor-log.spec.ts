@@ -4,7 +4,6 @@ import { createMachine } from 'xstate';
 import { objectsPage, scanPage } from '../../../actors/cluster/hosting/feed-handler.ts';
 import { LOG_LIMITS } from '../../../actors/machines/record/stored-log.ts';
 import { isLogKey } from '../../../actors/runtime/index.ts';
-import { PeerReleases } from '../../../actors/runtime/sharding/peer-releases.ts';
 import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { defineLog } from '../../../index.ts';
@@ -168,21 +167,6 @@ test('mutations that arrive together drop the entries of each other', async () =
   const { change } = Journal.of(host.api, 'j');
   await host.run(Promise.all(linesOf(30).map((line) => change([{ newest: 1 }, line, 'draft']))));
   expect(valuesOf(await host.run(host.api.actor(Journal, 'j').readLog()))).toEqual([...linesOf(30), 'draft']);
-});
-
-test('the first drop waits until no process runs 0.5', async () => {
-  const { host, room, read } = await start();
-  const input = ['a', { newest: 1 }, 'b'];
-  const mixed = jest.spyOn(PeerReleases.prototype, 'allRun').mockReturnValue(false);
-  await expect(host.run(room.send({ type: 'edit', input }))).rejects.toThrow('every process runs Troupe 0.6');
-  const journal = host.api.actor(Journal, 'j');
-  await host.run(journal.send({ type: 'edit', input }));
-  await host.clock.advance(3_000);
-  expect(valuesOf(await host.run(journal.readLog()))).toEqual([]);
-  mixed.mockRestore();
-  await host.run(room.send({ type: 'edit', input }));
-  await host.clock.advance(6_000);
-  expect([await read(), valuesOf(await host.run(journal.readLog()))]).toEqual([['b'], ['b']]);
 });
 
 test('a step that fails appends nothing, and bad input names its cause', async () => {

@@ -3,7 +3,6 @@ import { defineHandlers, serve } from 'troupe/actors';
 import { WINDOW_LIMITS } from '../../../actors/machines/outbox/call-window.ts';
 import { CALL_LIMITS } from '../../../actors/machines/record/stored-calls.ts';
 import { decodeRecord } from '../../../actors/runtime/index.ts';
-import { PeerReleases } from '../../../actors/runtime/sharding/peer-releases.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { Part, range, SHAPES, startFanOut } from '../../support/fan-out.ts';
 import type { Counts } from '../../support/growth/meter.ts';
@@ -14,8 +13,6 @@ import { injectLimits } from '../../support/limits.ts';
 const CALLS = Number(process.env.CALLS ?? 1_000);
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-afterEach(() => jest.restoreAllMocks());
-
 type FanOut = Awaited<ReturnType<typeof startFanOut>>;
 
 function expectLinear(ofHundred: Counts, large: Counts, count: number) {
@@ -23,7 +20,7 @@ function expectLinear(ofHundred: Counts, large: Counts, count: number) {
     expect(large[name] / count).toBeLessThan((2 * ofHundred[name]) / 100);
 }
 
-async function stored({ network, run }: FanOut, plural = 'hubs') {
+async function stored({ network, run }: FanOut) {
   const keys: string[] = [];
   const bucket = await run(network.store('reader').bucket('troupe_dev'));
   const list = async () => {
@@ -33,7 +30,7 @@ async function stored({ network, run }: FanOut, plural = 'hubs') {
     }
   };
   await run(list());
-  const hub = await run(bucket.get(`${plural}_actors_troupe_dev.default.a`));
+  const hub = await run(bucket.get('hubs_actors_troupe_dev.default.a'));
   return {
     pages: keys.filter((key) => key.startsWith('logpages-')),
     calls: Object.values((hub && decodeRecord(hub.value, hub.key).actor.outgoing?.calls) || {})[0],
@@ -138,22 +135,9 @@ test('beside a large state, results leave room in a message of 1 MiB for the cal
   expect(await world.clock.until(Report.of(world.client(), 'a').run())).toBe(130);
 });
 
-test('the calls of an effect keep the form that 0.5.0 reads, while they are within its limit', async () => {
-  injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200 });
-  const it = await startFanOut();
-  const script = async ({ ask }: any) => {
-    for (const at of range(20)) await ask(Part, `p${at}`, { type: 'add' });
-    await new Promise(() => {});
-  };
-  void it.perform('a', script, it.Worker);
-  await it.clock.advance(2_000);
-  const { calls } = await stored(it, 'workers');
-  expect(Object.values(calls!)).toEqual(range(20).map(() => ({ count: 1, results: { 0: { value: 1 } } })));
-});
-
 describe('with small packs and a narrow window', () => {
   beforeEach(() => {
-    injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200, firstMachinePackBytes: 200 });
+    injectLimits(CALL_LIMITS, { firstPackBytes: 200, packBytes: 200 });
     injectLimits(WINDOW_LIMITS, { width: 5 });
   });
 
@@ -215,21 +199,6 @@ describe('with small packs and a narrow window', () => {
     await clock.advance(2_000);
     const count = end === 'throws' ? 40 : 41;
     expect(await read('a')).toEqual({ count, inOrder: count });
-  });
-
-  test('calls are unpacked once a replica of 0.5.0 runs', async () => {
-    const it = await startFanOut();
-    void it.perform('a', async ({ call }) => {
-      for (const at of range(30)) {
-        if (at === 25) jest.spyOn(PeerReleases.prototype, 'sharesShardsWith').mockReturnValue(true);
-        await call(Part, 'a').add({ at });
-      }
-      await new Promise(() => {});
-    });
-    await it.clock.advance(2_000);
-    const { pages, calls } = await stored(it);
-    expect(pages).toEqual([]);
-    expect(Object.values(calls!).map((log) => log.results![0]!.value)).toEqual(range(30).map((at) => at + 1));
   });
 
   test('results beyond the limit refuse further calls, but not those that were made before', async () => {

@@ -13,13 +13,13 @@ import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { injectLimits } from '../../../support/limits.ts';
 
 test.each([1, 4, 40, 1_000])('packs keep each count and result of calls with %i names', (names) => {
-  injectLimits(CALL_LIMITS, { firstPackBytes: 100, packBytes: 100, firstMachinePackBytes: 100 });
+  injectLimits(CALL_LIMITS, { firstPackBytes: 100, packBytes: 100 });
   const random = seededRandom(names);
   const model: Record<string, any> = {};
   const queued: any[] = [];
   let calls: StoredOutbox['calls'];
   for (let step = 0; step < 150; step += 1) {
-    const draft = new CallDraft(calls, true, CALL_LIMITS.bytes);
+    const draft = new CallDraft(calls, CALL_LIMITS.bytes);
     const name = `n${random.below(names)}`;
     model[name] ??= { count: 0 };
     const call = { run: 'r', name, index: model[name].count++ };
@@ -36,6 +36,8 @@ test.each([1, 4, 40, 1_000])('packs keep each count and result of calls with %i 
   }
   const logs = calls!.r!;
   expect(withoutPacks(logs)).toEqual(model);
+  // As 0.6.0 stores them.
+  expect(withoutPacks({ unreadable: null as never, ...logs })).toEqual(model);
   for (const [name, { count, results }] of Object.entries(model))
     for (let index = 0; index < count; index += 1)
       expect(resultOfCall(logs, { run: 'r', name, index })).toEqual(results?.[index]);
