@@ -78,7 +78,7 @@ export class SubscriptionErrors {
   #onLimit(): void {
     const needed = this.#ports.subscriptionsNeeded;
     const advice = needed
-      ? `this app needs at least ${needed}. With a cluster or beside Troupe 0.5, it needs ${HOST_NEEDS}`
+      ? `this app needs at least ${needed}. With a cluster, it needs ${HOST_NEEDS}`
       : `a host needs ${HOST_NEEDS}`;
     if (this.#refusals === undefined) this.#record(new TroupeError('FORBIDDEN', LIMIT + advice));
     else this.#refusals += 1;

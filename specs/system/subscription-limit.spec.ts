@@ -93,7 +93,7 @@ test('ten kinds run within 100 subscriptions on one to three replicas, through a
 test('a start with too few subscriptions names the number that it needs', async () => {
   await using nats = await account(30);
   await expect(serve({ nats: nats.url, kinds: COUNTERS, logger: SILENT })).rejects.toThrow(
-    /"max_subscriptions".*this app needs at least 100/,
+    /"max_subscriptions".*this app needs at least 100\. With a cluster, it needs/,
   );
 });
 
