@@ -2,6 +2,7 @@
 // The plan lets `down` clean up even after every process has exited. This module only reads and writes files.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
@@ -12,11 +13,11 @@ import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
-import { writeDurablySync } from '../messaging/nats-server/durable-file.ts';
+import { syncPath, writeDurablySync } from '../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Taint } from '../schemas/pod/affinity.ts';
 import type { AuditOptions } from './audit/options.ts';
-import { stateFiles } from './state-files.ts';
+import { ERASING_PLAN, stateFiles } from './state-files.ts';
 import type { BackupSchedule } from './store/backup-schedule.ts';
 
 /**
@@ -211,6 +212,21 @@ export function readPlan(paths: StateDirectory): ClusterPlan | undefined {
     // Reported below.
   }
   throw new TroupeError('SETUP', `${paths.plan} cannot be read; it was not written by troupe up`);
+}
+
+/**
+ * Call it before the first file is erased, so that nothing starts from the rest. A member that has lost its member list
+ * would create a second cluster with the keys of the first. The plan is renamed, because the disk may be full.
+ */
+export async function beginErasing({ directory, plan }: StateDirectory): Promise<void> {
+  if (!existsSync(plan)) return;
+  await rename(plan, join(directory, ERASING_PLAN));
+  await syncPath(directory);
+}
+
+/** Like {@link readPlan}, but also finds the plan after {@link beginErasing}. */
+export function readPlanToErase(paths: StateDirectory): ClusterPlan | undefined {
+  return readPlan(paths) ?? readPlan({ ...paths, plan: join(paths.directory, ERASING_PLAN) });
 }
 
 export type NodeLimits = Partial<

@@ -6,6 +6,7 @@ import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isLocalStore } from '../messaging/nats-server/local-directory.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { directoryFlag } from './printed-command.ts';
 
 /** The part of a plan that decides which files a computer has. */
 export interface ComputerMembership {
@@ -26,8 +27,10 @@ const SHARED_FOLDERS = ['nats', 'node', 'node/agent'];
 const USER_PROFILES = 'node/agent/seccomp';
 const VOLUMES = 'node/persistent';
 const PLAN = 'up.json';
+/** The name of the plan while `troupe down` erases the directory. */
+export const ERASING_PLAN = 'up.json.erasing';
 
-const SUPERVISOR = fileNames(PLAN, 'context.json', processFiles('up'));
+const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
 const HOST = fileNames('host-context.json kubeconfig api.port api.key', processFiles('host'));
 const NODE = fileNames('node-context.json', processFiles('node'));
 const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes'));
@@ -104,8 +107,16 @@ export function stateFiles(
   };
 }
 
+/** Errors: `SETUP` if `troupe down` has begun to erase the directory. */
+export function checkIsNotErasing(directory: string): void {
+  if (!existsSync(join(directory, ERASING_PLAN))) return;
+  const fix = `run "troupe down${directoryFlag(directory)}" to finish`;
+  throw new TroupeError('SETUP', `${directory} is partly erased: ${fix}`);
+}
+
 /** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
 export function checkNamesAreFree(directory: string, plan: ComputerMembership): void {
+  checkIsNotErasing(directory);
   if (isLocalStore(directory))
     throw new TroupeError(
       'SETUP',
@@ -143,7 +154,8 @@ export async function removeStateFiles(
   kept: readonly string[],
 ): Promise<void> {
   const paths = stateFiles(directory, plan).managed.filter((path) => !kept.includes(path));
-  paths.sort((left, right) => Number(left === PLAN) - Number(right === PLAN));
+  const isPlan = (path: string) => path === PLAN || path === ERASING_PLAN;
+  paths.sort((left, right) => Number(isPlan(left)) - Number(isPlan(right)));
   for (const path of paths) await rm(join(directory, path), { recursive: true, force: true });
   for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
 }

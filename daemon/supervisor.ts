@@ -14,6 +14,7 @@ import { prepareTrust, serverPaths } from './nats-server/index.ts';
 import type { Output } from './reporting.ts';
 import { roleProcesses } from './roles.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from './state-directory.ts';
+import { checkIsNotErasing } from './state-files.ts';
 import { backUpInChildProcess, backupSeries, runBackupSchedule } from './store/backup-schedule.ts';
 import {
   localMembers,
@@ -96,7 +97,10 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
   const log = (line: string) => out.write(`${new Date(clock.now()).toISOString()} ${line}\n`);
   const paths = statePaths(directory);
   const plan = readPlan(paths);
-  if (!plan) throw new TroupeError('SETUP', `there is no ${paths.plan}: use troupe up`);
+  if (!plan) {
+    checkIsNotErasing(directory);
+    throw new TroupeError('SETUP', `there is no ${paths.plan}: use troupe up`);
+  }
   const others = roleProcesses(directory).filter(({ role }) => role === 'up');
   // If two supervisors start at the same time, only the one with the lower pid continues.
   const winner = others.find(({ pid }) => pid < process.pid);

@@ -23,7 +23,13 @@ import { removeContext } from './context.ts';
 import { startDnsStandby } from './dns-standby/start.ts';
 import type { Progress, Step } from './reporting.ts';
 import { roleProcesses, terminateProcesses } from './roles.ts';
-import { readPlan, statePaths, usesExternalServer } from './state-directory.ts';
+import {
+  beginErasing,
+  readPlan,
+  readPlanToErase,
+  statePaths,
+  usesExternalServer,
+} from './state-directory.ts';
 import { removeStateFiles } from './state-files.ts';
 import { removeUnit, stopUnit } from './systemd-unit.ts';
 import { terminateServers } from './terminate-servers.ts';
@@ -144,10 +150,13 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   await removeUnit(paths.directory);
   // A cluster that was taken down before may have left its volumes.
   const hasVolumes = persistentVolumes(paths.node).length > 0;
-  if (!existed && (keepVolumes || !hasVolumes)) return false;
+  const plan = readPlanToErase(paths);
+  if (!existed && !plan && (keepVolumes || !hasVolumes)) return false;
   const { persistent } = realNodePaths(paths.node);
-  const plan = readPlan(paths);
   if (!keepVolumes) await checkCanErase(persistent);
+  await beginErasing(paths);
+  // A service manager of the user's may have restarted the supervisor while it still had its plan.
+  if (roleProcesses(paths.directory).length > 0) await terminateRoles(options);
   if (!keepVolumes || !hasVolumes)
     await eraseLinkedVolumes(persistent, plan?.volumeDirectory && dataFolder(plan.volumeDirectory, plan));
   const volumes = relative(paths.directory, persistent);

@@ -9,7 +9,12 @@ import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../da
 import { membershipPath } from '../../daemon/members/list.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
-import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../../daemon/state-directory.ts';
+import {
+  type ClusterPlan,
+  readPlanToErase,
+  type StateDirectory,
+  statePaths,
+} from '../../daemon/state-directory.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
@@ -46,7 +51,7 @@ export const command: CommandDefinition<DownFlags> = {
     const paths = statePaths(flags.directory ?? defaultStateDirectory(cluster, io.env));
     const { directory } = paths;
     const progress = new Progress(io.stderr, clock);
-    const plan = readPlan(paths);
+    const plan = readPlanToErase(paths);
     const name = plan?.cluster ?? cluster;
     const keepData = flags.keepData ?? false;
     const keepVolumes = keepData || flags.volumes !== true;

@@ -19,8 +19,8 @@ const WAIT_SECONDS = 300;
 const POLL_MS = 1_000;
 
 /**
- * Runs the supervisor at boot if the machine has the plan $1, with its log in $2. It is never restarted: `troupe stop`
- * and `troupe down` cannot stop the unit, and a supervisor that starts among half-erased files creates a new cluster.
+ * Runs the supervisor at boot if the machine has the plan $1, with its log in $2. It is never restarted, because
+ * `troupe stop` and `troupe down` cannot stop the unit.
  */
 const BOOT = `plan=$1 log=$2
 shift 2

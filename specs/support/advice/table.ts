@@ -81,6 +81,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'lab/machines/',
   ],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
+  '`specs/unit/cli/down.spec.ts` runs it.': ['daemon/state-files.ts: down'],
   '`specs/unit/volume/local-snapshots.spec.ts` runs it.': [
     'cli/commands/volume.ts',
     'schemas/diagnosis/lost-volume.ts',

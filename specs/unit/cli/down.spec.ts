@@ -92,6 +92,28 @@ test("down keeps the user's files, even inside Troupe's directories", async () =
   expect(files()).toEqual([...userFiles, 'up.log']);
 });
 
+test.each(['up --supervise', 'up --runtime simulated', 'node join --runtime simulated'])(
+  '%s refuses a directory that down has not finished erasing, and another down finishes',
+  async (line) => {
+    writePlan();
+    write(...TROUPE_FILES, 'nats/members.json', 'nats/trust.json', VOLUME);
+    const { rm } = fs.promises;
+    const failing = jest
+      .spyOn(fs.promises, 'rm')
+      .mockImplementation((path, options) =>
+        String(path).endsWith('trust.json') ? Promise.reject(new Error('I/O error')) : rm(path, options),
+      );
+    expect(await troupe('down').finally(() => failing.mockRestore())).toContain('I/O error');
+    const left = files();
+    expect(left).not.toContain('nats/members.json');
+
+    expect(await troupe(line)).toContain(`is partly erased: run "troupe down --directory ${directory}"`);
+    expect(files()).toEqual(left);
+    expect(await troupe('down')).toMatch(/^erased from .*is down\nexit 0$/s);
+    expect(files()).toEqual([VOLUME]);
+  },
+);
+
 test('down keeps a kubeconfig that was copied to a joined node', async () => {
   writePlan({ joined: { role: 'node', name: 'n2' } });
   write('kubeconfig', 'node.creds', 'context.json');
