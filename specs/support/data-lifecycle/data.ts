@@ -20,6 +20,7 @@ export const emptyModel = () => ({
   records: {
     configmaps: {} as Record<string, object>,
     secrets: {} as Record<string, object>,
+    storage: {} as Record<string, object>,
     accounts: {} as Record<string, number>,
     replies: {} as Record<string, number>,
     ...noFailedWork(),

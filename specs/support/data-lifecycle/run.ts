@@ -7,6 +7,7 @@ import { isApiValidFor } from '../api-certificate.ts';
 import { DATA, type Data, emptyModel } from './data.ts';
 import { keptImages } from './kept-images.ts';
 import { API_NAME, eventually, type Site, STORE, TODAY } from './site.ts';
+import { volumeSnapshots } from './volume-snapshots.ts';
 
 /** History is kept for 30 s, and a tombstone for another 150 s. */
 const COMPACTED_MS = 360_000;
@@ -21,7 +22,7 @@ export class Run {
 
   constructor(site: Site, seed: number) {
     this.site = site;
-    this.#data = { 'kept images': keptImages(site), ...DATA };
+    this.#data = { 'kept images': keptImages(site), 'volume snapshots': volumeSnapshots(site), ...DATA };
     this.random = seededRandom(seed).fork('run');
   }
 
