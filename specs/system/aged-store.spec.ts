@@ -71,6 +71,14 @@ async function crash(): Promise<void> {
   await untilStatus(world.bus, 'connected');
 }
 
+/** Waits, because only the last removal of a batch is confirmed, and the server runs them concurrently. */
+function historyBelow(length: number, key: string) {
+  return until(`${key} has under ${length} entries`, async () => {
+    const entries = await bucket.history(key);
+    return entries.length < length ? entries : undefined;
+  });
+}
+
 async function write(key: string, times: number, bytes = 10): Promise<number> {
   let revision = 0;
   for (let count = 0; count < times; count += 1)
@@ -204,6 +212,7 @@ describe.each([
       while (await compaction.pass(0, { maxBytes: 40_000 }));
       expect(purges.mock.calls.flatMap(([, ranges]) => ranges)).toHaveLength(50);
       expect(calls.mock.calls.filter(([verb]) => verb.startsWith('CONSUMER.CREATE'))).toEqual([]);
+      for (const key of keys) await historyBelow(45, key);
       await crash();
       const { history, historyBytes } = compaction.index;
       expect(historyBytes).toBeGreaterThan(29_000);
@@ -229,7 +238,7 @@ describe.each([
         expect(await compaction.pass(0, { maxBytes: 4_000 })).toBe(false);
         injectLimits(EXCESS_LIMITS, limits);
         await compaction.pass(0, { maxBytes: 4_000, ...retention });
-        expect((await bucket.history(keyOf(0))).length).toBeLessThan(5);
+        expect(await historyBelow(5, keyOf(0))).not.toEqual([]);
       },
     );
 
@@ -244,7 +253,7 @@ describe.each([
     test('the values of keys that are no longer written do not wait for a purge', async () => {
       for (const key of keysOf(20)) await write(key, 5);
       await (await following()).pass(0, { maxBytes: 4_000 });
-      expect(await bucket.history(keyOf(0))).toHaveLength(1);
+      expect(await historyBelow(2, keyOf(0))).toHaveLength(1);
     });
 
     test('busy keys are compacted where purges are denied', async () => {
