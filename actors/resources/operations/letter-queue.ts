@@ -128,6 +128,7 @@ class LetterSearch {
     // The cleaner copies only records from the part of the log that has been compacted.
     if (after >= (await readMark(bucket)).compactedRevision) return upTo;
     const page = new FirstKeys(upTo);
+    // A read cannot start at a revision of an earlier epoch, and 0 is the start of the log in any epoch.
     const from = after < view.epoch ? 0 : after;
     const headers = headersAfter(bucket, from, { filter: ALL_KEYS, signal: view.stopped });
     await untilCurrent(headers, ({ key, origin, terms }) => {
