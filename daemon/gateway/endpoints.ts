@@ -87,6 +87,37 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
   await updateEndpoints(client, (now) => without(now, localAddress));
 }
 
+/**
+ * Removes unresponsive gateways for a gateway on loopback. No exposed gateway may be left to do so, as after a restore
+ * on new computers, and nodes relay the API only while the Endpoints are empty. A firewall may hide a live gateway from
+ * this host, so one that adds itself again stays until it has answered a probe.
+ */
+export async function removeLostGateways(
+  options: Omit<GatewayEndpointOptions, 'address' | 'port' | 'view'> & { readonly view: Pick<View, 'get'> },
+  signal: AbortSignal,
+): Promise<void> {
+  const { client, clock, trace, view, checkIntervalMs = RECONCILE_MS } = options;
+  const { isReachable = (other) => acceptsConnection(clock, other) } = options;
+  const failedProbes = new Map<string, number>();
+  const probe = async (other: Address) => {
+    const gateway = `${other.ip}:${other.port}`;
+    if (await isReachable(other)) return void failedProbes.delete(gateway);
+    const failures = (failedProbes.get(gateway) ?? 0) + 1;
+    if (failures === MAX_FAILED_PROBES && !signal.aborted) {
+      await updateEndpoints(client, (now) => without(now, other));
+      trace.log('warn', 'removed an unresponsive gateway from the kubernetes Service', { gateway });
+    }
+    failedProbes.set(gateway, failures);
+  };
+  while (!signal.aborted) {
+    const gateways = gatewayAddressesIn(view.get(KEY)?.record.object as Endpoints | undefined);
+    await Promise.all(gateways.map(probe)).catch((error: unknown) =>
+      trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) }),
+    );
+    await clock.sleep(checkIntervalMs, signal);
+  }
+}
+
 /** Reads the view, so that the probes do not wait for an election. Returns a function that stops it. */
 function probeWhenLate(
   { client, clock, trace }: GatewayEndpointOptions,

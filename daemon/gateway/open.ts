@@ -14,7 +14,7 @@ import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state-directory.ts';
 import { API_NAMES, type HostNames } from './alternative-names.ts';
 import { apiAuthoritySecret } from './certificates.ts';
-import { publishGatewayEndpoint } from './endpoints.ts';
+import { publishGatewayEndpoint, removeLostGateways } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, serviceAddresses } from './in-cluster.ts';
 import { CertificateRenewer } from './renewer.ts';
@@ -134,6 +134,8 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     const withdraw = isLoopback(address)
       ? undefined
       : publishGatewayEndpoint({ client, clock, trace, address, port, view: task.view });
+    if (!withdraw && task.view && !task.apiOnly)
+      void removeLostGateways({ client, clock, trace, view: task.view }, signal);
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     const publish = () =>

@@ -12,6 +12,7 @@ import {
   gatewayAddressesIn,
   gatewayEndpoints,
   publishGatewayEndpoint,
+  removeLostGateways,
 } from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
 import { type ClusterPlan, statePaths } from '../../../daemon/state-directory.ts';
@@ -119,6 +120,31 @@ test('a gateway adds itself to the Endpoints, removes unreachable gateways, and 
   expect(gatewayAddressesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([
     other,
   ]);
+});
+
+test('a gateway on loopback removes lost gateways, but not one that adds itself again', async () => {
+  await using cluster = await startCluster({ nodes: 0 });
+  const [lost, hidden, live] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((ip) => ({ ip, port: 6443 }));
+  let object = await cluster.create(gatewayEndpoints([lost!, hidden!, live!]));
+  const stopping = new AbortController();
+  const listed: Address[][] = [];
+  const sleep = async () => {
+    object = await cluster.get('endpoints', 'default/kubernetes');
+    const round = listed.push(gatewayAddressesIn(object as Endpoints));
+    if (round === 3) object = await cluster.replace(gatewayEndpoints([hidden!, live!]));
+    if (round === 8) stopping.abort();
+  };
+  await removeLostGateways(
+    {
+      client: cluster,
+      clock: { sleep } as any,
+      trace: silentTrace,
+      view: { get: () => ({ record: { object } }) as any },
+      isReachable: async ({ ip }) => ip === live!.ip,
+    },
+    stopping.signal,
+  );
+  expect([listed[1], listed[2], listed[7]]).toEqual([[lost, hidden, live], [live], [hidden, live]]);
 });
 
 test('--api-listen requires an address that other machines can reach', () => {
