@@ -47,7 +47,7 @@ export const command: CommandDefinition<StopFlags> = {
       return session.print(`cluster "${cluster}" is not up`);
     session.print(`cluster "${plan?.cluster ?? cluster}" is stopped on this machine; its data is kept`);
     if (keepContainers && plan?.runtime === 'containerd' && plan.joined?.role !== 'host')
-      session.print('Its containers keep running, without DNS, probes or restarts.');
+      session.print('Its containers keep running, without probes or restarts.');
     const start = plan?.joined ? `${plan.joined.role} join` : 'up --detach';
     if (plan) session.print(`Start it again with: troupe ${start} --directory ${shellWord(directory)}`);
   },

@@ -16,6 +16,10 @@ const LIST_TIMEOUT_MS = 120_000;
 const LOCK_WAIT = { delayMs: 5_000, withinMs: 120_000 };
 const LOCKED = /repository is already locked/;
 const NO_REPOSITORY = /Is there a repository at the following location\?\s+.*/;
+const ADVICE = [
+  [/signed by unknown authority/, 'add that authority to the Secret as "ca.crt"'],
+  [/(bucket|key|file) does not exist|no such file/, 'a new repository needs "restic init"'],
+] as const;
 const INCOMPLETE = 3;
 const NOT_FOUND = 127;
 const INHERITED = /^((https?|no)_proxy|SSL_CERT_(FILE|DIR)|TMPDIR)$/i;
@@ -112,7 +116,7 @@ export class Restic {
       if (result.exitCode === NOT_FOUND)
         throw new VolumeProblem('restic is not installed on this node: run "troupe doctor --fix" there');
       const sshCause = (await files.get(SSH_LOG)?.readFile('utf8'))?.trim().split('\n').at(-1) ?? '';
-      const cause = result.stderr.replace(NO_REPOSITORY, '(a new repository needs "restic init")');
+      const cause = withAdvice(result.stderr);
       return { ...result, stderr: `${sshCause} ${cause}` };
     } finally {
       await Promise.all([...files.values()].map((file) => file.close()));
@@ -144,3 +148,9 @@ export class Restic {
 }
 
 const isLocked = ({ exitCode, stderr }: ProgramResult) => exitCode !== 0 && LOCKED.test(stderr);
+
+/** restic asks whether the repository exists after any failure to read it, also one of the network. */
+export function withAdvice(stderr: string): string {
+  const advice = ADVICE.find(([cause]) => cause.test(stderr))?.[1];
+  return stderr.replace(NO_REPOSITORY, advice ? `(${advice})` : '');
+}
