@@ -7,7 +7,7 @@ import { defineKind } from '../../resources/index.ts';
 import { bulkAdmission } from './admission.ts';
 import { bulkMachine, withUnconfirmed } from './machine.ts';
 import { selections } from './selections.ts';
-import { step } from './step.ts';
+import { countsWithUnanswered, step } from './step.ts';
 
 /** How long an operation is kept after its end. */
 const KEPT_MS = { applied: 24 * 3_600_000, dryRun: 600_000 };
@@ -42,7 +42,7 @@ export const BulkOperation = defineKind({
     const followed = end ? progress.batch.filter(({ acceptedAt }) => acceptedAt !== undefined).length : 0;
     return {
       phase,
-      ...withUnconfirmed(progress.counts, followed),
+      ...withUnconfirmed(end ? countsWithUnanswered(progress) : progress.counts, followed),
       message,
       completionTime: end && timestamp(end.at),
     };

@@ -7,7 +7,7 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { type BulkCounts, type BulkOperation, doneCount } from '../../../schemas/bulk-operation.ts';
-import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { type EffectScope, isDeferral } from '../../machines/index.ts';
 import { applyTo, isLetter } from './apply.ts';
 import { type Outcome, type Progress, type Selected, type Target, withUnconfirmed } from './machine.ts';
@@ -105,6 +105,17 @@ async function withBatchApplied(
     host.world.clock.now() + pauseMs,
   );
   return { ...progress, counts, batch: open, nextAt, message: blocker && textOf(blocker) };
+}
+
+/** For an operation that has ended early. A request without a reply may have been applied, so its actor is named. */
+export function countsWithUnanswered({ batch, counts }: Progress): BulkCounts {
+  const error = new TroupeError(
+    'TIMEOUT',
+    'the operation ended without an outcome, and may have been applied',
+  );
+  return batch
+    .filter((target) => target.attempts && !isFollowed(target))
+    .reduce((sum, target) => withFailure(sum, target, error), counts);
 }
 
 function isFollowed({ acceptedAt }: Target): boolean {
