@@ -101,6 +101,8 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
   test('the floor stays below an unacknowledged message, which is delivered again', async () => {
     const ref = await create('d', 300);
     for (const _ of [1, 2, 3]) await publish('d.x.on');
+    // The server tells its consumers of a message after it has acknowledged the publication.
+    while ((await js.position(ref)).pending < 3) await clock.sleep(5);
     const { createdAt, ...atStart } = await js.position(ref);
     expect(createdAt).toBeGreaterThanOrEqual(0);
     expect(atStart).toEqual({ ackFloor: 0, delivered: 0, deliveries: 0, pending: 3, hasAcknowledged: false });
