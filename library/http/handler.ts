@@ -10,7 +10,14 @@ import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
 import { readPublicLog } from './log-channel.ts';
 import { openApiOf } from './openapi.ts';
-import { type Access, type HandlerOptions, pluralOf, settingsOf } from './options.ts';
+import {
+  type Access,
+  type HandlerOptions,
+  isBasePath,
+  pluralOf,
+  type Settings,
+  settingsOf,
+} from './options.ts';
 import { type HandlerParts, type Services, servicesOf } from './parts.ts';
 import {
   type BodyReader,
@@ -66,6 +73,19 @@ export function createHandler(parts: HandlerParts, options: HandlerOptions): Han
   return handler;
 }
 
+/** If the path is a route under another prefix, the error names the `basePath` that would serve it. */
+function noSuchRoute(pathname: string, { basePath, kinds }: Settings): TroupeError {
+  const segments = pathname.split('/');
+  const starts = new Set(['openapi.json', ...kinds.map(pluralOf)]);
+  const start = segments.findIndex((segment) => starts.has(segment));
+  const prefix = segments.slice(0, start).join('/') || '/';
+  const advice =
+    start > 0 && prefix !== (basePath || '/') && isBasePath(prefix)
+      ? `. If the handler is mounted at ${prefix}, give app.handler() the option basePath: '${prefix}'`
+      : ', as the option basePath says';
+  return new TroupeError('NOT_FOUND', `no such route; actors are at ${basePath}/<plural>/<id>${advice}`);
+}
+
 class Routes {
   readonly #services: Services;
   readonly #streams: Streams;
@@ -85,7 +105,7 @@ class Routes {
     const definition = kinds.find((one) => pluralOf(one) === plural);
     const isRoute = definition && segment;
     const method = path === 'openapi.json' ? 'GET' : isRoute ? METHODS.get(verb) : undefined;
-    if (!method) throw new TroupeError('NOT_FOUND', `no such route; actors are at ${basePath}/<plural>/<id>`);
+    if (!method) throw noSuchRoute(pathname, this.#services.settings);
     if (request.method !== method)
       return errorResponse(new TroupeError('UNSUPPORTED', `the method must be ${method}`), { allow: method });
     if (!isRoute) return this.#describe(request);

@@ -5,7 +5,7 @@ import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { TroupeError } from '../../schemas/errors.ts';
 import { afterLastRead, eventBodies } from './event-stream.ts';
 import { directHandlers, type Handler } from './handler.ts';
-import type { BodyReader } from './requests.ts';
+import { type BodyReader, FASTIFY_ADVICE, withoutBody } from './requests.ts';
 import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
 
 /** Express removes the mount path from `url`, and its parsers leave their result in `body`. */
@@ -27,6 +27,8 @@ export function toNodeListener(
   return (...pair) => {
     // The classes of HTTP/2 have the members that are used here.
     const [incoming, outgoing] = pair as [IncomingMessage, ServerResponse];
+    if (typeof outgoing?.once !== 'function')
+      throw new TypeError(`toNodeListener needs the request and the response of Node.js. ${FASTIFY_ADVICE}`);
     const left = new AbortController();
     outgoing.once('close', () => outgoing.writableEnded || left.abort());
     if (outgoing.destroyed || (pair[1] as Http2ServerResponse).stream?.destroyed) return;
@@ -57,7 +59,9 @@ function requestOf(incoming: NodeRequest, signal: AbortSignal, withBody: boolean
     const path = incoming.originalUrl ?? incoming.url ?? '/';
     const body = !withBody || method === 'GET' || method === 'HEAD' ? undefined : bodyOf(incoming);
     const init = { method, headers, body, signal, duplex: 'half' as const };
-    return new Request(path.startsWith('/') ? origin + path : path, init);
+    const request = new Request(path.startsWith('/') ? origin + path : path, init);
+    if (incoming.readableEnded && body === undefined) withoutBody.add(request);
+    return request;
   } catch {
     return undefined;
   }

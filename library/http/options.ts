@@ -71,14 +71,15 @@ const LIMITS: HandlerLimits = { bodyBytes: 65_536, requests: 1_000, streams: 2_0
 
 export type Settings = Required<Omit<HandlerOptions, 'limits'>> & { readonly limits: HandlerLimits };
 
+export function isBasePath(path: unknown): boolean {
+  return typeof path === 'string' && /^\/[\w.~/-]*$/.test(path);
+}
+
 export function handlerOptions(served: readonly ActorDefinition[]): Rule {
   const positive = integer(1);
   return fields<HandlerOptions>({
     authorize: mandatory(ofType('function')),
-    basePath: must(
-      'a path such as /actors',
-      (path) => typeof path === 'string' && /^\/[\w.~/-]*$/.test(path),
-    ),
+    basePath: must('a path such as /actors', isBasePath),
     kinds: must(
       'an array of kinds that were passed to serve',
       (kinds) => Array.isArray(kinds) && kinds.every((kind) => served.includes(kind)),

@@ -18,6 +18,12 @@ export interface BodyReader {
   read(): Promise<{ readonly done?: boolean; readonly value?: Uint8Array }>;
 }
 
+export const FASTIFY_ADVICE =
+  'With Fastify, write listener(Object.assign(request.raw, { body: request.body }), reply.hijack().raw)';
+
+/** The requests whose body a framework has read, and has not passed on. */
+export const withoutBody = new WeakSet<Request>();
+
 /** `body` replaces that of the request. Errors: `UNSUPPORTED_MEDIA`, `TOO_LARGE`, `BAD_REQUEST`. */
 export async function eventIn(
   request: Request,
@@ -25,6 +31,11 @@ export async function eventIn(
   body?: BodyReader,
 ): Promise<UncheckedEvent> {
   checkContentType(request);
+  if (withoutBody.has(request))
+    refuse(
+      'body',
+      `the framework has read it, and has not left it in the request's "body". ${FASTIFY_ADVICE}`,
+    );
   const bytes = await bodyOf(request, maxBytes, body);
   let event: unknown;
   let hasTag = false;
@@ -54,7 +65,8 @@ async function bodyOf(
   maxBytes: number,
   given?: BodyReader,
 ): Promise<Uint8Array> {
-  if (bodyUsed) throw new Error('the body of the request was read before the handler got it');
+  if (bodyUsed)
+    throw new Error('the body of the request was read before the handler got it: read request.clone()');
   const tooLarge = () => new TroupeError('TOO_LARGE', `the body exceeds ${maxBytes} bytes`);
   if (Number(headers.get('content-length')) > maxBytes) throw tooLarge();
   const parts: Uint8Array[] = [];

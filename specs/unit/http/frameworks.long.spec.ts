@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import * as http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { Duplex } from 'node:stream';
+import { Duplex, Readable } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { getRequestListener } from '@hono/node-server';
 import express from 'express';
@@ -81,6 +81,98 @@ test.each(Object.keys(SERVERS))('%s serves events, streams and refusals', async 
   await stream.cancel();
   const policy = { clock: systemClock(), delayMs: 20, withinMs: 60_000 };
   expect(await poll(policy, undefined, async () => (await fetch(`${url}/watch`, { headers })).ok)).toBe(true);
+});
+
+async function listen(listener) {
+  server = createServer(listener);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (path, init = {}) =>
+    fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: '{"type":"add","cents":1}',
+      ...init,
+    });
+}
+
+const FORMS = {
+  'the handler': (handler) => toNodeListener(handler),
+  'a function around the handler': (handler) => toNodeListener((request) => handler(request)),
+};
+
+describe.each(Object.entries(FORMS))('with %s', (_, listenerOf) => {
+  test('a body that a framework has kept for itself gets an error that says what to write', async () => {
+    const listener = listenerOf(app.handler({ authorize: () => true }));
+    const post = await listen(async (request, response) => {
+      const body = await json(request);
+      listener(request.url.includes('passed') ? Object.assign(request, { body }) : request, response);
+    });
+    const kept = await post('/actors/carts/kept/send');
+    expect([kept.status, (await kept.json()).message]).toEqual([
+      400,
+      expect.stringContaining('Object.assign(request.raw, { body: request.body })'),
+    ]);
+    expect(await (await post('/actors/carts/passed/send')).json()).toEqual({ handled: true });
+    expect(() => listener({ raw: {} } as never, { raw: {} } as never)).toThrow('reply.hijack().raw');
+  });
+
+  test('a body arrives in parts, also after a framework has paused it', async () => {
+    const listener = listenerOf(app.handler({ authorize: () => true, limits: { bodyBytes: 30 } }));
+    const post = await listen((request, response) => setImmediate(listener, request.pause(), response));
+    const inParts = (...parts) =>
+      post('/actors/carts/parts/send', {
+        duplex: 'half',
+        body: Readable.from(parts.map((part) => Buffer.from(part))),
+      });
+    expect((await inParts('{"type":', '"add",', '"cents":1}')).status).toBe(200);
+    expect((await inParts('{"type":', '"add",', ' '.repeat(20), '"cents":1}')).status).toBe(413);
+  });
+
+  test('authorize gets a Request that can be copied, and whose signal aborts when the caller leaves', async () => {
+    const leave = new AbortController();
+    const seen: unknown[] = [];
+    const authorize = async (request) => {
+      const copy = new Request(request, { body: '' });
+      seen.push(copy.method, copy.headers.get('content-type'), request.signal.aborted);
+      leave.abort();
+      await once(request.signal, 'abort');
+      seen.push('left');
+      return false;
+    };
+    const post = await listen(listenerOf(app.handler({ authorize })));
+    await expect(post('/actors/carts/left/send', { signal: leave.signal })).rejects.toThrow('aborted');
+    await eventually(() => expect(seen).toEqual(['POST', 'application/json', false, 'left']));
+  });
+
+  test('an event whose body is cut off is not sent, though it is valid JSON', async () => {
+    const authorize = jest.fn(() => true);
+    const listener = listenerOf(app.handler({ authorize }));
+    const socket = new Duplex({ read() {}, write: (_part, _encoding, done) => done() });
+    server = createServer(listener);
+    server.emit('connection', socket);
+    const head = 'Host: localhost\r\nContent-Type: application/json\r\nContent-Length: 99';
+    const arrived = once(server, 'request');
+    socket.push(`POST /actors/carts/cut/send HTTP/1.1\r\n${head}\r\n\r\n{"type":"pay"}`);
+    const [, response] = await arrived;
+    socket.destroy();
+    await eventually(() => expect(response.statusCode).toBe(400));
+    expect(authorize).not.toHaveBeenCalled();
+  });
+});
+
+test.each([
+  ['/api/actors', undefined],
+  ['/actors/v1', undefined],
+  ['/actors', '/api/actors'],
+  ['', undefined],
+])('Express under the prefix "%s" names the basePath that works', async (prefix, wrong) => {
+  let listener = toNodeListener(app.handler({ authorize: () => true, basePath: wrong }));
+  const post = await listen(express().use(prefix || '/', (request, response) => listener(request, response)));
+  const missed = await post(`${prefix}/carts/prefix/send`);
+  const basePath = /basePath: '(.*)'/.exec((await missed.json()).message)?.[1];
+  expect([missed.status, basePath]).toEqual([404, prefix || '/']);
+  listener = toNodeListener(app.handler({ authorize: () => true, basePath }));
+  expect((await post(`${prefix}/carts/prefix/send`)).status).toBe(200);
 });
 
 test.each([
