@@ -51,7 +51,7 @@ export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
 export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { finishedWorkName } from './invocations/work.ts';
-export { scheduleEvents } from './lifecycle/kernel-timers.ts';
+export { scheduledEvent, scheduleEvents } from './lifecycle/kernel-timers.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { shapeText } from './lifecycle/shape-text.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';

@@ -4,6 +4,7 @@ import {
   type HandlersContext,
   isOutdated,
   type Microstep,
+  scheduledEvent,
   upgradeStep,
   withNewFields,
 } from '../../actors/machines/index.ts';
@@ -219,6 +220,7 @@ export class Actors {
     if (edges.length > 0)
       this.paths.set(actor.label, [...(this.paths.get(actor.label) ?? []), ...edges.map(({ name }) => name)]);
     this.#learn(actor);
+    if (definition.handlers) this.#learnTimers(actor);
     this.#run.tell(() => this.#changeText(before, actor, edges));
     return actor;
   }
@@ -243,6 +245,18 @@ export class Actors {
     }
     const cycle = this.cycleOf(key) ?? [];
     for (const label of cycle) this.cycles.set(label, cycle.join(' → '));
+  }
+
+  /** A method that a client has called on this actor does not count, as nothing else may start its timer. */
+  #learnTimers({ kind, label, definition, record: { actor } }: TrackedActor): void {
+    const { internal, timed } = this.#run.knowledge;
+    for (const id of Object.keys(actor.deadlines)) {
+      const timer = actor.machine?.timers?.[id];
+      const event =
+        (timer?.event as { type: string } | undefined) ?? scheduledEvent(id, asDurable(definition));
+      if (!event || timer?.to || this.sent.has(`${label} ${event.type}`)) continue;
+      for (const names of [internal, timed]) names.add(`${kind}.${event.type}`);
+    }
   }
 
   /** `refuse` and `defer` end a step before its microstep is reported. The machine is Troupe's private copy. */

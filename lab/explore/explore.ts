@@ -140,13 +140,7 @@ async function search(execute: Execute, options: ExploreOptions): Promise<Report
     )
       break;
   }
-  const { knowledge } = run;
-  const unsent = events.names(run).filter((name) => knowledge.internal.has(name));
-  if (unsent.length > 0)
-    knowledge.warn(
-      'internal',
-      `Actors send ${unsent.join(', ')}, so clients did not. If they do, list theirs in events.`,
-    );
+  run.knowledge.warnOfUnsent(events.names(run));
   const reported: Reported[] = [];
   for (const [identity, failed] of findings.runs) {
     const steps = await shrinkSteps(failed, identity, execute);

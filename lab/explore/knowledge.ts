@@ -19,6 +19,8 @@ export class Knowledge {
   readonly reached = new Set<string>();
   /** `Kind.type` of each event that an actor, its work or its timer has sent. */
   readonly internal = new Set<string>();
+  /** Those of them that are the method of a named timer or a schedule. */
+  readonly timed = new Set<string>();
   /** By `Kind.type`, or by `Kind` for a spec: why the explorer cannot generate it. */
   readonly needsSample = new Map<string, string>();
   /** By `Kind.name` of the work that has started: whether a run of it has ended. */
@@ -57,6 +59,20 @@ export class Knowledge {
   /** Keeps the first warning of each topic. */
   warn(topic: string, text: string): void {
     if (this.warnings.size < MAX_WARNINGS && !this.warnings.has(topic)) this.warnings.set(topic, text);
+  }
+
+  /** Names those of these events that clients have left out. */
+  warnOfUnsent(names: readonly string[]): void {
+    const senders = {
+      'Actors send': names.filter((name) => this.internal.has(name) && !this.timed.has(name)),
+      'Timers and schedules call': names.filter((name) => this.timed.has(name)),
+    };
+    for (const [who, unsent] of Object.entries(senders))
+      if (unsent.length > 0)
+        this.warnings.set(
+          who,
+          `${who} ${unsent.join(', ')}, so clients did not. If they do, list theirs in events.`,
+        );
   }
 
   noteThrown(name: string, sort: Thrown['sort'], cause: unknown): void {
