@@ -161,28 +161,44 @@ export interface StartHostOptions
     HostOptions,
     'definitions' | 'networks' | 'sharedRule' | 'isAllowed' | 'hostedKind' | 'keptKinds' | 'view' | 'prepare'
   > {
-  /** Custom kinds to serve in addition to the built-in ones. */
+  /** The host runs these kinds besides the built-in ones. Default: none. */
   readonly definitions?: readonly ActorDefinition[];
-  /** Built-in kinds that are only stored. It must be the same for every host that ever opens the store. */
+  /**
+   * Objects of these built-in kinds are only stored. The list must be the same for every host that ever opens the
+   * store. Default: none.
+   */
   readonly disabledControllers?: readonly OptionalController[];
-  /** Runs no controller and no garbage collection. It must be the same for every host that ever opens the store. */
+  /**
+   * If true, the host runs no controller and no garbage collection. The value must be the same for every host that ever
+   * opens the store. Default: false.
+   */
   readonly apiOnly?: boolean;
   /** @internal Runs in addition to the built-in admission plugins. */
   readonly extraPlugin?: AdmissionPlugin;
   /** @internal The plurals of the built-in kinds to start. Default: all. */
   readonly builtInKinds?: readonly string[];
-  /** The timing of the checks of nodes' heartbeats. */
+  /**
+   * This sets the timing of the checks of nodes' heartbeats. By default, the host checks every second, and a node is
+   * lost after 40 seconds of silence.
+   */
   readonly liveness?: Partial<LivenessLimits>;
-  /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
+  /**
+   * Services and pods get their addresses and ports from these ranges. The first host fixes them, and one with other
+   * ranges gets `CONFLICT`. The defaults are those of `startCluster`.
+   */
   readonly services?: Partial<ServiceRanges>;
-  /** Load balancer IPs, as comma-separated CIDRs or ranges. Used only if the cluster has no pool yet. */
+  /**
+   * Load balancers get their IPs from these comma-separated CIDRs or ranges, unless the cluster has a pool already.
+   * Default: no pool.
+   */
   readonly loadBalancerPool?: string;
-  /** Gives a new cluster a default local-path StorageClass. Default: false. */
+  /** If true, a new cluster gets a default local-path StorageClass. Default: false. */
   readonly defaultStorageClass?: boolean;
-  /** Changes how much history the whole cluster keeps. Default: the stored setting. */
+  /** This changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
   /**
-   * Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Default: the stored setting, initially off.
+   * The cluster stores facts in a JetStream stream, up to this age and size. `{}` keeps 24 hours and 256 MiB. By
+   * default, the stored setting stays, which in a new cluster is off.
    */
   readonly factRetention?: Retention | false;
 }

@@ -1,7 +1,7 @@
 // The options of `remoteActor` and `remoteLog`. Only their names are checked, so that a page loads no validators.
 
 export interface RemoteActorOptions {
-  /** Makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
+  /** This makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
 }
 
@@ -9,11 +9,14 @@ export interface RemoteActorOptions {
 export const REMOTE_ACTOR_OPTIONS: Record<keyof RemoteActorOptions, string> = { fetch: 'a function' };
 
 export interface RemoteLogOptions extends RemoteActorOptions {
-  /** Starts with the entries after this position; 0 for the whole log. */
+  /** The handle starts with the entries after this position, so 0 gives the whole log. By default, `last` applies. */
   readonly after?: number;
-  /** Starts with at most this many of the newest entries. Default: 100, unless `after` is set. */
+  /** The handle starts with at most this many of the newest entries. Default: 100, unless `after` is set. */
   readonly last?: number;
-  /** The entries that the handle holds, besides those of `loadEarlier`. The oldest are dropped. Default: 10,000. */
+  /**
+   * The handle holds this many entries besides those of `loadEarlier`, and drops the oldest to bound the page's memory.
+   * Default: 10,000.
+   */
   readonly keep?: number;
 }
 

@@ -16,26 +16,35 @@ import { DEFAULT_NAMESPACE, qualifiedKindName } from './target.ts';
 
 /** An actor must match all that is given. To select every actor, set `all`. */
 export interface ActorSelector {
-  /** Such as `tier=gold`. */
+  /** Only actors with these labels are selected, as in `tier=gold`. Default: any labels. */
   readonly labelSelector?: string;
-  /** Such as `state=held`, with the fields of a list. */
+  /**
+   * Only actors with these fields are selected, as in `state=held`. It takes the same fields as a list. Default: any
+   * values.
+   */
   readonly fieldSelector?: string;
-  /** The ID of a cause from `failures`. */
+  /** Only actors that have failed with this cause are selected. `failures` gives its ID. Default: none. */
   readonly cause?: string;
-  /** Selects every actor. It excludes the three above. */
+  /**
+   * This selects every actor, and cannot be combined with a selector or a cause. It is required without them, so that
+   * you do not change all actors by accident.
+   */
   readonly all?: true;
-  /** Default: `default`, or the namespace of the pod. */
+  /** Actors are selected in this namespace. Default: `default`, or the namespace of the pod. */
   readonly namespace?: string;
-  /** Selects in all namespaces. */
+  /** If true, actors are selected in all namespaces. Default: false. */
   readonly allNamespaces?: boolean;
 }
 
 export interface BulkOptions extends FollowOptions {
-  /** Only counts the actors. */
+  /** If true, the operation only counts the actors, and changes none. Default: false. */
   readonly dryRun?: boolean;
-  /** The maximum number of actors per second. Default: 200. */
+  /** The operation takes at most this many actors a second, to leave room for other callers. Default: 200. */
   readonly rate?: number;
-  /** Names the operation. While one of this name exists, a repeated call follows it. Default: a new name. */
+  /**
+   * While an operation of this name exists, a repeated call follows it instead of starting another. Default: a new
+   * name.
+   */
   readonly name?: string;
 }
 

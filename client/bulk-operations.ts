@@ -23,9 +23,9 @@ export interface BulkProgress extends BulkCounts {
 }
 
 export interface FollowOptions {
-  /** Called whenever the state has changed, at most about twice a second. */
+  /** This is called when the operation's state has changed, at most about twice a second. Default: none. */
   readonly onProgress?: (progress: BulkProgress) => void;
-  /** Cancels the operation. The call then resolves with the phase `Cancelled`. */
+  /** Aborting it cancels the operation. The call then resolves with the phase `Cancelled`. Default: none. */
   readonly signal?: AbortSignal;
 }
 

@@ -12,9 +12,9 @@ import type { Client } from './client.ts';
 import { collectionOf, DEFAULT_NAMESPACE, qualifiedKindName } from './target.ts';
 
 export interface FailuresOptions {
-  /** Only this cause. */
+  /** Only the failures with this cause are listed. Default: all causes. */
   readonly cause?: string;
-  /** Only this namespace. Default: all. */
+  /** Only the failures in this namespace are listed. Default: all namespaces. */
   readonly namespace?: string;
 }
 

@@ -24,11 +24,11 @@ import type { PatchType } from '../schemas/patch/apply-patch.ts';
 
 /** Options of a {@link Client}. */
 export interface ClientOptions {
-  /** The bus of `connectNats` or `memoryNetwork`. */
+  /** The client sends its requests on this bus, which comes from `connectNats` or `memoryNetwork`. */
   readonly bus: Bus;
   readonly clock: Clock;
   readonly random: Random;
-  /** Name of the cluster, as in its subjects. */
+  /** The client uses the subjects of the cluster with this name. */
   readonly cluster: string;
   /** @internal For the gateway: the authorized user that writes are attributed to. */
   readonly onBehalfOf?: UserInfo;
@@ -36,15 +36,18 @@ export interface ClientOptions {
   readonly sender?: string;
   /** @internal For the gateway: the clients of all users number their writes together. */
   readonly session?: Session;
-  /** Returns the W3C `traceparent` to send with a request. */
+  /** This returns the W3C `traceparent` to send with a request. Default: none. */
   readonly traceparent?: () => string | undefined;
-  /** Timeout of one request, including retries. Default 30,000. */
+  /** A request fails after this time, which includes its retries. Default: 30,000. */
   readonly requestTimeoutMs?: number;
-  /** Timeout of a write that a host may be working on, as during a webhook call. Default: `requestTimeoutMs`. */
+  /**
+   * A write that a host may be working on, as during a webhook call, fails after this time instead.
+   * Default: `requestTimeoutMs`.
+   */
   readonly pendingWriteMs?: number;
-  /** Called for each warning about an accepted request, such as an unknown field. */
+  /** This gets each warning about an accepted request, such as one about an unknown field. Default: none. */
   readonly onWarning?: (warning: string) => void;
-  /** Called for each failed attempt that will be retried. */
+  /** This is called for each failed attempt that will be retried. Default: none. */
   readonly onRetry?: (reason: TroupeError) => void;
   // COMPAT(0.2.0): the former name of `onRetry`.
   /** @deprecated Use `onRetry`. */
@@ -225,10 +228,10 @@ export interface Applied {
 }
 
 export interface UntilOptions {
-  /** Timeout. Default 60,000. */
+  /** The wait fails with `TIMEOUT` after this time. Default: 60,000. */
   readonly withinMs?: number;
-  /** Describes the condition in the timeout message. Default: the predicate's source. */
+  /** The message of a timeout describes the condition with this text. Default: the predicate's source. */
   readonly expected?: string;
-  /** Ends the wait. */
+  /** Aborting it ends the wait. Default: none. */
   readonly signal?: AbortSignal;
 }

@@ -48,60 +48,92 @@ import { NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
 import { type NodeGroup, readNodeGroups } from './node-groups.ts';
 
 export interface ClusterOptions {
-  /** Name of the cluster. Default `dev`. */
+  /** The cluster's buckets and subjects have this name. Default: `dev`. */
   readonly cluster?: string;
-  /** The number of simulated nodes, named `n1`, `n2`, …, or groups of them. Default 1. */
+  /** The cluster has this many simulated nodes, named `n1`, `n2`, …, or these groups of them. Default: 1. */
   readonly nodes?: number | readonly NodeGroup[];
-  /** Number of in-process hosts that share the actors. Default 1. */
+  /** This many hosts run in the process, and share the actors. Default: 1. */
   readonly hosts?: number;
-  /** Default `simulated`. `containerd` runs real containers on one node, and requires Linux, root and `directory`. */
+  /**
+   * With `containerd`, one node runs real containers, which needs Linux, root and `directory`. Default: `simulated`.
+   */
   readonly runtime?: 'simulated' | 'containerd';
-  /** With `containerd`: mirror URLs by registry name, such as `docker.io`, or `_default` for all registries. */
+  /**
+   * containerd pulls images through these mirror URLs. Each key is a registry, such as `docker.io`, or `_default` for
+   * all registries. Default: none.
+   */
   readonly registryMirrors?: Readonly<Record<string, string>>;
-  /** Serves the Kubernetes API on a free loopback port, and sets `cluster.kubeconfigPath`. */
+  /**
+   * If true, the cluster serves the Kubernetes API on a free loopback port, and sets `cluster.kubeconfigPath`.
+   * Default: false.
+   */
   readonly api?: boolean;
-  /** Like `api`, but without nodes, controllers and garbage collection, as in envtest. Requires `nats: 'memory'`. */
+  /**
+   * This works like `api`, but without nodes, controllers and garbage collection, as envtest does. It needs
+   * `nats: 'memory'`. Default: false.
+   */
   readonly apiOnly?: boolean;
-  /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
+  /**
+   * With `virtual`, a test need not wait for timers: time starts at 2026-01-01T00:00:00Z, and moves with `advance` and
+   * with waits. Default: `real`.
+   */
   readonly time?: 'real' | 'virtual';
-  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
+  /**
+   * Generated names, UIDs and jitter follow from this seed, so in virtual time the same seed repeats the same run. By
+   * default, those values are random.
+   */
   readonly seed?: number | string;
   /**
-   * The message bus and store: `memory` (default; needs no server and persists nothing), `embedded` (a private
-   * nats-server in `directory`), or your own server.
+   * This chooses the message bus and the store. `memory` needs no server and persists nothing, `embedded` starts a
+   * private nats-server in `directory`, and an object names your own servers. Default: `memory`.
    */
   readonly nats?: 'memory' | 'embedded' | NatsTarget;
-  /** State directory of the embedded server and of containerd. */
+  /** The embedded server and containerd keep their state in this directory. It is required with either. */
   readonly directory?: string;
-  /** Behaviour of images on the simulated nodes. Containers of unlisted images run until stopped. */
+  /** This describes how images behave on simulated nodes. By default, a container runs until it is stopped. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
-  /** Custom kinds to serve in addition to the built-in ones. */
+  /** The cluster runs these kinds besides the built-in ones. Default: none. */
   readonly definitions?: readonly ActorDefinition[];
-  /** JetStream streams to create unless they exist, as subjects by stream name. */
+  /**
+   * Troupe creates these JetStream streams unless they exist. Each key is the name of a stream, and its value lists the
+   * subjects. Default: none.
+   */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
-  /** Built-in kinds whose status a test writes itself, and `GarbageCollector`. Requires `nats: 'memory'`. */
+  /**
+   * The controllers of these built-in kinds do not run, so that a test can write their status itself. You can also name
+   * `GarbageCollector`. It needs `nats: 'memory'`. Default: none.
+   */
   readonly disabledControllers?: readonly OptionalController[];
-  /** IP and port ranges to allocate from; fixed when the cluster is created. */
+  /**
+   * Services and pods get their addresses and ports from these ranges, which are fixed when the cluster is created.
+   * Default: `10.96.0.0/16` for Services, `10.244.0.0/16` for pods, and the node ports 30000 to 32767.
+   */
   readonly services?: Partial<ServiceRanges>;
-  /** Load balancer IPs, as comma-separated CIDRs or ranges. */
+  /** Load balancers get their IPs from these comma-separated CIDRs or ranges. Default: no pool. */
   readonly loadBalancerPool?: string;
-  /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
+  /**
+   * The store keeps past versions of objects up to this age and size. By default, the stored setting stays, which in a
+   * new cluster is one hour and 256 MiB.
+   */
   readonly historyRetention?: Retention;
-  /** Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Off in a new cluster. */
+  /**
+   * The cluster stores facts in a JetStream stream, up to this age and size. `{}` keeps 24 hours and 256 MiB. By
+   * default, the stored setting stays, which in a new cluster is off.
+   */
   readonly factRetention?: Retention | false;
-  /** Records the requests of both APIs as `audit.k8s.io/v1` Events. Default: no audit log. */
+  /** The cluster records the requests of both APIs as `audit.k8s.io/v1` Events. Default: no audit log. */
   readonly audit?: AuditOptions;
-  /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
+  /** These replace the default limits of the hosts, such as `maxReplicas` and `maxPods`. */
   readonly limits?: LimitOverrides;
-  /** A `ManualClock` selects virtual time on that clock. */
+  /** The cluster takes its time from this clock. A `ManualClock` selects virtual time. By default, `time` decides. */
   readonly clock?: Clock;
-  /** The source of randomness, in place of `seed`. */
+  /** The cluster takes its random values from this source. By default, `seed` decides. */
   readonly random?: Random;
-  /** A pino-compatible logger. Default: no log. */
+  /** Troupe logs to this pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
-  /** Receives the log, in place of `logger`. */
+  /** This receives the log in place of `logger`. Default: none. */
   readonly trace?: Trace;
-  /** Called with each warning of the API, such as an unknown field. Warnings are also logged. */
+  /** This gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
 }
 

@@ -33,26 +33,32 @@ import { applicationTracing } from './tracing.ts';
 
 /** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
 export interface ConnectOptions extends NatsTarget {
-  /** A pino-compatible logger. Default: no log. */
+  /** Troupe logs to this pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
-  /** Called with each warning of the API, such as an unknown field. Warnings are also logged. */
+  /** This gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
-  /** The `context.json` of a cluster that `troupe up --directory` started. */
+  /**
+   * The client reads its settings from this `context.json`, which `troupe up --directory` writes. By default, unless
+   * you name a server, it uses its pod's identity or finds the cluster as commands do.
+   */
   readonly contextFile?: string;
-  /** Name of the cluster. Default `dev`. */
+  /** The client connects to the cluster of this name. Default: the context's cluster, or else `dev`. */
   readonly cluster?: string;
 }
 
 export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'drain' | 'onError'> {
-  /** Results of `defineKind`. */
+  /** This process runs the actors of these kinds, which are results of `defineKind` or `defineHandlers`. */
   readonly definitions: readonly ActorDefinition[];
-  /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
+  /**
+   * This identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
+   * actors back at once. Default: a random name.
+   */
   readonly name?: string;
-  /** Receives the log. Default: none. */
+  /** This receives the log. Default: none. */
   readonly trace?: Trace;
   /**
-   * How long to wait for NATS, and for the cluster to be created and to answer. It can be `Infinity`. By default, the
-   * wait has no limit if NATS is reachable and the cluster exists, and the call fails otherwise.
+   * The call waits this long for NATS, and for the cluster to be created and to answer. It can be `Infinity`. By
+   * default, it waits without a limit if NATS is reachable and the cluster exists, and otherwise fails.
    */
   readonly withinMs?: number;
 }

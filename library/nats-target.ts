@@ -7,13 +7,16 @@ import { fields, hidden, must, ofType, tolerated, withMethods } from '../schemas
 
 /** How to reach NATS: by `servers`, by `context` or over an existing `connection`. */
 export interface NatsTarget extends NatsSettings {
-  /** `nats://host:port`, one or more. A URL may contain `token@` or `user:password@`. */
+  /**
+   * Troupe connects to these `nats://host:port` URLs, which may contain `token@` or `user:password@`. Default: the
+   * servers of the context.
+   */
   readonly servers?: string | readonly string[];
-  /** Name of a context of the `nats` command. The other options override its values. */
+  /** Troupe reads its settings from this context of the `nats` command. Other options override them. Default: none. */
   readonly context?: string;
-  /** Your own connection from `@nats-io/transport-node` 3. Troupe leaves it open. */
+  /** Troupe uses this connection from `@nats-io/transport-node` 3, and leaves it open. By default, it opens its own. */
   readonly connection?: NatsOptions['connection'];
-  /** Path of the servers' CA certificate, in place of `ca`. */
+  /** Troupe reads the servers' CA certificate from this file, in place of `ca`. Default: none. */
   readonly caFile?: string;
 }
 

@@ -33,23 +33,30 @@ export interface SimulatedNodeOptions {
   readonly cluster: string;
   readonly node: string;
   readonly shards: number;
-  /** The node's IP address. Default `127.0.0.1`. */
+  /** The node has this IP address. Default: `127.0.0.1`. */
   readonly address?: string;
+  /** The node has these resources. Default: 8 CPUs, 32 GiB of memory and 110 pods. */
   readonly capacity?: NodeCapacity;
   readonly labels?: Readonly<Record<string, string>>;
-  /** The taints with which a new Node registers. */
+  /** A new Node is created with these taints. Default: none. */
   readonly taints?: NodeGroup['taints'];
-  /** Behaviour of images. Containers of unlisted images run until stopped, except in a pod that is a Helm hook. */
+  /**
+   * This describes how images behave. By default, a container runs until it is stopped, except in a pod that is a Helm
+   * hook.
+   */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
-  /** How long each call of the container runtime takes. */
+  /** Each named call of the container runtime takes this long. Default: 0. */
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
-  /** Returns a fault to inject into a call of the container runtime. */
+  /** This returns a fault to inject into a call of the container runtime. Default: no faults. */
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
-  /** Receives Kubernetes Events. */
+  /** This receives the Kubernetes Events about pods. By default, they are dropped. */
   readonly recordEvent?: RecordEvent;
   /** @deprecated Use `recordEvent`. */
   readonly note?: RecordEvent;
-  /** The computer of a previous agent of this node, whose containers the new agent adopts. */
+  /**
+   * To simulate a restart, pass the computer of the node's previous agent. The new agent adopts its containers.
+   * Default: a new computer.
+   */
   readonly machine?: SimulatedComputer;
 }
 

@@ -15,22 +15,28 @@ export interface HostOptions {
   readonly networks?: ClusterNetworks;
   readonly world: World;
   readonly cluster: string;
-  /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
+  /** No two running hosts may share this name. A host that restarts with its name gets its shards back at once. */
   readonly name: string;
   readonly definitions: readonly ActorDefinition[];
   readonly limits?: LimitOverrides;
-  /** Replicas of each bucket on a NATS cluster. */
+  /** JetStream keeps this many copies of each new bucket. Default: 3 on a NATS cluster, and otherwise 1. */
   readonly replicas?: number;
-  /** The free space on the disk of the store, if this process can see that disk. */
+  /** This returns the free space on the store's disk. Pass it if this process can see that disk. Default: none. */
   readonly freeDiskBytes?: () => number;
-  /** True if Troupe does not manage the NATS servers, so their operator may set a quota at any time. */
+  /**
+   * Set this if Troupe does not manage the NATS servers, because their operator may then set a quota at any time.
+   * Default: false.
+   */
   readonly isStoreExternal?: boolean;
-  /** Whether to serve the NATS API. Default: true. */
+  /** If true, the host serves the NATS API. Default: true. */
   readonly serveApi?: boolean;
   // COMPAT(0.2.0): the former name of `serveApi`.
   /** @deprecated Use `serveApi`. */
   readonly door?: boolean;
-  /** The authorization rules for nodes. Without them, messages from nodes are not served. */
+  /**
+   * These rules authorize nodes, whose messages are not served without them. Default: the built-in rules, which
+   * `startHost` supplies.
+   */
   readonly nodeRules?: NodeRulesFactory;
   /** @internal The plurals of the users' kinds whose hosts this process is about to start. Their writes wait. */
   readonly startingKinds?: ReadonlySet<string>;

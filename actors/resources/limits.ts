@@ -3,29 +3,43 @@ import { RUNTIME_LIMITS, type RuntimeLimits } from '../runtime/index.ts';
 import { type DeprecatedLimits, RENAMED_LIMITS, withCurrentNames } from './renamed.ts';
 
 export interface KernelLimits extends RuntimeLimits {
-  /** The part of a client's timeout reserved for delivering the response. */
+  /** A host reserves this part of a client's timeout for delivering the response. Default: 500. */
   readonly replyMarginMs: number;
-  /** After waiting this long for the store, a read with `resourceVersion=0` is answered from the view. */
+  /**
+   * After waiting this long for the store, a host answers a read with `resourceVersion=0` from its own copy.
+   * Default: 1,000.
+   */
   readonly staleReadAfterMs: number;
-  /** How long a read waits for a resource version that the store has not reached, as in Kubernetes. */
+  /** A read waits this long for a resource version that the store has not reached, as in Kubernetes. Default: 3,000. */
   readonly futureRevisionMs: number;
-  /** Bytes of request bodies that a host works on at once; further requests get 429. */
+  /**
+   * A host works on this many bytes of request bodies at once, and answers further requests with 429 to protect its
+   * memory. Default: 64 MiB.
+   */
   readonly requestBytes: number;
-  /** Watches of limited NATS credentials, and separately their other streams. One user gets half of what is free. */
+  /**
+   * A host serves this many watches for limited NATS credentials, and as many of their other streams. One user gets
+   * half of what is free, so that others still have room. Default: 4,096.
+   */
   readonly streams: number;
-  /** Overall timeout for collecting usage from nodes; shorter than a client's retry interval. */
+  /**
+   * A host collects usage from nodes for at most this long, so that it answers before a client retries. Default: 3,500.
+   */
   readonly usageTimeoutMs: number;
-  /** Number of nodes queried concurrently. */
+  /** A host asks this many nodes for their usage at once. Default: 256. */
   readonly usageConcurrency: number;
-  /** Maximum Event writes in flight; further Events are dropped and counted. */
+  /** A host writes this many Events at once. It drops and counts further ones. Default: 1,000. */
   readonly maxEventWrites: number;
-  /** How long a Kubernetes Event is kept. */
+  /** A Kubernetes Event is kept for this long. Default: 3,600,000. */
   readonly eventTtlMs: number;
-  /** Largest `replicas` of a workload, and largest `parallelism` of a Job. */
+  /** The `replicas` of a workload and the `parallelism` of a Job cannot exceed this. Default: 10,000. */
   readonly maxReplicas: number;
-  /** Pods in the cluster, finished ones included. Creations that are in flight together can overshoot it. */
+  /**
+   * The cluster accepts this many pods, including finished ones. Concurrent creations can overshoot it.
+   * Default: 60,000.
+   */
   readonly maxPods: number;
-  /** Succeeded and Failed pods that the cluster keeps; 0 keeps all. */
+  /** The cluster keeps this many Succeeded and Failed pods, or all of them with 0. Default: 12,500. */
   readonly terminatedPodThreshold: number;
 }
 

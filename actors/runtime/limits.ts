@@ -1,33 +1,59 @@
 // The runtime's limits that can be overridden, with their unit, default and reason. Fixed ones stand beside their code.
 
 export interface RuntimeLimits {
-  /** Number of shards. Stored when the cluster is created and never changed. */
+  /**
+   * Actors are divided into this many shards, which move between hosts as units. The number is fixed when the store is
+   * created. Default: 64.
+   */
   readonly shards: number;
-  /** Interval between a host's heartbeats. */
+  /** A host tells the others at this interval that it is alive. Default: 1,000. */
   readonly heartbeatMs: number;
-  /** Time without a heartbeat after which other hosts take over a host's shards. */
+  /**
+   * After this time without a host's heartbeat, the others take over its shards. They do so sooner if NATS has closed
+   * its connection. Default: 5,000.
+   */
   readonly leaseMs: number;
-  /** A host that misses its own heartbeats for this long pauses its shards, well before others take over. */
+  /**
+   * A host that misses its own heartbeats for this long pauses its shards, so that it stops before others take over.
+   * Keep it between `heartbeatMs` and `leaseMs`. Default: 3,500.
+   */
   readonly selfFenceMs: number;
-  /** Time allowed to finish in-flight work during a shard handover; the next owner retries the rest. */
+  /** In a handover, a shard has this long to finish its work. The next owner retries the rest. Default: 2,000. */
   readonly releaseMs: number;
-  /** How long rebalancing waits for the running promises, handlers and effects of a shard of a user's kind. */
+  /**
+   * When replicas join or leave, a shard of your kinds waits this long for its running promises, handlers and effects,
+   * because its move aborts them. Default: 300,000.
+   */
   readonly rebalanceMs: number;
-  /** Timeout of a request to another actor, including retries. */
+  /** A request to another actor fails after this time, which includes its retries. Default: 15,000. */
   readonly requestTimeoutMs: number;
-  /** Time without a reply after which a request may be lost; short, so that a moved shard is found quickly. */
+  /**
+   * After this time without a reply, a request may be sent again. It is short, so that a moved shard is found quickly.
+   * Default: 5,000.
+   */
   readonly attemptTimeoutMs: number;
-  /** Compare-and-set attempts for one message before its sender gets a retryable error. */
+  /** After this many compare-and-set attempts for one message, its sender gets a retryable error. Default: 5. */
   readonly commitAttempts: number;
-  /** Changes kept in memory per kind, for watches that resume and for paged lists. */
+  /**
+   * A host keeps this many recent changes of each kind in memory, so that watches can resume and paged lists can
+   * continue. Default: 10,000.
+   */
   readonly watchBacklog: number;
-  /** Bytes that those changes may hold, over all kinds. */
+  /** The changes of `watchBacklog` may take this many bytes, over all kinds. Default: 64 MiB. */
   readonly watchBacklogBytes: number;
-  /** Bytes that the idle actors of one user's kind may take in a process. Above it, they stay only in the store. */
+  /**
+   * The idle actors of each of your kinds may take this many bytes in a process. Beyond that they stay only in the
+   * store, so that a large kind need not fit in memory. Default: 16 MiB.
+   */
   readonly idleRecordBytes: number;
-  /** How long a replaced or deleted secret value stays in the store, so that live watches still get it. */
+  /**
+   * A replaced or deleted secret value stays in the store this long, so that open watches still get it. Default: 2,000.
+   */
   readonly secretHistoryMs: number;
-  /** How long a tombstone outlasts its object's values: more than nats-server's sync interval of two minutes. */
+  /**
+   * The marker of a deletion outlasts the object's values by this time, which must exceed nats-server's sync interval
+   * of two minutes. Default: 150,000.
+   */
   readonly tombstoneGraceMs: number;
 }
 
@@ -49,16 +75,19 @@ export const RUNTIME_LIMITS: RuntimeLimits = {
 };
 
 export interface ActorLimits {
-  /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. Default: 256. */
+  /** An actor queues this many messages, and rejects further ones with `TOO_MANY_REQUESTS`. Default: 256. */
   readonly mailbox: number;
-  /** Idle time after which a settled actor is unloaded from memory. Default: 60,000. */
+  /**
+   * An actor without pending work is unloaded after this idle time, to free memory. Its next message loads it again.
+   * Default: 60,000.
+   */
   readonly idleMs: number;
   /**
-   * Retries of a step that throws, within `periodMs`, before the actor is quarantined. In your own kinds this applies
-   * only to a request to delete: no other exception of a step quarantines the actor. Default: 5.
+   * A step that throws is retried this many times within `periodMs`, and then the actor is quarantined. In your own
+   * kinds this applies only to a request to delete, and no other exception quarantines the actor. Default: 5.
    */
   readonly intensity: number;
-  /** The period in which those retries are counted. Default: 60,000. */
+  /** The retries of `intensity` are counted over this period. Default: 60,000. */
   readonly periodMs: number;
 }
 

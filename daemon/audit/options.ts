@@ -12,19 +12,22 @@ export const MOST_BACKUPS = 1_000;
 
 /** At least one of `path`, `nats` and `onEvent` is required. */
 export interface AuditOptions {
-  /** Appends events to this file, one line of JSON each. */
+  /** Each event is appended to this file, as one line of JSON. Default: no file. */
   readonly path?: string;
-  /** The size in MiB at which the file is rotated. Default 100. */
+  /** The file is rotated when it has this many MiB. Default: 100. */
   readonly maxSizeMb?: number;
-  /** The number of rotated files to keep. Default 5. */
+  /** This many rotated files are kept. Default: 5. */
   readonly maxBackups?: number;
-  /** Publishes events on `troupe.<cluster>.audit`. */
+  /** If true, events are published on `troupe.<cluster>.audit`. Default: false. */
   readonly nats?: boolean;
-  /** Called with one event at a time. If it throws or rejects, it gets that event again. */
+  /** This gets one event at a time. If it throws or rejects, it gets that event again. Default: none. */
   readonly onEvent?: (event: AuditEvent) => unknown;
-  /** An `audit.k8s.io/v1` Policy. Default: the metadata of all requests except probes, discovery and renewals. */
+  /**
+   * This `audit.k8s.io/v1` Policy decides what is recorded. Default: the metadata of all requests except probes,
+   * discovery and renewals.
+   */
   readonly policy?: AuditPolicy;
-  /** A YAML or JSON file with the policy. */
+  /** The policy is read from this YAML or JSON file. Default: none. */
   readonly policyFile?: string;
 }
 

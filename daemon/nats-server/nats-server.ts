@@ -43,37 +43,45 @@ const KILL_MS = 5_000;
 const PORT_ATTEMPTS = 5;
 
 export interface NatsServerOptions {
-  /** Private to this server; created if missing. */
+  /** The server keeps its files in this directory, which no other may use. It is created if it is missing. */
   readonly directory: string;
-  /** The address to listen on. Default: loopback. Any other address uses TLS and requires `trust`. */
+  /** The server listens on this address. The default is loopback, and any other address uses TLS and needs `trust`. */
   readonly host?: string;
-  /** Further addresses for the server's certificate. */
+  /** The server's certificate also names these addresses. Default: none. */
   readonly aliases?: readonly string[];
   /**
-   * Enables signed users with individual permissions. Their credentials and the keys are stored in the server's
-   * directory. `issued`: the holder of the keys has already written the trust settings there.
+   * This enables signed users with individual permissions, whose credentials and keys are stored in the server's
+   * directory. Pass `issued` if the holder of the keys has already written the trust settings there. By default,
+   * clients use a password.
    */
   readonly trust?: { readonly cluster: string; readonly members: readonly Member[] } | 'issued';
-  /** Default `free`: any free port, reused after a restart. */
+  /** The server listens on this port. The default, `free`, takes any free port and reuses it after a restart. */
   readonly port?: number | 'free';
-  /** Unique among the servers of a cluster. */
+  /** No two servers of a NATS cluster may share this name. Default: `troupe`. */
   readonly name?: string;
-  /** Client credentials. Default: generated, and reused after a restart. */
+  /** Clients log in with these credentials. By default they are generated, and reused after a restart. */
   readonly credentials?: Password;
-  /** With password authentication: the system account user. */
+  /** With password authentication, this is the user of the system account. Default: none. */
   readonly system?: Password;
-  /** Runs the server as a member of a JetStream cluster. */
+  /** The server joins this JetStream cluster. By default, it runs alone. */
   readonly cluster?: ClusterSettings;
-  /** Syncs each write to disk before acknowledging it. Needs nats-server 2.10. */
+  /**
+   * If true, the server syncs each write to disk before it acknowledges it, so that the write survives a power cut. It
+   * needs nats-server 2.10. Default: false.
+   */
   readonly syncAlways?: boolean;
-  /** Accepts leaf nodes on this port. */
+  /** The server accepts leaf nodes on this port. By default, it accepts none. */
   readonly leafnodePort?: ConfigurationInput['leafnodePort'];
-  /** If true, the server outlives this process, even if the whole process group is signalled. */
+  /** If true, the server outlives this process, even if the whole process group is signalled. Default: false. */
   readonly detached?: boolean;
-  /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
+  /**
+   * If true, the server listens on a temporary port that the usual clients do not know, and no later start adopts it.
+   * Default: false.
+   */
   readonly maintenance?: boolean;
-  /** The variables with which nats-server is found. Default: those of this process. */
+  /** Troupe finds nats-server through these variables. Default: those of this process. */
   readonly environment?: NodeJS.ProcessEnv;
+  /** Waits for the server use this clock. Default: the system clock. */
   readonly clock?: Clock;
 }
 

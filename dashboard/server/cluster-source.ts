@@ -40,15 +40,18 @@ import { type Dashboard, serveDashboard } from './server.ts';
 import type { FoundObject, Source, Write } from './source.ts';
 
 export interface DashboardOptions {
-  /** A port of 127.0.0.1. Default: a free one. */
+  /** The dashboard listens on this port of 127.0.0.1. Default: a free port. */
   readonly port?: number;
-  /** The namespace to show first. Default: all, or `default` if the user may not list pods in all. */
+  /** The page shows this namespace first. Default: all, or `default` if the user may not list pods in all. */
   readonly namespace?: string;
-  /** Lets the page send events to actors. Default: true for the actors of `serve` without a cluster, else false. */
+  /**
+   * If true, the page can send events to actors. The default is true for `serve` without a cluster, and otherwise
+   * false.
+   */
   readonly allowSend?: boolean;
   /**
-   * Lets the page retry, cancel, pause, resume, edit, delete and erase actors. Default: true without a cluster if
-   * `allowSend` is not set, else false.
+   * If true, the page can retry, cancel, pause, resume, edit, delete and erase actors. The default is true if there is
+   * no cluster and you have not set `allowSend`, and otherwise false.
    */
   readonly allowRepair?: boolean;
 }

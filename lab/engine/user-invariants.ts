@@ -29,12 +29,12 @@ const duration = must(
 );
 
 interface AlwaysOptions {
-  /** How long the condition may be false at a time. Default: 0. */
+  /** The condition may be false for this long at a time. Default: 0. */
   maxGap?: Duration;
 }
 
 interface EventuallyOptions {
-  /** The time after the end of the fault phase in which the condition must hold. Default: 10m. */
+  /** The condition must hold within this time after the faults have ended. Default: `10m`. */
   within?: Duration;
 }
 

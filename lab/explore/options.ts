@@ -78,37 +78,55 @@ export interface ExploredState {
 }
 
 export interface ExploredApp {
-  /** The kinds to explore. Their invocations, effects and handlers really run, so give them fakes. */
+  /** These kinds are explored. Their invocations, effects and handlers really run, so give them fakes. */
   readonly kinds: readonly ActorDefinition[];
-  /** The kinds of an earlier release. Half of the runs start with them, and then deploy and roll back. */
+  /**
+   * To test a deploy, pass the kinds of the earlier release. Half of the runs start with them, and then deploy and roll
+   * back. Default: none.
+   */
   readonly from?: readonly ActorDefinition[];
   /**
-   * By kind, all that clients send: types, events, and functions that return an event or nothing. Default: each event
-   * of the kind that no actor sends.
+   * For each kind, this lists all that clients send: types, events, and functions that return an event or nothing.
+   * Default: each event of the kind that no actor sends.
    */
   readonly events?: Readonly<
     Record<string, readonly (string | SampleEvent | ((tools: SampleTools) => SampleEvent | undefined))[]>
   >;
-  /** By kind, the specs with which clients create actors, or functions that return one. Default: from the schema. */
+  /**
+   * For each kind, this lists the specs with which clients create actors, or functions that return one. By default,
+   * specs are generated from the schema.
+   */
   readonly specs?: Readonly<
     Record<
       string,
       readonly (Readonly<Record<string, unknown>> | ((tools: SampleTools) => object | undefined))[]
     >
   >;
-  /** By kind, the IDs that clients use. Default: `a` and `b`. */
+  /** For each kind, this lists the IDs that clients use. Default: `a` and `b`. */
   readonly ids?: Readonly<Record<string, readonly string[]>>;
-  /** The end users who send the events, and who join and leave. Default: none, or `ada` and `bob` with `presence`. */
+  /** These end users send the events, and join and leave. Default: none, or `ada` and `bob` with `presence`. */
   readonly callers?: readonly string[];
-  /** The subjects of each JetStream stream that the kinds publish to. */
+  /** This lists the subjects of each JetStream stream that the kinds publish to. Default: none. */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
-  /** The invocations, effects and handlers that may run twice, as `name` or `Kind.name`. */
+  /**
+   * These invocations, effects and handlers may run twice without failing the test. Write each as `name` or
+   * `Kind.name`. Default: none.
+   */
   readonly safeToRepeat?: readonly string[];
-  /** Must hold after each commit and each piece of outside work. It fails by throwing, or with `false` or a text. */
+  /**
+   * This check runs after each commit and each piece of outside work. It fails by throwing, or by returning `false` or
+   * a text. Default: none.
+   */
   readonly always?: (state: ExploredState) => unknown;
-  /** Must hold whenever work and messages have finished, also with timers pending. It fails in the same ways. */
+  /**
+   * This check runs whenever work and messages have finished, even if timers are pending. It fails as `always` does.
+   * Default: none.
+   */
   readonly whenIdle?: (state: ExploredState) => unknown;
-  /** Must hold at the end of a run, when work, messages and timers have finished. It fails in the same ways. */
+  /**
+   * This check runs at the end of a run, when work, messages and timers have finished. It fails as `always` does.
+   * Default: none.
+   */
   readonly atRest?: (state: ExploredState) => unknown;
 }
 
@@ -118,30 +136,36 @@ export const FAULTS = ['crash', 'failure', 'lost-result', 'delay', 'rollback'] a
 export type ExploreFault = (typeof FAULTS)[number];
 
 export interface ExploreOptions {
-  /** The number of runs. From 20 on, up to half of them go to all short sequences. Default: 200. */
+  /**
+   * The search makes this many runs. With 20 or more, it uses up to half of them to try all short sequences.
+   * Default: 200.
+   */
   readonly runs?: number;
-  /** The most events that a run adds to the steps that it takes over from an earlier one. Default: 16. */
+  /** A run continues the steps of an earlier one, and adds at most this many events. Default: 16. */
   readonly depth?: number;
   /** The search ends when it has found this many distinct failures. Default: 10. */
   readonly maxFailures?: number;
   /** The same seed repeats the same runs. Default: 1. */
   readonly seed?: number | string;
-  /** Of `crash`, `failure`, `lost-result`, `delay` and `rollback`. Default: all. */
+  /** The runs inject these faults, of `crash`, `failure`, `lost-result`, `delay` and `rollback`. Default: all. */
   readonly faults?: readonly ExploreFault[];
-  /** Repeats only the run of this failure. Default: the environment variable `TROUPE_REPLAY`. */
+  /**
+   * Only the run of this failure is repeated, so that you can debug it. Default: the environment variable
+   * `TROUPE_REPLAY`.
+   */
   readonly replay?: string;
   /**
-   * The file that defines or imports the kinds, for their TypeScript types. Default: the file that calls `explore`, and
-   * only if an event or an input would otherwise need a sample.
+   * `explore` reads the kinds' TypeScript types from this file, which defines or imports them. By default it reads the
+   * file that calls it, and only if an event or an input would otherwise need a sample.
    */
   readonly types?: string;
-  /** A JSON file of samples. `explore` adds a placeholder to it for each sample that it lacks. */
+  /** `explore` reads samples from this JSON file, and adds a placeholder for each that it lacks. Default: none. */
   readonly samples?: string;
-  /** The directory for `report.html` and `report.json`. */
+  /** `explore` writes `report.html` and `report.json` to this directory. By default, it writes no report. */
   readonly report?: string;
   /** @internal The module of the command, and by kind the export of each plain machine. */
   readonly module?: { readonly file: string; readonly machines?: Readonly<Record<string, string>> };
-  /** Ends the exploration after the current run, with the signal's reason. */
+  /** Aborting it ends the exploration after the current run, with the signal's reason. Default: none. */
   readonly signal?: AbortSignal;
 }
 

@@ -21,104 +21,113 @@ import { NATS_FAULT_TYPES, type NatsFaultType } from './faults.ts';
 import { payloadOf } from './protocol.ts';
 
 export interface NatsTestMessage {
-  /** The subject of a message. */
+  /** The message is published on this subject. One of `publish`, `request`, `put` and `delete` is required. */
   readonly publish?: string;
-  /** The subject of a request, whose reply is compared. */
+  /** The message is a request on this subject, and the test compares its reply. Default: none. */
   readonly request?: string;
-  /** `BUCKET.KEY` to write. */
+  /** The test writes the data to this `BUCKET.KEY`. Default: none. */
   readonly put?: string;
-  /** `BUCKET.KEY` to delete. */
+  /** The test deletes this `BUCKET.KEY`. Default: none. */
   readonly delete?: string;
-  /** A string or bytes are sent as they are, and any other value as JSON. */
+  /** A string or bytes are sent as they are, and any other value as JSON. Default: no data. */
   readonly data?: unknown;
-  /** The message's headers. */
+  /** The message has these headers. Default: none. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Whether the client repeats a request that a fault has failed. Default true. */
+  /** If true, the client repeats a request that has failed because of a fault. Default: true. */
   readonly retry?: boolean;
 }
 
 export interface NatsTestBucket {
-  /** The bucket's name. */
+  /** The bucket has this name. */
   readonly name: string;
-  /** The revisions to keep of each key. Default 1. */
+  /** The bucket keeps this many revisions of each key. Default: 1. */
   readonly history?: number;
-  /** The lifetime of a value, such as `30s`. */
+  /** A value expires after this time, such as `30s`. By default, values never expire. */
   readonly ttl?: string;
-  /** The initial values, by key. */
+  /** The bucket starts with these keys and values. Default: none. */
   readonly values?: Readonly<Record<string, unknown>>;
 }
 
 export interface NatsTestResponder {
-  /** The subject, which may have wildcards. */
+  /** The stand-in answers requests on this subject, which may have wildcards. */
   readonly subject: string;
-  /** The reply. */
+  /** The stand-in replies with this value. Default: no data. */
   readonly data?: unknown;
-  /** Whether a request changes something, so that requests are compared. Default false. */
+  /** Set this if a request changes something, so that the test compares the requests. Default: false. */
   readonly writes?: boolean;
 }
 
 export interface NatsTestRoute {
-  /** Default: any method. */
+  /** The route matches only this method. Default: any method. */
   readonly method?: string;
-  /** The path, in which `*` matches any text. */
+  /** The route matches this path, in which `*` stands for any text. */
   readonly path: string;
-  /** Default 200. */
+  /** The response has this status. Default: 200. */
   readonly status?: number;
-  /** Default: an object with an `id`. */
+  /** The response has this body. Default: an object with an `id`. */
   readonly body?: unknown;
-  /** Answers only this many requests in a run. */
+  /** The route answers only this many requests in a run. Default: no limit. */
   readonly times?: number;
 }
 
 export interface NatsTestConfig {
-  /** Stream configurations of the JetStream API. Each may have `consumers`, a list of consumer configurations. */
+  /**
+   * The test creates streams from these configurations of the JetStream API. Each may have `consumers`, a list of
+   * consumer configurations. Default: none.
+   */
   readonly streams?: readonly Readonly<Record<string, unknown>>[];
-  /** Key-value buckets to create. */
+  /** The test creates these key-value buckets. Default: none. */
   readonly buckets?: readonly NatsTestBucket[];
-  /** The input. Each message is sent when the program has finished the one before. */
+  /** The test sends these messages, each when the program has finished the one before. Default: none. */
   readonly messages?: readonly NatsTestMessage[];
-  /** Stand-ins for the NATS services that the program calls. */
+  /** These stand in for the NATS services that the program calls. Default: none. */
   readonly responders?: readonly NatsTestResponder[];
-  /** The responses of the HTTP stand-in. The first match applies. */
+  /** The HTTP stand-in answers a request with the first of these routes that matches. Default: none. */
   readonly http?: readonly NatsTestRoute[];
-  /** A command that sends input after `messages`, and exits with 0. A string is run by `sh`. */
+  /** This command sends further input after `messages`, and must exit with 0. `sh` runs a string. Default: none. */
   readonly driver?: string | readonly string[];
-  /** A command that runs at the end of each run, and fails it unless it exits with 0. */
+  /** This command runs at the end of each run, which fails unless the command exits with 0. Default: none. */
   readonly check?: string | readonly string[];
-  /** Added to this process's environment. Values may have the placeholders of `command`. */
+  /**
+   * The program gets these variables besides those of this process. Values may have the placeholders of `command`.
+   * Default: none.
+   */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** The number of processes of the program. Default 1. */
+  /** The test starts this many processes of the program. Default: 1. */
   readonly instances?: number;
-  /** The streams, subjects and HTTP paths that may get a message more than once, or true for all. */
+  /** These streams, subjects and HTTP paths may get a message more than once. With true, all may. Default: none. */
   readonly allowDuplicates?: boolean | readonly string[];
-  /** What is not compared, as `NAME` or `NAME:field.path`. */
+  /** The test does not compare these results. Write each as `NAME` or `NAME:field.path`. Default: none. */
   readonly ignore?: readonly string[];
-  /** Fault types that are not injected. */
+  /** The test does not inject faults of these types. Default: none. */
   readonly skip?: readonly NatsFaultType[];
 }
 
 export interface NatsTestOptions extends NatsTestConfig {
-  /** The program and its arguments, in which `{nats}`, `{http}`, `{dir}` and `{port}` are replaced. */
+  /**
+   * This is the program with its arguments, and is required. The test replaces `{nats}`, `{http}`, `{dir}` and `{port}`
+   * in it.
+   */
   readonly command: readonly string[];
-  /** The working directory of the program, the driver and the check. */
+  /** The program, the driver and the check run in this directory. Default: the working directory. */
   readonly cwd?: string;
-  /** Selects the sample. Default 1. */
+  /** If there are more faults than `runs`, this seed selects the sample. Default: 1. */
   readonly seed?: number;
-  /** The most fault runs. Of more faults, a sample runs. Default 100. */
+  /** The test makes at most this many runs with a fault. If there are more faults, it runs a sample. Default: 100. */
   readonly runs?: number;
-  /** Fault types or fault IDs. Default: all faults. */
+  /** The test injects only the faults with these types or IDs. Default: all faults. */
   readonly only?: readonly string[];
-  /** The idle time after which a message counts as finished in a run without faults. Default 1000. */
+  /** In a run without faults, a message counts as finished when the program has been idle this long. Default: 1,000. */
   readonly idleMs?: number;
-  /** The time without progress after which a wrong result is final. Default 12000. */
+  /** A wrong result counts as final after this time without progress. Default: 12,000. */
   readonly settleMs?: number;
-  /** The real time after which a step ends without a verdict. Default 300000. */
+  /** After this much real time, a step ends without a verdict. Default: 300,000. */
   readonly timeoutMs?: number;
-  /** The number of runs at a time. Default 8. */
+  /** The test makes this many runs at a time. Default: 8. */
   readonly parallel?: number;
-  /** Ends the test. */
+  /** Aborting it ends the test. Default: none. */
   readonly signal?: AbortSignal;
-  /** Receives a line of progress. */
+  /** This gets each line of progress. Default: none. */
   readonly onProgress?: (text: string) => void;
 }
 

@@ -20,40 +20,52 @@ export type OperatorManifests = string | readonly object[];
 export type OperatorStep = { readonly apply: OperatorManifests } | { readonly delete: OperatorManifests };
 
 export interface OperatorTestOptions {
-  /** The program and its arguments. It gets `KUBECONFIG`, and the same path in place of `{kubeconfig}`. */
+  /**
+   * This is the program with its arguments, and is required. It gets `KUBECONFIG`, and the same path in place of
+   * `{kubeconfig}`.
+   */
   readonly command: readonly string[];
-  /** The program's working directory. */
+  /** The program runs in this directory. Default: the working directory. */
   readonly cwd?: string;
-  /** Added to this process's environment. */
+  /** The program gets these variables besides those of this process. Default: none. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Applied before the operator starts. */
+  /** The test applies these before it starts the operator. Default: none. */
   readonly manifests?: OperatorManifests;
-  /** Each step runs when the operator is idle. States are compared after the start and after each step. */
+  /**
+   * Each step runs when the operator is idle. States are compared after the start and after each step. Default: none.
+   */
   readonly steps?: readonly OperatorStep[];
-  /** `nodes`, `images`, `disabledControllers` and `loadBalancerPool`, as for `startCluster`. */
+  /**
+   * `nodes`, `images`, `disabledControllers` and `loadBalancerPool` describe the cluster, as for `startCluster`. By
+   * default, none of them is set.
+   */
   readonly cluster?: Pick<ClusterOptions, 'nodes' | 'images' | 'disabledControllers' | 'loadBalancerPool'>;
   /**
-   * `NAMESPACE/NAME` of the ServiceAccount whose permissions the operator gets, or `none` for an administrator's.
-   * Default: the account that the manifests give access to their custom resources, if there is exactly one.
+   * The operator gets the permissions of this ServiceAccount, written as `NAMESPACE/NAME`, or those of an administrator
+   * with `none`. Default: the account that the manifests give access to their custom resources, if there is exactly
+   * one.
    */
   readonly serviceAccount?: string;
-  /** Default 1. */
+  /** The details of each fault and the cluster's random choices follow from this seed. Default: 1. */
   readonly seed?: number;
-  /** Fault types or fault IDs. Default: all faults. */
+  /** The test injects only the faults with these types or IDs. Default: all faults. */
   readonly only?: readonly string[];
-  /** What is not compared, as `Kind` or `Kind:field.path`. */
+  /** The test does not compare these objects or fields. Write each as `Kind` or `Kind:field.path`. Default: none. */
   readonly ignore?: readonly string[];
-  /** The idle time after which the expected state passes. Must exceed the operator's retry delay. Default 2000. */
+  /**
+   * The expected state passes when the operator has been idle this long, so the time must exceed its retry delay.
+   * Default: 2,000.
+   */
   readonly idleMs?: number;
-  /** The idle time after which any state is final. Default 20000. */
+  /** Any state counts as final when the operator has been idle this long. Default: 20,000. */
   readonly settleMs?: number;
-  /** The real time after which a step ends without a verdict. Default 300000. */
+  /** After this much real time, a step ends without a verdict. Default: 300,000. */
   readonly timeoutMs?: number;
-  /** The number of runs at a time. Default 4. */
+  /** The test makes this many runs at a time. Default: 4. */
   readonly parallel?: number;
-  /** Ends the test. */
+  /** Aborting it ends the test. Default: none. */
   readonly signal?: AbortSignal;
-  /** Receives a line of progress. */
+  /** This gets each line of progress. Default: none. */
   readonly onProgress?: (text: string) => void;
 }
 

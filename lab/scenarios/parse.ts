@@ -57,11 +57,11 @@ const DEFAULT_ZONES = 3;
 const MAX_ZONES = 26;
 
 export interface ScenarioOptions {
-  /** Reads the `file` of an `apply` step. */
+  /** This reads the `file` of an `apply` step. It is required if the scenario has such a step. */
   readonly readFile?: ReadFile;
-  /** Replaces the nodes of the scenario. */
+  /** The cluster has these nodes. Default: those of the scenario. */
   readonly nodes?: readonly NodeLayout[];
-  /** Replaces the profile of the scenario. */
+  /** The cluster has this profile. Default: that of the scenario. */
   readonly profile?: ProfileName;
 }
 

@@ -21,17 +21,17 @@ import { CODE_RULES, checkKindSteps, checkTargetStates, codeForRun, type UserCod
 import { SimWorld } from './world.ts';
 
 export interface SeedOptions extends UserCode {
-  /** The values of Secrets are replaced with placeholders before the run. */
+  /** The run applies these objects, after it has replaced the values of Secrets with placeholders. */
   readonly objects: readonly KubeObject[];
-  /** The cluster, its faults and the steps of its users. */
+  /** This describes the cluster, its faults and the steps of its users. */
   readonly scenario: Scenario;
   /** The same seed repeats the same run. */
   readonly seed: Seed;
-  /** Ids of steps to leave out, as in the `steps` of a result. */
+  /** The run leaves out the steps with these IDs, which you find in the `steps` of a result. Default: none. */
   readonly skip?: readonly string[];
-  /** Adds `recording` and `replay` to the result. */
+  /** If true, the result also has `recording` and `replay`. Default: false. */
   readonly record?: boolean;
-  /** Adds `snapshot` and `replay` to the result. */
+  /** If true, the result also has `snapshot` and `replay`. Default: false. */
   readonly snapshot?: boolean;
 }
 

@@ -14,13 +14,16 @@ import { isSeed, runSeed } from './run.ts';
 import { CODE_RULES, type UserCode } from './user-code.ts';
 
 export interface SimulateOptions extends UserCode {
-  /** YAML or JSON text, or objects. */
+  /** Each run applies these manifests. Pass YAML or JSON text, or objects. Default: none. */
   readonly manifests?: string | AnyManifest | readonly AnyManifest[];
-  /** The text of a scenario file, its `spec`, or a parsed scenario. Default: a mix of faults. */
+  /**
+   * Each run follows this scenario. Pass the text of its file, its `spec`, or a parsed scenario. Default: a mix of
+   * faults.
+   */
   readonly scenario?: string | ScenarioSpec | Scenario;
-  /** The seeds, or how many to run, counted from 1. Default: 10. */
+  /** Each seed gives one run. Pass the seeds, or a number to use those from 1 up to it. Default: 10. */
   readonly seeds?: number | readonly Seed[];
-  /** Shrinks the example of each group of failures. Default: true. */
+  /** If true, the example of each group of failures is reduced to the steps that it needs. Default: true. */
   readonly shrink?: boolean;
 }
 

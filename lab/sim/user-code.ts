@@ -11,16 +11,19 @@ import { FIRST_RELEASE } from '../scenarios/kind-schema.ts';
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 
 export interface RunCode {
-  /** Your own kinds. */
+  /** The simulated cluster runs these kinds besides the built-in ones. Default: none. */
   readonly definitions?: readonly ActorDefinition[];
-  /** Checked besides those of the scenario. */
+  /** Each run checks these conditions besides those of the scenario. Default: none. */
   readonly invariants?: readonly Invariant[];
-  /** Other versions of all `definitions`, by the name that a `deploy` step uses. */
+  /** Each entry is another version of all `definitions`, which a `deploy` step selects by name. Default: none. */
   readonly releases?: Readonly<Record<string, readonly ActorDefinition[]>>;
 }
 
 export interface UserCode extends RunCode {
-  /** Called before each run. Create or reset state here, such as a fake service that effects and invariants share. */
+  /**
+   * This is called before each run. Create or reset state here, such as a fake service that effects and invariants
+   * share, so that runs do not affect each other. Default: none.
+   */
   readonly setup?: (() => RunCode | Promise<RunCode>) | (() => void);
 }
 

@@ -43,64 +43,87 @@ const LIMITS = {
 export type ServeLimits = Pick<LimitOverrides, keyof typeof LIMITS>;
 
 export interface ServeOptions {
-  /** Results of `defineKind` or `defineHandlers`. */
+  /** The app has these kinds, which are results of `defineKind` or `defineHandlers`. */
   readonly kinds: readonly ActorDefinition[];
   /**
-   * One or more URLs, connection options, or your own connection from `@nats-io/transport-node` 3, which stays open.
-   * Without it or `directory`, the actors are in memory and end with the process.
+   * The actors are stored on these NATS servers. Pass one or more URLs, connection options, or your own connection from
+   * `@nats-io/transport-node` 3, which Troupe leaves open. By default, unless you set `directory`, the actors are in
+   * memory and end with the process.
    */
   readonly nats?: string | readonly string[] | ConnectionOptions | Connection | undefined;
   /**
-   * Stores the actors in this directory, in place of `nats`. A private nats-server, which must be installed, runs
-   * there for as long as any process uses the directory.
+   * The actors are stored in this directory, so that you need no server for `nats`. Troupe runs a private nats-server
+   * there for as long as any process uses it, so that program must be installed. Default: none.
    */
   readonly directory?: string | undefined;
-  /** Names the buckets and subjects. Programs with the same name share their actors. Default `dev`. */
+  /** The buckets and subjects have this name, so programs with the same name share their actors. Default: `dev`. */
   readonly cluster?: string | undefined;
   /**
-   * Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors.
-   * Default: random.
+   * This identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
+   * actors back at once. Default: a random name.
    */
   readonly name?: string | undefined;
-  /** JetStream streams to create unless they exist, as subjects by stream name. */
+  /**
+   * Troupe creates these JetStream streams unless they exist. Each key is the name of a stream, and its value lists the
+   * subjects. Default: none.
+   */
   readonly streams?: Readonly<Record<string, readonly string[]>> | undefined;
-  /** A pino-compatible logger. Default: warnings and errors go to standard error as JSON lines. */
+  /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger | undefined;
-  /** Gets each exception of your kinds' code in this replica, as it was thrown. Nothing waits for its result. */
+  /**
+   * This gets each exception of your kinds' code in this replica, as it was thrown, so that you can pass it to an error
+   * tracker. Nothing waits for its result. Default: none.
+   */
   readonly onError?: ((error: unknown, source: ErrorSource) => unknown) | undefined;
   /**
-   * How long a shutdown waits for running handlers, promises and entry effects before the handover, which aborts them.
-   * Default: 0.
+   * A shutdown waits this long for running handlers, promises and entry effects. The handover then aborts them, and the
+   * next owner starts them again. Default: 0.
    */
   readonly drain?: number | string | undefined;
   /**
-   * Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. It cannot be
-   * used with `nats` or `directory`.
+   * With `virtual`, a test need not wait for timers: time starts at 2026-01-01T00:00:00Z, and moves with `advance` and
+   * with waits. You cannot combine that with `nats` or `directory`. Default: `real`.
    */
   readonly time?: 'real' | 'virtual' | undefined;
-  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. Only in memory. */
+  /**
+   * Generated names, UIDs and jitter follow from this seed, so in virtual time the same seed repeats the same run. It
+   * works only in memory, because a restart would repeat stored UIDs. By default, those values are random.
+   */
   readonly seed?: number | string | undefined;
   /**
-   * The JetStream replicas of new buckets and streams. Existing buckets must have this number. Default: 3 on a NATS
-   * cluster.
+   * JetStream keeps this many copies of new buckets and streams. If you set it, existing buckets must have the same
+   * number. Default: 3 on a NATS cluster, and otherwise 1.
    */
   readonly replicas?: number | undefined;
-  /** How much history the store keeps. It stays until a replica changes it. Initially one hour and 256 MiB. */
+  /**
+   * The store keeps past versions of actors up to this age and size. By default, the stored setting stays, which in a
+   * new store is one hour and 256 MiB.
+   */
   readonly historyRetention?: Retention | undefined;
-  /** Stores facts in a stream; `{}` keeps 24 hours and 256 MiB. It stays until a replica changes it. Initially off. */
+  /**
+   * Troupe stores facts, its announcements of changes, in a stream up to this age and size, so that you can read them
+   * later. `{}` keeps 24 hours and 256 MiB. By default, the stored setting stays, which in a new store is off.
+   */
   readonly factRetention?: Retention | false | undefined;
-  /** Overrides the default limits. Give every replica the same timings. */
+  /**
+   * These replace the default limits. Give every replica the same timings, because each judges the others' heartbeats
+   * by its own.
+   */
   readonly limits?: ServeLimits | undefined;
   /**
-   * For development servers. The call replaces an earlier one in this process that had this option, the same `cluster`,
-   * and one of these kinds or the same `name`. Default: false.
+   * Set this under a development server that evaluates your module again after an edit. The call then replaces an
+   * earlier one in this process that had this option, the same `cluster`, and one of these kinds or the same `name`.
+   * Default: false.
    */
   readonly hotReload?: boolean | undefined;
 }
 
 export interface ConnectAppOptions
   extends Pick<ServeOptions, 'kinds' | 'directory' | 'cluster' | 'logger' | 'hotReload'> {
-  /** One or more URLs, connection options, or your own connection, which stays open. Required without `directory`. */
+  /**
+   * The app reaches the replicas through these NATS servers. Pass one or more URLs, connection options, or your own
+   * connection, which Troupe leaves open. It is required unless you set `directory`.
+   */
   readonly nats?: ServeOptions['nats'];
 }
 

@@ -36,34 +36,42 @@ type Verdict = boolean | { readonly caller: string } | Response | undefined;
 
 export interface HandlerOptions {
   /**
-   * `true` allows the request. So does `{ caller }`, with a name such as a user's ID. The actor gets that name, and the
-   * request's idempotency key is private to it. A `Response`, such as a 401, is sent as it is, and any other result is
-   * a 403.
+   * This decides each request before it reaches an actor. Return `true` to allow it, or `{ caller }` with a name such
+   * as a user's ID. The actor gets that name, and the request's idempotency key is private to it. A `Response`, such as
+   * a 401, is sent as it is, and any other result gives 403.
    */
   readonly authorize: (request: Request, access: Access) => Verdict | Promise<Verdict>;
-  /** The path at which callers reach the handler. Default `/actors`. */
+  /** Every route starts with this path, so set it to the one at which callers reach the handler. Default: `/actors`. */
   readonly basePath?: string;
-  /** Default: all kinds of the app. */
+  /** Callers can reach only these kinds. Default: all kinds of the app. */
   readonly kinds?: readonly ActorDefinition[];
-  /** The namespace of the actors. A caller cannot choose one. Default `default`, or that of the pod's identity. */
+  /**
+   * Callers reach the actors of this namespace, and cannot choose another. Default: `default`, or the namespace of the
+   * pod's identity.
+   */
   readonly namespace?: string;
   /**
-   * Whether no response shows the name or message of an exception. Default false: a caller can ask for those of the
-   * handler or mutation that it calls.
+   * If true, no response shows the name or message of an exception, which can contain private data. Otherwise a caller
+   * can ask for those of the handler or mutation that it calls. Default: false.
    */
   readonly hideExceptions?: boolean;
-  /** Sizes and counts. */
+  /** These limits bound the memory that callers can take. One that you omit keeps its default. */
   readonly limits?: Partial<HandlerLimits>;
 }
 
 export interface HandlerLimits {
-  /** The size of an event. Default 65,536. */
+  /** A request with a larger body gets 413. Default: 65,536. */
   readonly bodyBytes: number;
-  /** The authorized requests in progress, without open streams. Default 1,000. */
+  /**
+   * While this many authorized requests are in progress, a further one gets 429. Open streams do not count.
+   * Default: 1,000.
+   */
   readonly requests: number;
-  /** The actors and logs that are followed, each once for each follower. Default 2,000. */
+  /**
+   * Each follower counts once for each actor or log that it follows. Beyond this number, it gets 429. Default: 2,000.
+   */
   readonly streams: number;
-  /** A stream ends after this long, so that its client is authorized again. Default 300,000. */
+  /** A stream ends after this long, so that its client is authorized again. Default: 300,000. */
   readonly streamMs: number;
 }
 

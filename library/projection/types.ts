@@ -3,13 +3,19 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { fields, integer, mandatory, must, ofType } from '../../schemas/options.ts';
 
 export interface ProjectionOptions {
-  /** Names the stored position. Replicas that use the same name take turns, and a new name starts with every actor. */
+  /**
+   * The projection stores its position under this name. Replicas that use the same name take turns, and a new name
+   * starts again with every actor.
+   */
   readonly name: string;
-  /** The most changes in one batch. A batch also ends at about 8 MiB of records. Default 500. */
+  /**
+   * Your function gets at most this many changes at once. A batch also ends at about 8 MiB of records. Default: 500.
+   */
   readonly batchSize?: number;
   /**
-   * Called when every actor has been delivered. Remove what you have stored with a lower `sequence`: those actors no
-   * longer exist. Without it, you miss the deletions of an outage that is longer than the history, and of a restore.
+   * This is called when every actor has been delivered. Remove what you have stored with a lower `sequence`, because
+   * those actors no longer exist. By default nothing is pruned, so you miss the deletions of a restore, and of an
+   * outage that is longer than the history.
    */
   readonly prune?: (sequence: number, scope: ProjectionScope) => unknown;
 }

@@ -19,17 +19,17 @@ import { SubjectTree } from './subject-tree.ts';
 export interface MemoryNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Decides which messages and store operations are lost or delayed. */
+  /** This decides which messages and store operations are lost or delayed. Default: no faults. */
   readonly faults?: NetworkFaults;
-  /** Logs errors thrown by message handlers. Without it, they become uncaught exceptions. */
+  /** This logs the errors that message handlers throw. By default, they become uncaught exceptions. */
   readonly trace?: Trace;
-  /** The size of the largest message, like a server's `max_payload`. */
+  /** A larger message is refused, as by a server's `max_payload`. Default: 8 MiB. */
   readonly maxPayloadBytes?: number;
-  /** After this long without a reply, a write fails with UNSURE and a read with TIMEOUT. Default 2000. */
+  /** After this long without a reply, a write fails with `UNSURE` and a read with `TIMEOUT`. Default: 2,000. */
   readonly writeTimeoutMs?: number;
   /**
-   * Yields to the clock after this many consecutive deliveries, so that a busy cluster does not starve the
-   * embedding program. Default: never, because a test clock may not advance.
+   * The network yields to the clock after this many consecutive deliveries, so that a busy cluster does not starve the
+   * embedding program. By default it never yields, because a test clock may not advance.
    */
   readonly deliveriesPerTurn?: number;
 }

@@ -16,34 +16,39 @@ export interface Login {
 }
 
 export interface NatsOptions extends NatsSettings {
-  /** `nats://host:port`, one or more. */
+  /** Troupe connects to these `nats://host:port` URLs. They are required without `connection`. */
   readonly servers: string | readonly string[];
   /** @internal One of `servers`. The connection tries it first, and returns to it whenever it is available again. */
   readonly preferredServer?: string;
-  /** Shown by the server in its list of connections. */
+  /** The server shows this name in its list of connections. */
   readonly name: string;
-  /** An open connection to use in place of `servers` and credentials. It is left open. */
+  /** Troupe uses this connection in place of `servers` and credentials, and leaves it open. Default: none. */
   readonly connection?: NatsConnection;
-  /** A user that was signed in this process, in place of a `.creds` file. */
+  /** Troupe logs in as this user, which was signed in this process, in place of a `.creds` file. Default: none. */
   readonly signedUser?: { readonly jwt: string; readonly seed: string };
-  /** TLS options of the NATS client. */
+  /** The NATS client gets these TLS options. Default: none. */
   readonly tls?: TlsOptions;
-  /** Replaces `ca` at each reconnect, so that a running process follows a rotation of the CA. */
+  /**
+   * Its result replaces `ca` at each reconnect, so that a running process follows a rotation of the CA. Default: none.
+   */
   readonly currentCa?: () => string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
-  /** The timeout for connecting to a server. */
+  /**
+   * An attempt to connect to a server fails after this time. Default: 5,000, or 2,000 if there is another server to
+   * try.
+   */
   readonly connectTimeoutMs?: number;
-  /** After this long without an acknowledgement, a write is UNSURE and a read fails. Default 2000. */
+  /** After this long without an acknowledgement, a write is `UNSURE` and a read fails. Default: 2,000. */
   readonly writeTimeoutMs?: number;
   /** @internal For an app: see subscription-pool.ts. */
   readonly sharesSubscriptions?: boolean;
   /** @internal For a replica: the number that the error at the subscription limit names. */
   readonly subscriptionsNeeded?: number;
-  /** A system account user, used to query server settings. */
+  /** Troupe queries the servers' settings as this user of the system account. Default: none. */
   readonly system?: Login;
-  /** Whether the servers sync each write to disk, for servers that do not report it. */
+  /** For servers that do not report it, this says whether they sync each write to disk. Default: unknown. */
   readonly syncAlways?: boolean;
 }
 

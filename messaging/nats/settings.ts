@@ -4,29 +4,38 @@ import { unescape as percentDecode } from 'node:querystring';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface NatsSettings {
-  /** A user name. Requires `pass`. */
+  /** Troupe logs in as this user, with the password in `pass`. Default: none. */
   readonly user?: string;
-  /** The user's password. */
+  /** This is the password of `user`, and is required with it. */
   readonly pass?: string;
-  /** An authentication token. */
+  /** Troupe logs in with this token. Default: none. */
   readonly token?: string;
-  /** Path of a `.creds` file. Re-read at each connection, to pick up renewed credentials. */
+  /**
+   * Troupe logs in with this `.creds` file. It reads the file at each connection, to pick up renewed credentials.
+   * Default: none.
+   */
   readonly creds?: string;
-  /** Path of a file with an NKey user seed. */
+  /** Troupe logs in with the NKey user seed in this file. Default: none. */
   readonly nkey?: string;
-  /** The CA certificate of the servers, as PEM. If set, TLS is required. */
+  /** Troupe insists on TLS, and checks the servers against this CA certificate in PEM form. Default: none. */
   readonly ca?: string;
-  /** Path of a TLS client certificate. Requires `keyFile`. */
+  /** Troupe presents the TLS client certificate in this file. Default: none. */
   readonly certFile?: string;
-  /** Path of the client certificate's private key. */
+  /** This file has the private key of `certFile`, and is required with it. */
   readonly keyFile?: string;
-  /** Starts TLS before the server's greeting, for servers with `handshake_first`. */
+  /** If true, TLS starts before the server's greeting, as servers with `handshake_first` expect. Default: false. */
   readonly tlsFirst?: boolean;
-  /** The JetStream domain that stores the cluster, such as the hub's when connecting to a leaf node. */
+  /**
+   * The store is in this JetStream domain, such as the hub's when you connect to a leaf node. Default: the JetStream of
+   * the connected server.
+   */
   readonly jsDomain?: string;
-  /** The subject prefix of a JetStream API imported from another account. */
+  /**
+   * Troupe reaches JetStream under this subject prefix, for an API that is imported from another account.
+   * Default: `$JS.API`.
+   */
   readonly jsApiPrefix?: string;
-  /** Prefix of reply subjects. Default: the one that the credentials allow, else `_INBOX`. */
+  /** Reply subjects start with this prefix. Default: the one that the credentials allow, or else `_INBOX`. */
   readonly inboxPrefix?: string;
 }
 

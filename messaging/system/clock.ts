@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../ports.ts';
 const MAX_TIMER_MS = 2_000_000_000;
 
 export interface SystemClockOptions {
-  /** If true, pending timers do not keep the process alive. Useful for embedded clusters. */
+  /** If true, pending timers do not keep the process alive, which suits an embedded cluster. Default: false. */
   readonly background?: boolean;
 }
 

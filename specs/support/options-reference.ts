@@ -41,9 +41,15 @@ import { checkedLater, fields, type Rule } from '../../schemas/options.ts';
 
 const INTRODUCTION = `# Options
 
-An invalid or unknown option fails with an error that names it: \`INVALID\` in the definition of a kind, and \`BAD_REQUEST\` elsewhere.
-If an earlier release accepted it, the call continues as it did then, and emits one process warning with the code \`TROUPE_OPTION\`.
-In a browser, the warning goes to the console. The client's verbs take the options of the [NATS API](subjects.md).
+This page lists the options of each function, with their defaults. An option whose name ends in \`Ms\` takes milliseconds. A
+*host* is a process that runs actors, so what is said of hosts in \`limits\` also holds for the replicas of \`serve\`. The
+[glossary](glossary.md) defines the other terms. The client's verbs, such as \`list\`, take the options of the [NATS
+API](subjects.md).
+
+An invalid or unknown option fails with an error that names it. The code is \`INVALID\` in the definition of a kind, and
+\`BAD_REQUEST\` elsewhere. If an earlier release accepted that option, the call continues as it did then, so that your
+program keeps working. It emits one process warning with the code \`TROUPE_OPTION\`, or in a browser a warning on the
+console.
 `;
 
 interface Section {
@@ -257,14 +263,15 @@ const SECTIONS: readonly Section[] = [
 
 /** For the options that mean the same in every building block. */
 const COMMON = {
-  world: 'The ports: `bus`, `store`, `clock`, `random` and `trace`.',
-  cluster: 'Name of the cluster.',
-  clock: 'The source of time.',
-  random: 'The source of randomness.',
-  trace: 'Receives the log.',
-  machine: 'The xstate machine that each actor runs.',
-  schema: "The kind's names, and the codec of its objects.",
-  limits: 'Overrides the default limits.',
+  world:
+    'All contact with the outside goes through these ports: `bus`, `store`, `clock`, `random` and `trace`.',
+  cluster: "The cluster's buckets and subjects have this name.",
+  clock: 'All times and timers come from this clock, so that a test can control them.',
+  random: 'All random values come from this source, so that a test can repeat them.',
+  trace: 'This receives the log.',
+  machine: 'Each actor of the kind runs this xstate machine.',
+  schema: "This gives the kind's names, and the codec of its objects.",
+  limits: 'These replace the default limits. One that you omit keeps its default.',
 };
 
 /** The members with a comment, as pairs of path and text. */
@@ -287,6 +294,8 @@ const listed = (rule: Rule) => Object.entries(rule.fields ?? {}).filter(([, { is
 function rowsOf(path: string, rule: Rule, comments: ReadonlyMap<string, string>): string[] {
   if (!rule.expected) throw new Error(`the rule of the option ${path} has no description`);
   if (!comments.has(path)) throw new Error(`the option ${path} has no comment in its interface`);
+  if (!rule.isRequired && !/default|required/i.test(comments.get(path)!))
+    throw new Error(`the comment of the option ${path} must state its default, or when it is required`);
   const prefix = `${path}${rule.itemPath ?? ''}.`;
   const hasRows = [...comments.keys()].some((key) => key.startsWith(prefix));
   const names = hasRows

@@ -95,27 +95,30 @@ export type PerformEffect<Own = KubeObject> = (
 /** `Own` is the type of the objects that the hooks receive. */
 export interface CommonDefinition<Own = KubeObject>
   extends Omit<RecordCodec, 'isModifiedInPlace' | 'heldVersion' | 'share' | 'largeInputs'> {
-  /** The kind's names, and the codec of its objects. */
+  /** This gives the kind's names, and the codec of its objects. */
   readonly kind: Kind;
   readonly machine: AnyStateMachine;
-  /** Decodes an incoming event; throws BAD_REQUEST or INVALID. */
+  /** This decodes an incoming event, and throws `BAD_REQUEST` or `INVALID` to reject it. */
   readonly decodeEvent: (value: unknown) => AnyEventObject;
-  /** By the name of an action, the function that runs after the commit. */
+  /**
+   * Each function runs after a commit that has requested the action of its name. One is required for each action that
+   * the machine does not implement.
+   */
   readonly effects: Readonly<Record<string, PerformEffect>>;
-  /** Computes the object's status from the state at every commit. */
+  /** This computes the object's status from the state at every commit. By default, no status is computed. */
   readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;
-  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
+  /** This computes the reply to an event for an object that does not exist. Default: the error `NOT_FOUND`. */
   readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   readonly limits?: Partial<ActorLimits>;
 }
 
 /** A built-in kind. */
 export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition<Own> {
-  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
+  /** This computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
   readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
   /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
   readonly isPlain?: boolean;
-  /** Throws when a step cannot be stored or performed. */
+  /** This throws to reject a step that cannot be stored or performed. Default: none. */
   readonly checkStep?: CheckStep;
 }
 

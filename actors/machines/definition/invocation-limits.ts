@@ -6,9 +6,9 @@ import { isInline, isRetryMachine } from '../xstate/invoke-identity.ts';
 
 export interface InvocationOptions {
   /**
-   * The maximum number of invocations that run in one replica: in `total`, and of the logic with a name in
-   * `setup({ actors })`. A number is the total. Further ones wait. One that awaits another actor keeps its
-   * permit, except in a deadlock, or after a second with `releaseWhileWaiting`. Default: no limit.
+   * One replica runs at most this many invocations or handlers of the kind at once, and further ones wait. A number is
+   * the `total`, and `actors` has limits for single names of `setup({ actors })`. One that awaits another actor still
+   * counts, except in a deadlock, or after a second with `releaseWhileWaiting`. Default: no limit.
    */
   readonly concurrency?:
     | number
@@ -18,8 +18,8 @@ export interface InvocationOptions {
         readonly releaseWhileWaiting?: boolean;
       };
   /**
-   * How often the process may die while an invocation is the only suspect, before that fails. With `Infinity`, restarts
-   * are not counted. Default: 2.
+   * An invocation or a handler fails once the process has died this many times with it as the only suspect, so that one
+   * bad input cannot crash replicas for ever. With `Infinity`, restarts are not counted. Default: 2.
    */
   readonly crashLimit?: number;
 }

@@ -13,12 +13,18 @@ type Duration = number | string;
 type PerActor<Value, State> = Value | ((state: State) => Value | undefined);
 
 export interface LifecycleOptions<State = unknown, Event = AnyEventObject> {
-  /** Deletes an actor this long after its last message or write (`idle`), or after it reaches a `final` state. */
+  /**
+   * Troupe deletes an actor this long after its last message or write (`idle`), or after it reaches a final state
+   * (`final`). By default, actors never expire.
+   */
   readonly expireAfter?: {
     readonly idle?: PerActor<Duration, State>;
     readonly final?: PerActor<Duration, State>;
   };
-  /** By name, events that every actor receives on a CronJob's schedule, until it is final. Default zone: UTC. */
+  /**
+   * Each named schedule sends its `event` to every actor at the times of `cron`, which has a CronJob's syntax, until
+   * the actor is final. The time zone is UTC unless you set it. Default: none.
+   */
   readonly schedules?: Readonly<
     Record<
       string,

@@ -27,13 +27,16 @@ export interface StreamMessage {
 
 /** Both functions must be pure, since they run again for a redelivery. If one throws, the message is a dead letter. */
 export interface StreamSubscription<Event = AnyEventObject> {
-  /** A JetStream stream, which must exist. */
+  /** The messages come from this JetStream stream, which must exist. */
   readonly stream: string;
-  /** May have wildcards. Default: all of the stream's subjects. */
+  /** Only messages on this subject are read. It may have wildcards. Default: all of the stream's subjects. */
   readonly subject?: string;
-  /** The receiver. An ID is in the namespace `default`. Without a receiver, the message is a dead letter. */
+  /**
+   * This returns the actor that gets a message. A plain ID is in the namespace `default`. If it returns no actor, the
+   * message becomes a dead letter.
+   */
   readonly actor: (message: StreamMessage) => ActorAddress | undefined;
-  /** Return `null` to skip the message. Default: the data, as JSON. */
+  /** This returns the event for a message, or `null` to skip it. By default, the data is parsed as JSON. */
   readonly event?: (message: StreamMessage) => Event | null;
 }
 

@@ -34,24 +34,24 @@ export const STARTED = 'troupe.started';
 export const ATTEMPT_TIMEOUT = `xstate.after.timeout.${RETRY_MACHINE}.running`;
 
 export interface RetryPolicy {
-  /** The maximum number of attempts, including the first. May be `Infinity`. Default: 3. */
+  /** The work is tried at most this many times, including the first. It may be `Infinity`. Default: 3. */
   readonly attempts?: number;
-  /** The delay before the second attempt. It doubles for each further one. Default: 1,000. */
+  /** The second attempt starts after this delay, which doubles for each further one. Default: 1,000. */
   readonly backOffMs?: number;
-  /** The longest delay. Default: 60,000. */
+  /** The delay stops doubling at this value. Default: 60,000. */
   readonly maxBackOffMs?: number;
-  /** The time after which an attempt is aborted and fails with the code `TIMEOUT`. Default: none. */
+  /** After this time, an attempt is aborted and fails with the code `TIMEOUT`. Default: no limit. */
   readonly timeoutMs?: number;
-  /** Return false for an error that another attempt cannot fix. Default: every error is retried. */
+  /** Return false for an error that another attempt cannot fix. By default, every error is retried. */
   readonly retryIf?: (error: unknown) => boolean;
   /**
-   * The delay that an error asks for, as in `Retry-After`. A result above 0 replaces the back-off, and is limited to a
-   * day instead of `maxBackOffMs`. Default: none.
+   * Return the delay that an error asks for, as in `Retry-After`. A result above 0 replaces the back-off, and is
+   * limited to a day instead of `maxBackOffMs`. Default: none.
    */
   readonly retryAfterMs?: (error: unknown) => number | undefined;
   /**
-   * Spreads the retries of many actors. A back-off gets shorter by up to this fraction, and a delay from `retryAfterMs`
-   * longer. Default: 0.
+   * A back-off is randomly shortened by up to this fraction, and a delay from `retryAfterMs` is lengthened, so that
+   * many actors do not retry at the same moment. Default: 0.
    */
   readonly jitter?: number;
 }

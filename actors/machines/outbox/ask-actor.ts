@@ -13,11 +13,14 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface AskInput<Event> {
-  /** The receiver. An ID is in the sender's namespace. */
+  /** This actor gets the event. A plain ID is in the sender's namespace. */
   readonly id: ActorAddress;
-  /** It is sent once, also across crashes. */
+  /** The receiver applies this event once, even if a process crashes. */
   readonly event: Event;
-  /** How long to wait for the reply, counted again after a crash. Default: 30 seconds. `null` waits without limit. */
+  /**
+   * The sender waits this long for the reply, and starts counting again after a crash. With `null`, it waits without a
+   * limit. Default: 30,000.
+   */
   readonly timeoutMs?: number | null;
 }
 

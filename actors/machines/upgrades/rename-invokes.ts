@@ -9,9 +9,12 @@ import { AFTER, RENAMED } from './former-machine.ts';
 import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
 
 interface RenameInvokesOptions {
-  /** Applies to the child machine with this name in `setup({ actors })`. */
+  /** The names belong to the child machine with this name in `setup({ actors })`. Default: the kind's machine. */
   readonly actor?: string;
-  /** Applies only to the actors in this state. What they are not running counts as ended, and does not start. */
+  /**
+   * Only the actors in this state are changed. Work that they are not running counts as ended, and does not start.
+   * Default: all states.
+   */
   readonly state?: string;
 }
 

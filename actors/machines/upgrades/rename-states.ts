@@ -27,13 +27,13 @@ import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
 type StateMap<Context> = Readonly<Record<string, string | ((context: Context) => string)>>;
 
 interface Renaming<Context> {
-  /** New state by former state, as a path or as a function of the context. */
+  /** This maps each former state to its new one, which is a path or a function of the context. */
   readonly up: StateMap<Context>;
-  /** Applied while hosts of the previous version are running. */
+  /** This maps new states back, so that replicas of the previous version can run the actors during a deploy. */
   readonly down: StateMap<Context>;
-  /** Optional fields of the context that the previous version does not know. */
+  /** This lists the optional fields of the context that the previous version does not know. Default: none. */
   readonly added?: readonly string[];
-  /** Renames the states of the child machine with this name in `setup({ actors })`. */
+  /** The states belong to the child machine with this name in `setup({ actors })`. Default: the kind's machine. */
   readonly actor?: string;
 }
 

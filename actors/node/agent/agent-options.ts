@@ -30,80 +30,94 @@ import type { RecordEvent } from './scope.ts';
 export interface AgentOptions extends DeprecatedAgentOptions {
   readonly world: World;
   readonly cluster: string;
-  /** Name of the node. */
+  /** The agent registers its Node under this name. */
   readonly node: string;
-  /** The container runtime. */
+  /** This driver runs the containers. */
   readonly runtime: Runtime;
-  /** The pods' directories and logs. */
+  /** This driver keeps the pods' directories and logs. */
   readonly files: Files;
-  /** Sets up the pods' volumes. */
+  /** This driver sets up the pods' volumes. */
   readonly volumes: Volumes;
-  /** Provisions and mounts persistent volumes. */
+  /** This driver provisions and mounts persistent volumes. */
   readonly storage: Storage;
-  /** Runs network probes against containers. */
+  /** This driver runs network probes against containers. */
   readonly prober: Prober;
-  /** Forwards NATS requests for a Service to its pods. Default: this node serves no Service over NATS. */
+  /** This driver forwards NATS requests for a Service to its pods. By default, the node serves none. */
   readonly requests?: PodRequests;
-  /** The image filesystem. Without it, unused images are never removed. */
+  /** This driver measures the image filesystem. By default there is none, so unused images are never removed. */
   readonly disk?: DiskUsage;
-  /** Disk usage thresholds for image garbage collection. Default: kubelet's 85 and 80 percent. */
+  /**
+   * The removal of unused images starts and stops at these levels of disk usage. Default: 85 and 80 percent, as in
+   * kubelet.
+   */
   readonly imageThresholds?: ImageThresholds;
-  /** The resources of the node. */
+  /** The node has these resources. */
   readonly capacity: NodeCapacity;
-  /** Measures the computer's available resources. Default: the node is never under pressure. */
+  /** This driver measures the computer's available resources. By default, the node is never under pressure. */
   readonly levels?: ComputerLevels;
-  /** Hard eviction thresholds. Default: kubelet's evictionHard. */
+  /** The agent evicts pods when a resource falls below its threshold. Default: kubelet's `evictionHard`. */
   readonly evictionHard?: readonly Threshold[];
-  /** Resources reserved for processes other than pods. Default: none. */
+  /** These resources are reserved for processes other than pods. Default: none. */
   readonly reserved?: ReservedResources;
-  /** The InternalIP is the pods' host address. */
+  /** The Node reports these addresses. The InternalIP is also the host address of its pods. */
   readonly addresses: readonly NodeAddress[];
-  /** The cluster's number of shards. */
+  /** This must be the cluster's number of shards. */
   readonly shards: number;
-  /** Labels of the Node. */
+  /** The Node gets these labels besides the standard ones. Default: none. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** The taints with which the Node is created. An existing Node keeps its own. */
+  /** A new Node is created with these taints. An existing Node keeps its own. Default: none. */
   readonly taints?: readonly Taint[];
-  /** Fields of the Node's `status.nodeInfo`. */
+  /** The Node reports these fields in `status.nodeInfo`. Default: none. */
   readonly info?: Partial<NodeInfo>;
-  /** Distinguishes this computer from another with the same node name. */
+  /** This distinguishes the computer from another with the same node name. Default: none. */
   readonly identity?: ComputerIdentity;
   readonly limits?: Partial<AgentLimits> & DeprecatedAgentLimits;
-  /** CIDRs that this computer already routes, which the pod CIDR must avoid. */
+  /** The pod CIDR must avoid these CIDRs, because the computer already routes them. Default: none. */
   readonly avoidCidrs?: readonly string[];
-  /** Prepares the pod network; awaited before pods are accepted, called again at each start. */
+  /** This prepares the pod network. The agent awaits it at each start, before it accepts pods. Default: none. */
   readonly onPodCIDR?: (cidr: string) => Promise<void> | void;
-  /** Manages routes to the pods of other nodes. Default: no routes are managed. */
+  /** This driver manages the routes to the pods of other nodes. By default, no routes are managed. */
   readonly podRoutes?: PodRoutes;
-  /** Serves load balancer health checks. Default: disabled. */
+  /** This driver serves the health checks of load balancers. By default, they are not served. */
   readonly health?: HealthServers;
-  /** The Service proxy backend. Default: Services are not proxied. */
+  /** This driver proxies the traffic of Services. By default, Services are not proxied. */
   readonly packetRules?: PacketRules;
-  /** Relays pods' connections to the Kubernetes API. Default: pods reach only an exposed API. */
+  /** This driver relays pods' connections to the Kubernetes API. By default, pods reach only an exposed API. */
   readonly apiRelay?: ApiRelay;
-  /** Default: pods get no NATS identity. */
+  /** This driver relays pods' connections to NATS. By default, pods get no NATS identity. */
   readonly natsRelay?: NatsRelay;
-  /** Mounts ServiceAccount tokens. Default: nothing is automounted, and projected tokens are placeholders. */
+  /**
+   * If true, the agent mounts ServiceAccount tokens. By default nothing is automounted, and projected tokens are
+   * placeholders.
+   */
   readonly mountsTokens?: boolean;
-  /** Saves the pods' Secrets, tokens and NATS credentials in `files`, for an offline reboot. Default: false. */
+  /**
+   * If true, the agent saves the pods' Secrets, tokens and NATS credentials in `files`, so that pods can start after an
+   * offline reboot. Default: false.
+   */
   readonly secretsOnDisk?: boolean;
-  /** Enforces NetworkPolicies. Default: none, for a node that carries no packets. */
+  /** This driver enforces NetworkPolicies. By default there is none, which suits a node that carries no packets. */
   readonly firewall?: Firewall;
-  /** Tracks connections that a pod has not accepted yet. Default: termination does not wait for them. */
+  /**
+   * This driver tracks the connections that a pod has not accepted yet. By default, termination does not wait for them.
+   */
   readonly pendingConnections?: PendingConnections;
-  /** Announces load balancer IPs. Default: disabled. */
+  /** This driver announces load balancer IPs. By default, they are not announced. */
   readonly announcedAddresses?: AnnouncedAddresses;
-  /** Receives Kubernetes Events about pods. */
+  /** This receives the Kubernetes Events about pods. By default, they are dropped. */
   readonly recordEvent?: RecordEvent;
-  /** Parent of the pods' control groups. Default `/troupe`. */
+  /** The pods' control groups are created under this one. Default: `/troupe`. */
   readonly cgroupRoot?: string;
-  /** Enforces pod-level limits and removes leftover cgroups. Default: limits are recorded but not enforced. */
+  /**
+   * This driver enforces pod-level limits and removes leftover cgroups. By default, limits are recorded but not
+   * enforced.
+   */
   readonly cgroups?: Cgroups;
-  /** Measures the usage of the whole computer. Default: the sum of its containers. */
+  /** This measures the usage of the whole computer. Default: the sum of its containers. */
   readonly machineUse?: () => Promise<ComputerUse | undefined>;
-  /** Serves cluster DNS to pods. If absent, pods use the computer's resolver. */
+  /** This driver serves cluster DNS to pods. By default, pods use the computer's resolver. */
   readonly names?: DnsSockets;
-  /** DNS resolver settings for pods. Default: only the agent's DNS server. */
+  /** Pods get these DNS resolver settings. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;
 }
 

@@ -108,25 +108,29 @@ interface DeprecatedHooks<Own> extends DeprecatedWriteHooks<Own> {
 
 /** `Own` is the type of the objects that the hooks receive. The kernel holds every kind with the default. */
 export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own>, DeprecatedHooks<Own> {
-  /** Kinds whose objects an actor controls. It reconciles when one of them changes. */
+  /** An actor controls objects of these kinds, and reconciles when one of them changes. Default: none. */
   readonly owns?: readonly Owns[];
-  /** Other objects that an actor depends on. */
+  /** An actor also reconciles when one of these other objects changes. Default: none. */
   readonly watches?: readonly Watch[];
-  /** Turns the objects that the actor owns and watches into an event for its machine. */
+  /** This turns the objects that the actor owns and watches into an event for its machine. Default: none. */
   readonly observe?: Observe;
-  /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
+  /**
+   * This cheap filter gets the stored record, before any upgrade. If it returns false, no reconcile message is sent.
+   * Default: no filter.
+   */
   readonly needsReconcile?: (entry: ViewEntry<Own>, view: View) => boolean;
   /**
    * After a client's write, the actor corrects the fields of the status except `clientFields`, and the conditions that
-   * it computes or lists in `ownConditions`. A user's kind corrects only what it computes.
+   * it computes or lists in `ownConditions`. A user's kind corrects only what it computes. By default, both lists are
+   * empty.
    */
   readonly statusOwnership?: {
     readonly clientFields?: readonly string[];
     readonly ownConditions?: readonly string[];
   };
-  /** Changes or denies writes, in the turn of the actor that is written. */
+  /** These hooks change or deny a write, in the turn of the actor that is written. Default: none. */
   readonly admission?: Admission<Own> | readonly Admission[] | DeprecatedAdmission;
-  /** By name. `status` and `scale` follow from the schema. */
+  /** Each entry defines a subresource. By default there are only `status` and `scale`, if the schema has them. */
   readonly subresources?: Readonly<Record<string, Subresource<Own>>> | DeprecatedSubresources;
   /** @internal Serves the verb `usage`. An empty name selects what a list with these options would return. */
   readonly usage?: (host: VerbHost, id: ActorId, options: Record<string, unknown>) => Promise<ActorResponse>;
@@ -134,7 +138,10 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly streamTargets?: Readonly<
     Record<string, (verb: string, object: Own, request: unknown) => { node: string; body: object }>
   >;
-  /** Stores the kind's default objects. Awaited before each API request about the kind, including reads. */
+  /**
+   * Each API request about the kind, even a read, awaits this function, so it can store objects that must always exist.
+   * Default: none.
+   */
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;

@@ -51,7 +51,7 @@ export interface KindOptions<M extends AnyStateMachine, Plural extends string = 
   > {
   readonly schema: Kind<Plural>;
   readonly machine: M;
-  /** Codec of the events that other actors and the kind's effects send to it. */
+  /** This codec checks the events that other actors and the kind's effects send. By default, none is accepted. */
   readonly events?: t.Mixed;
   readonly effects?: NoInfer<EffectsOf<M>>;
   readonly status?: (state: {
@@ -59,7 +59,7 @@ export interface KindOptions<M extends AnyStateMachine, Plural extends string = 
     readonly context: ContextFrom<M>;
   }) => Record<string, unknown> | undefined;
   readonly observe?: Observe<ContextFrom<M>>;
-  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
+  /** This computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
   readonly reply?: NoInfer<
     (
       event: Unstamped<EventFromLogic<M>>,

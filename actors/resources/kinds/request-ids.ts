@@ -4,9 +4,12 @@ import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { DEFAULT_KEY_RETENTION, type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
 
 export interface RequestIdOptions {
-  /** Milliseconds, or a text such as `24h`. At least two minutes. */
+  /** An actor remembers each ID for this long. Pass milliseconds or a text such as `24h`, of at least two minutes. */
   readonly retention: number | string;
-  /** The size of one actor's IDs and replies at which it answers new IDs with 429. Default: 8 MiB. */
+  /**
+   * When one actor's IDs and replies reach this size, it answers new IDs with 429 rather than forget one early. The
+   * range is 16 KiB to 64 MiB. Default: 8 MiB.
+   */
   readonly maxBytes?: number;
 }
 

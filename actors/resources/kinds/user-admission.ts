@@ -32,11 +32,14 @@ export interface UserAdmissionRequest<Own>
 
 /** A hook denies the request by throwing. It may be asynchronous, and runs again when a commit is retried. */
 export interface UserAdmission<Own> {
-  /** Default: CREATE and UPDATE, which includes writes of subresources. */
+  /** The hooks run for these operations. UPDATE includes writes of subresources. Default: CREATE and UPDATE. */
   readonly operations?: readonly Operation[];
-  /** Changes `request.object` or returns a new object, before the schema is checked. Not called for DELETE. */
+  /**
+   * This changes `request.object`, or returns a new object, before the schema is checked. It is not called for DELETE.
+   * Default: none.
+   */
   mutate?(request: UserAdmissionRequest<Own>): unknown;
-  /** Runs on the valid, final object. */
+  /** This gets the final object after the schema has accepted it, and throws to deny the write. Default: none. */
   validate?(request: UserAdmissionRequest<Own>): void | Promise<void>;
 }
 

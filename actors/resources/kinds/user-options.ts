@@ -132,95 +132,146 @@ export interface UserKindOptions<
   Entry = unknown,
   PublicEntry = unknown,
 > extends InvocationOptions {
-  /** The name of the kind, such as `Booking`. */
+  /** This is the name of the kind, such as `Booking`. */
   readonly kind: string;
-  /** The machine that each actor runs. */
+  /** Each actor of the kind runs this machine. */
   readonly machine: M;
-  /** A domain with at least one dot. Default: `actors.troupe.dev`. */
+  /**
+   * The API group keeps kinds of the same name apart. It is a domain with at least one dot.
+   * Default: `actors.troupe.dev`.
+   */
   readonly group?: string;
-  /** Default: `v1`. */
+  /** The `apiVersion` of each actor's object has this version after the group. Default: `v1`. */
   readonly version?: string;
-  /** Default: the English plural of the kind, in lower case. */
+  /** URLs, subjects and commands use this name for the kind. Default: its English plural, in lower case. */
   readonly plural?: string;
-  /** Further names of the kind in commands. */
+  /** Commands also accept these names for the kind. Default: none. */
   readonly shortNames?: readonly string[];
-  /** Groups of kinds that `get` lists together. */
+  /** `troupe get CATEGORY` lists all kinds of a category together. Default: none. */
   readonly categories?: readonly string[];
-  /** Whether its actors are in namespaces. Default: true. */
+  /** If true, each actor is in a namespace, and its ID is unique only there. Default: true. */
   readonly namespaced?: boolean;
   /**
-   * Validates the spec, and gives its OpenAPI schema and its type. The machine then has the object in
-   * `context.object`. Without it, the spec is free-form and is the machine's `input`.
+   * The spec is the configuration that a client writes in an actor's object. This schema validates it, and gives its
+   * OpenAPI schema and its type. The machine then has the object in `context.object`. By default, any spec is accepted
+   * and becomes the machine's `input`.
    */
   readonly spec?: Spec;
   /**
-   * Validates the events that clients and other actors send. The results of effects need not be listed. Default: any
-   * event, or none if `spec` is an io-ts codec.
+   * This schema validates the events that clients and other actors send. It need not list the results of effects. By
+   * default any event is accepted, except that a kind whose `spec` is an io-ts codec accepts none.
    */
   // biome-ignore lint/suspicious/noExplicitAny: `Event` is inferred from the encoded type, whatever the decoded one is.
   readonly events?: t.Type<any, Event, unknown> | StandardSchema<Event, unknown>;
   /**
-   * Whether an event for an actor that does not exist creates it, with an empty spec or the one that this function
-   * returns. Default: true without `spec`, false with it.
+   * If true, an event for an actor that does not exist creates it with an empty spec. Pass a function to return another
+   * spec. Default: true without `spec`, and false with it.
    */
   readonly createOnMessage?: boolean | NoInfer<(actor: { readonly id: string }) => SpecInput<Spec, M>>;
   /**
-   * `(params, scope)` functions that run after the commit. A returned event is sent to the machine, and an exception
-   * arrives as `effect.failed`. The scope has `id`, `object`, `uid`, `fence`, `signal`, `apply`, `delete`, `send`,
-   * `ask` and `recordEvent`.
+   * These `(params, scope)` functions implement the machine's actions of the same names. They run after the commit, so
+   * they act only on stored state. The machine gets the event that one returns, or `effect.failed` if it throws. The
+   * scope has `id`, `object`, `uid`, `fence`, `signal`, `apply`, `delete`, `send`, `ask` and `recordEvent`.
+   * Default: none.
    */
   readonly effects?: NoInfer<UserEffects<M, UserObject<Spec, M>>>;
   /**
-   * Computes the status from `{ id, value, context, object }` at every commit. Default:
-   * `{ phase: value, output, error }`, and without `spec` also `context`.
+   * At every commit, this computes the status that clients read, from `{ id, value, context, object }`.
+   * Default: `{ phase: value, output, error }`, and also `context` if the kind has no `spec`.
    */
   readonly status?: (state: NoInfer<UserState<Spec, M>>) => Status;
-  /** The context that callers of `app.handler()` see. It must be a pure function. Default: `{}`. */
+  /**
+   * This pure function returns the context that callers of `app.handler()` see. By default they see `{}`, so that the
+   * context stays private.
+   */
   readonly publicContext?: (state: NoInfer<UserState<Spec, M>>) => Public;
-  /** Whether callers of `app.handler()` who follow an actor see its progress. Default: false. */
+  /** If true, callers of `app.handler()` who follow an actor also see its progress. Default: false. */
   readonly publicProgress?: boolean;
-  /** The events, each `{ type, caller }`, that tell an actor who follows it. No sender may send them. Default: none. */
+  /**
+   * Troupe sends events of these two types, as `{ type, caller }`, when a caller starts or stops following the actor.
+   * Nobody else may send them, so the actor can trust them. Default: none.
+   */
   readonly presence?: NoInfer<PresenceEvents<EventFromLogic<M>['type']>>;
-  /** Paths in the spec or status that field selectors accept, besides `state` and `status.phase`. */
+  /**
+   * Field selectors can filter by these paths in the spec or the status, besides `state` and `status.phase`.
+   * Default: none.
+   */
   readonly selectableFields?: readonly string[];
   readonly expireAfter?: NoInfer<LifecycleOptions<UserState<Spec, M>>['expireAfter']>;
   readonly schedules?: NoInfer<LifecycleOptions<UserState<Spec, M>, EventOfMachine<M>>['schedules']>;
-  /** What `ask` resolves to. An event that has a reply and no transition in any state is a query. */
+  /**
+   * For each type of event, a function computes what `ask` resolves to. An event that has a reply, and no transition in
+   * any state, is a query. By default, `ask` resolves to the actor's object.
+   */
   readonly replies?: Replies & NoInfer<UserReplies<Spec, M, Event>>;
-  /** Gives each actor a log, which the machine changes with the actions of this result of `defineLog`. */
+  /**
+   * Each actor gets this log, for a list that would outgrow its context. The machine changes it with the log's actions.
+   * Default: none.
+   */
   readonly log?: Log<Entry>;
-  /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
+  /**
+   * This returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
+   * cannot read the log.
+   */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
-  /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
+  /**
+   * This sets how long an actor remembers the `requestId` of a call and its reply, so that a repeat is not applied
+   * again. Default: two minutes.
+   */
   readonly requestIds?: RequestIdOptions;
-  /** The age before which no limit deletes a dead letter of this kind, such as `'2160h'`. Default: 30 days. */
+  /**
+   * No limit deletes a dead letter of this kind before it has this age, such as `'2160h'`, so you have that long to
+   * retry it. Default: 30 days.
+   */
   readonly deadLetterRetention?: number | string;
-  /** The release of Troupe whose behaviour the kind gets where releases differ. Default: `'0.5'`. */
+  /**
+   * Where releases of Troupe behave differently, the kind gets the behaviour of this one, so that code written for it
+   * keeps working. Default: `'0.5'`.
+   */
   readonly compatibility?: '0.3' | '0.4' | '0.5';
   /**
-   * Gives idempotency keys of at most 40 characters to a kind that Troupe 0.5.0 has run. Set it once you will not go
-   * back to that release. Default: only other kinds have such keys.
+   * Idempotency keys have at most 40 characters. But a kind that Troupe 0.5.0 has run keeps that release's longer keys,
+   * so that going back to it repeats no work under another key. Set this to true once you will not go back, and the
+   * kind gets short keys too. Default: false.
    */
   readonly shortKeys?: boolean;
-  /** JetStream messages that become events. Each is applied once, and in order for its actor. */
+  /**
+   * Each entry turns the messages of a JetStream stream into events. Each message is applied once, and in order for its
+   * actor. Default: none.
+   */
   readonly subscribes?: readonly NoInfer<StreamSubscription<Event>>[];
-  /** Kinds of its children. They are deleted with it, and their changes arrive as `related.changed`. */
+  /**
+   * An actor can own objects of these kinds. They are deleted with it, and it gets `related.changed` when one changes.
+   * Default: none.
+   */
   readonly owns?: readonly RelatedKind[];
-  /** Objects whose changes arrive as `related.changed`: those that it names, or that its label selector matches. */
+  /**
+   * An actor gets `related.changed` when an object changes that `references` names, or that the label `selector`
+   * matches. Default: none.
+   */
   readonly watches?: readonly NoInfer<UserWatch<UserObject<Spec, M>>>[];
-  /** Changes or denies writes of its objects. */
+  /** These hooks can change or deny a write of an actor's object before it is stored. Default: none. */
   readonly admission?: NoInfer<UserAdmission<UserObject<Spec, M>>>;
-  /** Named writes with their own RBAC permission. `admission` sees the name in `request.subresource`. */
+  /**
+   * Each entry is a named write with its own RBAC permission, so that you can allow it alone. `admission` sees the name
+   * in `request.subresource`. Default: none.
+   */
   readonly subresources?: Readonly<
     Record<string, NoInfer<Pick<WriteSubresource<UserObject<Spec, M>>, 'update'>>>
   >;
-  /** Lets `kubectl scale` and a HorizontalPodAutoscaler set the replicas. */
+  /**
+   * These paths let `kubectl scale` and a HorizontalPodAutoscaler set the object's replicas. By default, it cannot be
+   * scaled.
+   */
   readonly scale?: UserScale;
-  /** Columns of `get`, each with a JSONPath. Default: the phase. */
+  /** `troupe get` shows these columns, and reads each from its JSONPath. By default, it shows the phase. */
   readonly columns?: readonly { readonly name: string; readonly path: string; readonly wide?: boolean }[];
-  /** Migrations of stored actors, oldest first. A rolling update and a rollback need `down`. */
+  /**
+   * These migrations, oldest first, convert the actors that earlier releases have stored. Each needs `down` for a
+   * rolling update or a rollback, in which older code reads the actors. Default: none.
+   */
   readonly upgrades?: readonly RecordUpgrade[];
-  /** Limits of each actor. */
+  /** These limits apply to each actor. One that you omit keeps its default. */
   readonly limits?: Partial<ActorLimits>;
 }
 

@@ -361,13 +361,19 @@ export interface BeforeFailure extends Pick<StoredOutbox, 'slots' | 'calls'>, Pi
 }
 
 export interface Publication {
-  /** Any subject that the credential permits, except those that start with `$`, `_INBOX` or `troupe.`. */
+  /**
+   * The message goes to this subject. The credential must permit it, and it cannot start with `$`, `_INBOX` or
+   * `troupe.`.
+   */
   readonly subject: string;
-  /** A string is published as it is, and any other value as JSON. */
+  /** A string is published as it is, and any other value as JSON. By default, the message is empty. */
   readonly data?: unknown;
-  /** Added to `Nats-Msg-Id`, which is `<uid>-<number>` unless you set it. */
+  /**
+   * The message gets these headers. By default, it has a `Nats-Msg-Id` of the form `<uid>-<number>`, by which a stream
+   * drops duplicates. You can set your own.
+   */
   readonly headers?: Headers;
-  /** The JetStream stream that must acknowledge the message. Without it, reaching the NATS server is enough. */
+  /** This JetStream stream must acknowledge the message. By default, it need only reach the NATS server. */
   readonly stream?: string;
 }
 

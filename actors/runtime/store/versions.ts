@@ -24,7 +24,7 @@ export interface RecordPacking {
 
 /** How the records of one kind are stored. */
 export interface RecordCodec {
-  /** Migrations of stored records, in order: the first converts version 1 to 2. */
+  /** These migrations convert stored records in order, the first from version 1 to 2. Default: none. */
   readonly upgrades?: readonly RecordUpgrade[];
   /** Applies to the records that are stored in the newest version. */
   readonly packing?: RecordPacking;

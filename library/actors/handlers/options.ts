@@ -103,9 +103,12 @@ export interface CommonOptions<
   Members extends string,
   Internal extends string = never,
 > extends KindOptions {
-  /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
+  /** A new actor starts with this state. If a later release adds a top-level field, existing actors get it too. */
   readonly state: State;
-  /** Synchronous functions that change the state, and have no outside effects. Waiting calls share a commit. */
+  /**
+   * These synchronous functions change the state, and must have no outside effects. Waiting calls share a commit, which
+   * makes them faster than handlers. Default: none.
+   */
   readonly mutations?: Mutations &
     Named<MutationNames> &
     MutationsOf<
@@ -115,7 +118,7 @@ export interface CommonOptions<
       NoInfer<Inputs>
     > &
     NoInfer<Synchronous<Mutations>>;
-  /** Synchronous functions that read the committed state. They do not wait for a running handler. */
+  /** These synchronous functions read the committed state, so they do not wait for a running handler. Default: none. */
   readonly queries?: Queries &
     Readonly<
       Record<
@@ -128,34 +131,61 @@ export interface CommonOptions<
       >
     > &
     Validated<QueryScope<NoInfer<State>>, NoInfer<Inputs>>;
-  /** A Standard Schema for the input of the function with that name. Default: inputs are not checked. */
+  /** Each Standard Schema checks the input of the function with the same name. By default, no input is checked. */
   readonly inputs?: Inputs;
-  /** The functions that are meant for timers, schedules and actors. `app.handler()` refuses them. Default: none. */
+  /**
+   * `app.handler()` refuses calls of these functions, because they are meant for timers, schedules and other actors.
+   * Default: none.
+   */
   readonly internal?: readonly Internal[];
-  /** Gives each actor a log, which mutations and handlers get as `log`. */
+  /**
+   * Each actor gets this log, for a list that would outgrow its state. Mutations and handlers have it as `log`.
+   * Default: none.
+   */
   readonly log?: Log<Entry>;
-  /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
+  /**
+   * This returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
+   * cannot read the log.
+   */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
-  /** Deletes an actor this long after its last call or write (`idle`). It can be a function of `{ state, id }`. */
+  /**
+   * Troupe deletes an actor when the time `idle` has passed since its last call or write. `idle` can be a function of
+   * `{ state, id }`. By default, actors never expire.
+   */
   readonly expireAfter?: LifecycleOptions<
     UserState<undefined, AnyStateMachine> & QueryContext<NoInfer<State>>
   >['expireAfter'];
-  /** By name, calls that every actor gets on a schedule. `cron` and `timeZone` can be functions of `{ state, id }`. */
+  /**
+   * Each named schedule makes a call to every actor at the times of `cron`. `cron` and `timeZone` can be functions of
+   * `{ state, id }`, and the time zone is UTC unless you set it. Default: none.
+   */
   readonly schedules?: LifecycleOptions<
     QueryContext<NoInfer<State>>,
     NoInfer<CallEvent<Names | MutationNames>>
   >['schedules'];
-  /** The mutations that tell an actor who follows it. No sender may call them. Default: none. */
+  /**
+   * Troupe calls these two mutations when a caller starts or stops following the actor. Nobody else may call them, so
+   * the actor can trust them. Default: none.
+   */
   readonly presence?: PresenceEvents<Members> & NoInfer<PresenceEvents<MutationNames>>;
-  /** Whether a mutation or a handler creates an actor that does not exist. Default: true. */
+  /** If true, calling a mutation or a handler creates an actor that does not exist. Default: true. */
   readonly createOnMessage?: boolean;
-  /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
+  /** A handler that throws runs again by this policy, as with `withRetry`. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
-  /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
+  /**
+   * This sets how long a repeat with the same `requestId` gets the first outcome, instead of running again.
+   * Default: two minutes.
+   */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
-  /** The age before which no limit deletes a dead letter of this kind. Default: 30 days. */
+  /**
+   * No limit deletes a dead letter of this kind before it has this age, so you have that long to retry it. Default: 30
+   * days.
+   */
   readonly deadLetterRetention?: number | string;
-  /** Gets the state, and returns what callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
+  /**
+   * This gets the state, and returns what callers of `app.handler()` see as the snapshot's context. By default they see
+   * `{}`, so that the state stays private.
+   */
   readonly publicState?: (state: NoInfer<State>) => Public;
 }
 
@@ -185,7 +215,10 @@ export interface HandlersOptions<
     Members,
     Internal
   > {
-  /** Async functions that can also call and do I/O. An actor runs one at a time. A kind with mutations needs none. */
+  /**
+   * These async functions can change the state, call other actors and do I/O. An actor runs one at a time. The option
+   * is required unless the kind has `mutations`.
+   */
   readonly handlers: Handlers &
     Named<Names> &
     Readonly<

@@ -57,15 +57,18 @@ export interface HandlerLog<Entry> {
 }
 
 export interface ScopeCallOptions {
-  /** Identifies the call in place of its input, when the handler runs again. For an input that differs in each run. */
+  /**
+   * When the handler runs again, Troupe recognises the call by this key. By default it compares the input, so set a key
+   * if the input differs in each run.
+   */
   readonly key?: string;
 }
 
 export interface ScopeSendOptions {
-  /** The time from the handler's commit until the message is sent. Default: none. */
+  /** The message is sent this long after the sender's commit. By default, it is sent at once. */
   readonly delay?: number | string;
   /**
-   * The sender's mutation or handler that gets a `RefusedSend` if the receiver refuses the message. By default, the
+   * If the receiver refuses the message, this mutation or handler of the sender gets a `RefusedSend`. By default, the
    * refusal is listed in `failures`.
    */
   readonly onRefused?: string;

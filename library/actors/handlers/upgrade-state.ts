@@ -6,9 +6,9 @@ import { isPlainObject } from '../../../schemas/json.ts';
 import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/options.ts';
 
 interface StateUpgrade<Former, Next> {
-  /** Gets the state of the earlier release, and returns that of this one. It must be pure. */
+  /** This pure function gets the state of the earlier release, and returns that of this one. */
   readonly up: (state: Former) => Next;
-  /** Converts the state back, while replicas of the earlier release can be running, and for a rollback. */
+  /** This converts the state back, so that the earlier release can read it during a deploy and after a rollback. */
   readonly down: (state: Next) => Former;
 }
 
