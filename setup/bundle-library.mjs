@@ -1,7 +1,7 @@
-// Bundles the library into dist/lib, once for Node, Jest and users' bundlers. Each module is in one of two CommonJS
-// files: core.cjs has what `troupe/actors` imports, and bundle.cjs the rest. Small modules re-export them, so that all
-// entry points share their classes, with `import` and with `require`.
-import { writeFileSync } from 'node:fs';
+// Bundles the library into dist/lib, once for Node, Jest and users' bundlers. Each module is in one of three CommonJS
+// files: core.cjs has what `troupe/actors` imports, on-demand.cjs what that loads with `import()`, and bundle.cjs the rest.
+// Small modules re-export them, so that all entry points share their classes, with `import` and with `require`.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join, relative } from 'node:path';
 import {
@@ -17,7 +17,31 @@ import { bundledValidators, bundleVendor, loadVendor } from './bundle-vendor.mjs
 
 export const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index', lab: 'lab/index' };
 
-const [CORE, REST] = ['./core.cjs', './bundle.cjs'];
+const CORE = './core.cjs';
+const ON_DEMAND = './on-demand.cjs';
+const REST = './bundle.cjs';
+
+/** The core loads it on demand too, but it needs the schemas of a cluster, so it is in the rest. */
+const DASHBOARD = 'dashboard/server/cluster-source.ts';
+
+/**
+ * The core loads the rest through this file, which a user's bundler cannot follow. In a bundle, a module has no file
+ * name, and the rest is present only if the program imports it. A module that is not present has no exports.
+ */
+const IF_PRESENT = './if-present.cjs';
+const IF_PRESENT_CODE = `exports.load = (key) => {
+  if (!exports.rest && module.filename) require('node:module').createRequire(module.filename)('${REST}');
+  return exports.rest?.[key]() ?? {};
+};
+`;
+
+/** esbuild keeps the comments of members. Node would hold them in memory, and users' bundles would have them too. */
+const INDENTED_COMMENT = /^ +(\/\*\*(?:(?!\*\/)[\s\S])*\*\/|\/\/ .*)\n/gm;
+
+const NAMED_IMPORT = /^(?:import|export) (?<type>type )?\{(?<names>[^}]*)\} from '(?<path>.*)';/gm;
+
+/** These files keep their white space, because Node prints the line of an uncaught error. */
+const READABLE = { minifyWhitespace: false, lineLimit: 0 };
 
 /** Dependencies that an in-memory cluster may never use. */
 const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'ipaddr.js', 'yaml'];
@@ -27,6 +51,7 @@ const BANNER = `"use strict";
 const __directory = typeof __dirname === "string" ? __dirname : require("node:path").dirname(process.argv[1] ?? ".");`;
 
 const OPTIONS = {
+  ...READABLE,
   format: 'cjs',
   packages: 'external',
   // Jest rejects import() unless Node runs with --experimental-vm-modules.
@@ -36,6 +61,8 @@ const OPTIONS = {
   banner: { js: BANNER },
 };
 
+const fromRoot = (path) => `./${path}`;
+
 /** Resolves to the result of `bundleVendor`. */
 export async function bundleLibrary(root, build) {
   const outdir = join(root, 'dist/lib');
@@ -43,29 +70,33 @@ export async function bundleLibrary(root, build) {
   const buildModules = (stdin, options, ...plugins) =>
     build({ ...OPTIONS, ...options, stdin, plugins: [bundledValidators('./vendor'), ...plugins] });
   const entries = Object.values(LIBRARY_ENTRIES).map((path) => `${path}.ts`);
-  const { metafile } = await buildModules(eagerLoaders(root, entries), { write: false });
-  const { fileOf, exported, packages } = partition(metafile, entries);
+  const { metafile } = await buildModules(eagerLoaders(root, entries, fromRoot), { write: false });
+  const { fileOf, exported, crossing, packages } = partition(metafile, entries);
   const vendor = await bundleVendor(root, build, packages);
 
-  const buildFile = (file, stdin) => {
+  const buildFile = async (file, stdin, footer = '') => {
     const otherFile = links('link', /^\./, ({ path, resolveDir, kind }) => {
       const name = relative(root, join(resolveDir, path)).replaceAll('\\', '/');
       if (fileOf(name) === file) return undefined;
-      const load = loadFrom(fileOf(name), name);
+      const load =
+ fileOf(name) === REST ? `require('${IF_PRESENT}').load('${name}')` : loadFrom(fileOf(name), name);
       return kind === 'dynamic-import'
         ? { name: `${name}?dynamic`, code: wholeLink(load) }
         : { name, code: namedLink(load, namesOf(name)) };
     });
-    return buildModules(stdin, { outfile: join(outdir, file) }, otherFile, packageLinks(vendor));
+    const outfile = join(outdir, file);
+    await buildModules(stdin, { outfile, footer: { js: footer } }, otherFile, packageLinks(vendor));
+    await removeComments(outfile);
   };
   const namesOf = (path) => Object.keys({ ...require(fileOf(path))[path]() });
   const exportsOf = (file) => exported.filter((path) => fileOf(path) === file);
-  // The core reaches the rest only through `import()`, so it is complete when a named link copies its values.
-  await buildFile(CORE, eagerLoaders(root, exportsOf(CORE)));
-  await buildFile(
-    REST,
-    loaders(root, exportsOf(REST), (path) => `./${path}`),
-  );
+  const usedNames = (path) => entries.includes(path) ? undefined : importedNames(root, crossing.filter((one) => one.path === path));
+  const lazyLoaders = (file) => loaders(root, exportsOf(file), fromRoot);
+  writeFileSync(join(outdir, IF_PRESENT), IF_PRESENT_CODE);
+  // A file reaches a later one only through `import()`, so it is complete when a named link copies its values.
+  await buildFile(CORE, eagerLoaders(root, exportsOf(CORE), fromRoot, usedNames));
+  await buildFile(ON_DEMAND, lazyLoaders(ON_DEMAND));
+  await buildFile(REST, lazyLoaders(REST), `require('${IF_PRESENT}').rest = exports;`);
   for (const [name, path] of Object.entries(LIBRARY_ENTRIES)) {
     const source = `${path}.ts`;
     writeEntryPoint(join(outdir, name), path, loadFrom(fileOf(source), source), namesOf(source).join(', '));
@@ -73,24 +104,52 @@ export async function bundleLibrary(root, build) {
   return vendor;
 }
 
-/** Returns the file of a module, the modules that are used from outside their file, and the imported packages. */
+/** Returns the file of a module, the imports between files, the modules that files export, and the imported packages. */
 function partition({ inputs, outputs }, entries) {
-  const core = new Set([`${LIBRARY_ENTRIES.actors}.ts`]);
-  for (const module of core) {
-    for (const { path, kind, external } of inputs[module].imports) {
-      if (!external && kind === 'import-statement') core.add(path);
-    }
-  }
-  const fileOf = (path) => (core.has(path) ? CORE : REST);
+  const reachedBy = (follows) => {
+    const reached = new Set([`${LIBRARY_ENTRIES.actors}.ts`]);
+    for (const module of reached)
+      for (const one of inputs[module].imports) if (!one.external && follows(one)) reached.add(one.path);
+    return reached;
+  };
+  const core = reachedBy(({ kind }) => kind === 'import-statement');
+  const needed = reachedBy(({ path }) => path !== DASHBOARD);
+  const fileOf = (path) => {
+    if (core.has(path)) return CORE;
+    return needed.has(path) ? ON_DEMAND : REST;
+  };
   const crossing = Object.entries(inputs).flatMap(([importer, { imports }]) =>
-    imports.filter(({ path, external }) => !external && fileOf(path) !== fileOf(importer)),
+    imports.filter(({ path, external }) => !external && fileOf(path) !== fileOf(importer)).map((one) => ({ ...one, importer })),
   );
   const external = Object.values(outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
   return {
     fileOf,
+    crossing,
     exported: [...new Set([...entries, ...crossing.map(({ path }) => path).sort()])],
     packages: [...new Set(external)].filter((path) => !path.startsWith('.')).sort(),
   };
+}
+
+/** The values that these imports name. Undefined if one takes the whole module. */
+function importedNames(root, imports) {
+  const names = new Set();
+  for (const { importer, original } of imports) {
+    const text = readFileSync(join(root, importer), 'utf8');
+    const lists = [...text.matchAll(NAMED_IMPORT)].filter(({ groups }) => groups.path === original);
+    if (lists.length < text.split(`'${original}'`).length - 1) return undefined;
+    for (const { groups } of lists.filter((list) => !list.groups.type))
+      for (const [, name] of groups.names.matchAll(/(?:^|,)\s*(?!type )(\w+)/g)) names.add(name);
+  }
+  return [...names];
+}
+
+async function removeComments(file) {
+  const { transform } = await import('esbuild');
+  const whole = readFileSync(file, 'utf8');
+  const bare = whole.replace(INDENTED_COMMENT, '');
+  const [before, after] = await Promise.all([whole, bare].map((text) => transform(text, { minifyWhitespace: true })));
+  if (before.code !== after.code) throw new Error(`a string in ${file} has a line that looks like a comment`);
+  writeFileSync(file, bare);
 }
 
 function packageLinks({ specifiers }) {

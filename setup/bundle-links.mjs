@@ -7,11 +7,17 @@ export function loaders(root, keys, pathOf = (key) => key) {
   return { contents: keys.map(loader).join('\n'), resolveDir: root };
 }
 
-/** Like `loaders`, but evaluates the modules with the bundle. esbuild then needs no function around each module. */
-export function eagerLoaders(root, paths) {
-  const loader = (path, index) =>
-    `import * as m${index} from './${path}'; const load${index} = () => m${index}; export { load${index} as '${path}' };`;
-  return { contents: paths.map(loader).join('\n'), resolveDir: root };
+/**
+ * Like `loaders`, but evaluates the modules with the bundle. esbuild then needs no function around each module, and
+ * leaves out the exports that `namesOf` does not list. A module without a list keeps them all.
+ */
+export function eagerLoaders(root, keys, pathOf, namesOf = () => undefined) {
+  const loader = (key, index) => {
+    const members = namesOf(key)?.map((name) => `${name}: m${index}.${name}`);
+    const exported = members ? `({ ${members.join(', ')} })` : `m${index}`;
+    return `import * as m${index} from ${JSON.stringify(pathOf(key))}; exports['${key}'] = () => ${exported};`;
+  };
+  return { contents: keys.map(loader).join('\n'), resolveDir: root };
 }
 
 /** An expression for the exports of a module in another bundle. */

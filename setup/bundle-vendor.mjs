@@ -2,21 +2,33 @@
 import { readFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
-import { loaders, loadFrom } from './bundle-links.mjs';
+import { eagerLoaders, loaders, loadFrom } from './bundle-links.mjs';
 
-/** The arguments with which the sources call `loadPackage`, joined by a space. */
-const VALIDATORS = [
-  '@bufbuild/cel',
-  '@bufbuild/cel/ext',
-  '@bufbuild/protobuf',
-  '@bufbuild/protobuf/reflect',
-  '@bufbuild/protobuf/wkt',
-  '@bufbuild/re2',
-  ...['Inst', 'Parser', 'RE2Flags', 'Utils'].map((name) => `@bufbuild/re2 ./${name}.js`),
-  'ajv',
-  'ajv-formats',
-  'jsonpath-rfc9535',
-];
+/**
+ * The arguments with which the sources call `loadPackage`, joined by a space, by the file that has them. A file's modules
+ * are evaluated together, which lets esbuild leave out their unused code.
+ */
+const VALIDATORS = {
+  'validators.cjs': [
+    '@bufbuild/cel',
+    '@bufbuild/cel/ext',
+    '@bufbuild/protobuf',
+    '@bufbuild/protobuf/reflect',
+    '@bufbuild/protobuf/wkt',
+    '@bufbuild/re2',
+    ...['Inst', 'Parser', 'RE2Flags', 'Utils'].map((name) => `@bufbuild/re2 ./${name}.js`),
+    'ajv',
+    'ajv-formats',
+  ],
+  'jsonpath.cjs': ['jsonpath-rfc9535'],
+};
+
+/** The exports that `Libraries` in schemas/custom/libraries.ts picks. Other modules keep all of theirs. */
+const USED_EXPORTS = {
+  '@bufbuild/protobuf': ['create', 'createFileRegistry', 'createRegistry'],
+  '@bufbuild/protobuf/reflect': ['reflect'],
+  '@bufbuild/protobuf/wkt': ['FileDescriptorProtoSchema', 'timestampFromMs'],
+};
 
 /** Each package or scope has a file of its own, so that using one does not make Node parse the rest. */
 const vendorFileOf = (specifier) => `${specifier.replace('@', '').split('/')[0]}.cjs`;
@@ -26,13 +38,16 @@ export const loadVendor = (directory, specifier) =>
 
 /** A plugin that makes `loadPackage` read the bundled validators. */
 export function bundledValidators(vendorDirectory) {
-  const table = `require("${vendorDirectory}/validators.cjs")`;
-  const contents = `export const loadPackage = (...names) => ${table}[names.join(' ')]();`;
+  const rows = Object.entries(VALIDATORS).flatMap(([file, keys]) =>
+    keys.map((key) => `'${key}': () => ${loadFrom(`${vendorDirectory}/${file}`, key)},\n`),
+  );
+  const contents = `const packages = {\n${rows.join('')}};
+    export const loadPackage = (...names) => packages[names.join(' ')]();`;
   return {
     name: 'bundled-validators',
     setup({ onLoad, onResolve }) {
       onLoad({ filter: /schemas[\\/]custom[\\/]load-package\.ts$/ }, () => ({ contents }));
-      onResolve({ filter: /\/validators\.cjs$/ }, ({ path }) => ({ path, external: true }));
+      onResolve({ filter: /\/vendor\/\w+\.cjs$/ }, ({ path }) => ({ path, external: true }));
     },
   };
 }
@@ -46,11 +61,11 @@ export async function bundleVendor(root, build, imported) {
   const external = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
   const isInstalled = (path) => isBuiltin(path) || external.some((name) => `${path}/`.startsWith(`${name}/`));
   const specifiers = imported.filter((path) => !isInstalled(path));
-  const files = { 'validators.cjs': VALIDATORS };
+  const files = { ...VALIDATORS };
   for (const path of specifiers) files[vendorFileOf(path)] = [...(files[vendorFileOf(path)] ?? []), path];
   const results = Object.entries(files).map(([file, keys]) =>
     build({
-      stdin: loaders(root, keys, (key) => moduleOf(root, key)),
+      stdin: file in VALIDATORS ? eagerLoaders(root, keys, (key) => moduleOf(root, key), (key) => USED_EXPORTS[key]) : loaders(root, keys),
       outfile: join(root, 'dist/lib/vendor', file),
       format: 'cjs',
       external,
@@ -64,5 +79,5 @@ export async function bundleVendor(root, build, imported) {
 
 function moduleOf(root, key) {
   const [name, file] = key.split(' ');
-  return file ? join(createRequire(join(root, 'package.json')).resolve(name), '..', file) : name;
+  return file ? join(createRequire(join(root, 'package.json')).resolve(name), '../../esm', file) : name;
 }

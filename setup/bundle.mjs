@@ -12,7 +12,7 @@ import { bundledValidators, loadVendor } from './bundle-vendor.mjs';
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
 
 /**
- * Only white space and comments are removed, so that stack traces have the names of the source. Lines stay short,
+ * The command loses only white space and comments, so that stack traces have the names of the source. Lines stay short,
  * because Node prints the line of an uncaught error.
  */
 const COMPACT = { minifyWhitespace: true, lineLimit: 200, legalComments: 'none' };

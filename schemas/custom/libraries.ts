@@ -8,12 +8,19 @@ interface Re2Instructions
   isRuneOp(op: number): boolean;
 }
 
+/** The package has only the picked exports, which `USED_EXPORTS` in setup/bundle-vendor.mjs lists too. */
 export interface Libraries {
   readonly cel: typeof import('@bufbuild/cel');
   readonly celExtensions: typeof import('@bufbuild/cel/ext');
-  readonly protobuf: typeof import('@bufbuild/protobuf');
-  readonly reflection: typeof import('@bufbuild/protobuf/reflect');
-  readonly wellKnown: typeof import('@bufbuild/protobuf/wkt');
+  readonly protobuf: Pick<
+    typeof import('@bufbuild/protobuf'),
+    'create' | 'createFileRegistry' | 'createRegistry'
+  >;
+  readonly reflection: Pick<typeof import('@bufbuild/protobuf/reflect'), 'reflect'>;
+  readonly wellKnown: Pick<
+    typeof import('@bufbuild/protobuf/wkt'),
+    'FileDescriptorProtoSchema' | 'timestampFromMs'
+  >;
   readonly re2: typeof import('@bufbuild/re2');
   /** The number of instructions that a pattern would compile to. Throws for bad syntax. */
   readonly programSize: (pattern: string) => number;
@@ -29,7 +36,7 @@ let loaded: Libraries | undefined;
 
 export function libraries(): Libraries {
   if (loaded) return loaded;
-  const [{ Ajv }, addFormats] = [load('ajv'), load('ajv-formats')];
+  const [{ Ajv }, { default: addFormats }] = [load('ajv'), load('ajv-formats')];
   // The package does not export its parser. Its version is pinned.
   const re2Module = (file: string) => load('@bufbuild/re2', file);
   const [{ Parser }, { PERL }] = [re2Module('./Parser.js'), re2Module('./RE2Flags.js')];

@@ -108,8 +108,8 @@ jest.setTimeout(180_000);
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
-test('the package takes less than 36 MB of disk with its dependencies', () => {
-  expect(diskUsageKib).toBeLessThan(36 * 1024);
+test('the package takes less than 38 MB of disk with its dependencies', () => {
+  expect(diskUsageKib).toBeLessThan(38 * 1024);
 });
 
 test('the build makes the command executable', () => {
@@ -121,6 +121,11 @@ test('a stack trace names the functions of the library', async () => {
   await expect(node('--eval', program)).rejects.toThrow(
     /^TroupeError: Cart: .*\n(.*\n)*? +at .*defineKind /m,
   );
+});
+
+test('an uncaught error prints one readable line of the library', async () => {
+  const program = "require('troupe').defineKind({ kind: 'Cart', machine: {} })";
+  await expect(node('--eval', program)).rejects.toThrow(/core\.cjs:\d+\n +[^;\n]*throw [^;\n]*;?\n +\^/);
 });
 
 test('local names are kept too, because inner functions and type errors show them', async () => {

@@ -1,6 +1,6 @@
 // `troupe/actors` in the installed package: what it loads, bundling, and the test kit under Jest and Vitest.
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -77,7 +77,7 @@ test('a replica loads no kind of a cluster, and no package for CEL', async () =>
   const own = files.filter((file) => file.includes('/troupe/dist/'));
   expect(own.map((file) => basename(file))).toEqual(['actors.cjs', 'core.cjs', 'nats-io.cjs']);
   const kindsIn = (file: string) =>
-    readFileSync(join(dirname(own[1]!), file), 'utf8').match(/\b(deadLetter|pod|service|claim)Kind(?==)/g);
+    readFileSync(join(dirname(own[1]!), file), 'utf8').match(/\b(deadLetter|pod|service|claim)Kind(?= =)/g);
   expect(kindsIn('core.cjs')).toEqual(['deadLetterKind']);
   expect(kindsIn('bundle.cjs')).toContain('podKind');
 });
@@ -165,6 +165,47 @@ test('the documented esbuild command makes a bundle that runs without node_modul
     stderr: '',
   });
 });
+
+const COUNTER = `
+import { defineHandlers, serve } from 'troupe/actors';
+const Counter = defineHandlers({ kind: 'Counter', state: { count: 0 }, mutations: { add: ({ state }) => ++state.count } });
+const size = { type: 'integer', 'x-kubernetes-validations': [{ rule: 'self <' }] };
+const version = { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties: { size } } } };
+const spec = { group: 'example.dev', scope: 'Namespaced', names: { plural: 'widgets', kind: 'Widget' }, versions: [version] };
+serve({ kinds: [Counter] }).then(async (app) => {
+  console.log(await Counter.of(app, 'visits').add());
+  await app.resource('crd').create({ metadata: { name: 'widgets.example.dev' }, spec }).catch(({ message }) => console.log(message));
+  console.log(await (await fetch((await app.dashboard()).url)).text());
+  await app.close();
+});`;
+
+test.each([
+  [
+    'esm',
+    'bundle.mjs',
+    "import { createRequire as at } from 'node:module'; const require = at(import.meta.url);",
+  ],
+  ['cjs', 'bundle.cjs', ''],
+])(
+  'a counter that is bundled as %s has no code of a cluster, and runs alone',
+  async (format, name, banner) => {
+    await write('counter.js', COUNTER);
+    const bundle = join(installed.directory, '../bundled', name);
+    const options = [
+      '--bundle',
+      '--platform=node',
+      `--format=${format}`,
+      `--banner:js=${banner}`,
+      `--outfile=${bundle}`,
+    ];
+    await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'counter.js', ...options);
+    expect(readFileSync(bundle, 'utf8').match(/\b(deadLetter|pod)Kind(?= =)/g)).toEqual(['deadLetterKind']);
+    expect(statSync(bundle).size).toBeLessThan(4.4 * 2 ** 20);
+    expect(await node(bundle)).toMatch(
+      /^1\n.*compilation failed.*\nthe dashboard needs the installed package/s,
+    );
+  },
+);
 
 test('the test kit works in Jest, with real timers and with fake ones from before the import', async () => {
   const tests = TESTS.replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
