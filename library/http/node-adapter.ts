@@ -48,23 +48,33 @@ const MALFORMED = new TroupeError('BAD_REQUEST', 'the method, URL or headers of 
 function requestOf(incoming: NodeRequest, signal: AbortSignal, withBody: boolean): Request | undefined {
   const { method = 'GET', headers: given, socket } = incoming;
   try {
-    const headers: [string, string][] = [];
-    for (const [name, values = []] of Object.entries(given))
-      if (!name.startsWith(':'))
-        for (const value of Array.isArray(values) ? values : [values]) headers.push([name, value]);
     const host = (given[':authority'] as string | undefined) ?? given.host;
-    if (host && !given.host) headers.push(['host', host]);
     // Only the origin is taken from the Host header, so that it cannot change the path.
-    const { origin } = new URL(`${'encrypted' in socket ? 'https' : 'http'}://${host ?? 'localhost'}`);
+    const origin = originOf(`${'encrypted' in socket ? 'https' : 'http'}://${host ?? 'localhost'}`);
     const path = incoming.originalUrl ?? incoming.url ?? '/';
     const body = !withBody || method === 'GET' || method === 'HEAD' ? undefined : bodyOf(incoming);
-    const init = { method, headers, body, signal, duplex: 'half' as const };
+    const init = { method, body, signal, duplex: 'half' as const };
     const request = new Request(path.startsWith('/') ? origin + path : path, init);
+    // The constructor would convert and copy each header once more.
+    const { headers } = request;
+    // A body that is text has got a default type.
+    if (body !== undefined) headers.delete('content-type');
+    for (const [name, values = []] of Object.entries(given))
+      if (!name.startsWith(':'))
+        for (const value of Array.isArray(values) ? values : [values]) headers.append(name, value);
+    if (host && !given.host) headers.append('host', host);
     if (incoming.readableEnded && body === undefined) withoutBody.add(request);
     return request;
   } catch {
     return undefined;
   }
+}
+
+let last = { url: '', origin: '' };
+
+function originOf(url: string): string {
+  if (url !== last.url) last = { url, origin: new URL(url).origin };
+  return last.origin;
 }
 
 function bodyOf(incoming: NodeRequest): RequestInit['body'] {
@@ -82,8 +92,20 @@ function bodyOf(incoming: NodeRequest): RequestInit['body'] {
 
 /** It reads only on demand, and never destroys the socket, so a request that is too large still gets its response. */
 function readerOf(incoming: IncomingMessage): BodyReader {
-  const parts = incoming.iterator({ destroyOnReturn: false });
-  return { read: () => parts.next() };
+  let wake: (() => void) | undefined;
+  // The stream's own iterator costs more than the parsing of an event.
+  const read: BodyReader['read'] = async () => {
+    for (;;) {
+      if (incoming.aborted) throw new Error('aborted');
+      const value: Uint8Array | null = incoming.read();
+      if (value) return { value };
+      if (incoming.readableEnded) return { done: true };
+      if (incoming.destroyed) throw new Error('aborted');
+      if (!wake) for (const event of ['readable', 'end', 'close']) incoming.on(event, () => wake!());
+      await new Promise<void>((resolve) => (wake = resolve));
+    }
+  };
+  return { read };
 }
 
 async function write(

@@ -19,7 +19,7 @@ test.each(['0 0 31L * *', '@yearly'])('each run with the schedule %s comes to re
 
 describe('without a list of events', () => {
   const LEFT_OUT = expect.stringContaining('Timers and schedules call Auction.close, so clients did not.');
-  const reportOf = (options, own = {}) =>
+  const reportOf = (options: any, own = {}) =>
     explore(
       {
         kinds: [defineHandlers({ kind: 'Auction', state: { bidAt: 0, closedAt: 0 }, ...options })],
@@ -28,19 +28,19 @@ describe('without a list of events', () => {
       },
       { runs: 20, maxFailures: 1, depth: 6 },
     ).catch((error) => error.report ?? Promise.reject(error));
-  const close = ({ state, now }) => {
+  const close = ({ state, now }: any) => {
     state.closedAt ||= now;
   };
   const bidding =
-    (delay) =>
-    ({ state, now, timers, refuse }) => {
+    (delay: any) =>
+    ({ state, now, timers, refuse }: any) => {
       if (state.closedAt) refuse('closed');
       state.bidAt = now;
       if (delay !== undefined) timers.set('end', delay).close();
     };
-  const waits = ({ actors }) =>
+  const waits = ({ actors }: any) =>
     actors('Auction').every(
-      ({ context: { bidAt, closedAt } }) => !closedAt || (bidAt && closedAt - bidAt >= 29_000),
+      ({ context: { bidAt, closedAt } }: any) => !closedAt || (bidAt && closedAt - bidAt >= 29_000),
     );
   const schedules = { end: { cron: '@daily', event: { type: 'close' } } };
 
@@ -50,15 +50,16 @@ describe('without a list of events', () => {
     ['a timer that is due at once', { mutations: { bid: bidding(0), close } }],
     ['a schedule', { mutations: { close, bid: bidding(undefined) }, schedules }],
   ])('clients leave out %s, and a warning names it', async (_, options) => {
-    const always = ({ calls }) => calls.every(({ event }) => event.type !== 'close');
+    const always = ({ calls }: any) => calls.every(({ event }: any) => event.type !== 'close');
     const { failures, warnings } = await reportOf(options, { always });
     expect([failures, warnings]).toEqual([[], expect.arrayContaining([LEFT_OUT])]);
   });
 
   test('a correct auction passes, and one whose timer is too short fails through that timer', async () => {
-    const withTimer = (delay) => reportOf({ mutations: { bid: bidding(delay), close } }, { always: waits });
+    const withTimer = (delay: any) =>
+      reportOf({ mutations: { bid: bidding(delay), close } }, { always: waits });
     expect((await withTimer('30s')).failures).toEqual([]);
-    const story = (await withTimer('3s')).failures[0].story.map(({ text }) => text).join('\n');
+    const story = (await withTimer('3s')).failures[0].story.map(({ text }: any) => text).join('\n');
     expect(story).toContain('calls bid');
     expect(story).not.toContain('a client calls close');
   });
@@ -72,7 +73,7 @@ describe('without a list of events', () => {
       { events: { Auction: ['bid', 'close'] } },
     ],
   ])('clients call a method if %s', async (_, options, own) => {
-    const always = ({ calls }) => calls.filter(({ event }) => event.type === 'close').length < 2;
+    const always = ({ calls }: any) => calls.filter(({ event }: any) => event.type === 'close').length < 2;
     const { failures, warnings } = await reportOf(options, { always, ...own });
     expect(failures).toMatchObject([{ check: 'always' }]);
     expect(warnings).not.toContainEqual(LEFT_OUT);

@@ -83,10 +83,10 @@ test.each(Object.keys(SERVERS))('%s serves events, streams and refusals', async 
   expect(await poll(policy, undefined, async () => (await fetch(`${url}/watch`, { headers })).ok)).toBe(true);
 });
 
-async function listen(listener) {
+async function listen(listener: RequestListener) {
   server = createServer(listener);
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  return (path, init = {}) =>
+  return (path: string, init = {}) =>
     fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
@@ -96,8 +96,8 @@ async function listen(listener) {
 }
 
 const FORMS = {
-  'the handler': (handler) => toNodeListener(handler),
-  'a function around the handler': (handler) => toNodeListener((request) => handler(request)),
+  'the handler': (handler: Handler) => toNodeListener(handler),
+  'a function around the handler': (handler: Handler) => toNodeListener((request) => handler(request)),
 };
 
 describe.each(Object.entries(FORMS))('with %s', (_, listenerOf) => {
@@ -105,21 +105,22 @@ describe.each(Object.entries(FORMS))('with %s', (_, listenerOf) => {
     const listener = listenerOf(app.handler({ authorize: () => true }));
     const post = await listen(async (request, response) => {
       const body = await json(request);
-      listener(request.url.includes('passed') ? Object.assign(request, { body }) : request, response);
+      listener(request.url!.includes('passed') ? Object.assign(request, { body }) : request, response);
     });
     const kept = await post('/actors/carts/kept/send');
-    expect([kept.status, (await kept.json()).message]).toEqual([
+    expect([kept.status, ((await kept.json()) as any).message]).toEqual([
       400,
       expect.stringContaining('Object.assign(request.raw, { body: request.body })'),
     ]);
     expect(await (await post('/actors/carts/passed/send')).json()).toEqual({ handled: true });
+    expect((await post('/actors/carts/passed/send', { headers: {} })).status).toBe(415);
     expect(() => listener({ raw: {} } as never, { raw: {} } as never)).toThrow('reply.hijack().raw');
   });
 
   test('a body arrives in parts, also after a framework has paused it', async () => {
     const listener = listenerOf(app.handler({ authorize: () => true, limits: { bodyBytes: 30 } }));
     const post = await listen((request, response) => setImmediate(listener, request.pause(), response));
-    const inParts = (...parts) =>
+    const inParts = (...parts: string[]) =>
       post('/actors/carts/parts/send', {
         duplex: 'half',
         body: Readable.from(parts.map((part) => Buffer.from(part))),
@@ -131,7 +132,7 @@ describe.each(Object.entries(FORMS))('with %s', (_, listenerOf) => {
   test('authorize gets a Request that can be copied, and whose signal aborts when the caller leaves', async () => {
     const leave = new AbortController();
     const seen: unknown[] = [];
-    const authorize = async (request) => {
+    const authorize = async (request: Request) => {
       const copy = new Request(request, { body: '' });
       seen.push(copy.method, copy.headers.get('content-type'), request.signal.aborted);
       leave.abort();
@@ -169,7 +170,7 @@ test.each([
   let listener = toNodeListener(app.handler({ authorize: () => true, basePath: wrong }));
   const post = await listen(express().use(prefix || '/', (request, response) => listener(request, response)));
   const missed = await post(`${prefix}/carts/prefix/send`);
-  const basePath = /basePath: '(.*)'/.exec((await missed.json()).message)?.[1];
+  const basePath = /basePath: '(.*)'/.exec(((await missed.json()) as any).message)?.[1];
   expect([missed.status, basePath]).toEqual([404, prefix || '/']);
   listener = toNodeListener(app.handler({ authorize: () => true, basePath }));
   expect((await post(`${prefix}/carts/prefix/send`)).status).toBe(200);
