@@ -12,6 +12,7 @@ import { failoverHost, failoverLeader } from './failover.ts';
 import { fairness } from './fairness.ts';
 import { type Figure, formatFigure } from './figures.ts';
 import { goodput } from './goodput.ts';
+import { httpHandler } from './http-handler.ts';
 import { idleActors } from './idle-actors.ts';
 import { idleActorsInCluster } from './idle-actors-cluster.ts';
 import { joinTime } from './join.ts';
@@ -52,6 +53,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'versus-kubernetes': versusKubernetes,
   'versus-restate': () => versusRestate(1),
   'versus-restate-replicated': () => versusRestate(3),
+  'http-handler': httpHandler,
   'host-scaling': hostScaling,
   'replica-scaling': replicaScaling,
   'stream-writes': streamWrites,

@@ -50,7 +50,7 @@ const COUNTERS: Load = {
   name: 'counters-100',
   warmUp: 10_000,
   ms: 5_000,
-  setups: [...FORMS, 'http'],
+  setups: ['http-mutations', 'http-handlers', 'http', ...FORMS],
 };
 const HOT: Load = { ...BASE, name: 'counter-hot', counters: 1, setups: FORMS };
 const SEQUENTIAL: Load = { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 };

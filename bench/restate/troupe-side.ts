@@ -1,6 +1,7 @@
 // Troupe in several set-ups, each with its own nats-servers that sync every write.
 import { Agent } from 'node:http';
 import { connect } from '../../library/connect.ts';
+import { pluralOf } from '../../library/http/options.ts';
 import { CLUSTER, openReplicatedTestbed, openTestbed } from '../testbed.ts';
 import { Chat } from './chat-machine.ts';
 import { Tally } from './counter-handlers.ts';
@@ -12,26 +13,32 @@ import { post } from './post.ts';
 import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 
 /** The network namespace is new, so every port is free. */
-const HTTP_PORT = 3000;
+const HTTP_PORTS: Partial<Record<Setup, number>> = {
+  http: 3000,
+  'http-mutations': 3001,
+  'http-handlers': 3002,
+};
 const ADD = { type: 'add' } as const;
 const COUNTER_KINDS = {
   serve: 'Counter',
   http: 'Counter',
   handlers: 'Tally',
   mutations: 'Score',
+  'http-handlers': 'Tally',
+  'http-mutations': 'Score',
 } as const;
 
 /**
  * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
  * is a host, and a service with the counters in another process. `handlers` and `mutations` are `serve` with those
- * functions as counters.
+ * functions as counters, and `http-handlers` and `http-mutations` are `http` with them.
  */
 export type Setup = keyof typeof COUNTER_KINDS | 'cluster';
 
 /** On three servers, `serve` keeps three copies of its data by default. */
 export async function startTroupe(setup: Setup, servers: number): Promise<Side> {
   const testbed = await (servers > 1 ? openReplicatedTestbed(servers) : openTestbed({ syncAlways: true }));
-  const port = setup === 'http' ? HTTP_PORT : undefined;
+  const port = HTTP_PORTS[setup];
   if (setup === 'cluster') await testbed.spawn('retaining-host', 'h1');
   const replica = await (setup === 'cluster'
     ? testbed.spawn('counter-service', 's1')
@@ -43,11 +50,13 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
   const client = await connect({ ...testbed.target, cluster: CLUSTER });
   const agent = new Agent({ keepAlive: true });
   const handlers: Counters = {
-    add: (name) => Tally.of(client, name).add(),
+    add: (name) =>
+      port ? post(agent, port, `/actors/${pluralOf(Tally)}/${name}/ask`, ADD) : Tally.of(client, name).add(),
     count: async (name) => (await client.actor(Tally, name).get()).status.state.count,
   };
   const mutations: Counters = {
-    add: (name) => Score.of(client, name).add(),
+    add: (name) =>
+      port ? post(agent, port, `/actors/${pluralOf(Score)}/${name}/ask`, ADD) : Score.of(client, name).add(),
     count: async (name) => (await client.actor(Score, name).get()).status.state.count,
   };
   const machines: Counters = {
@@ -56,7 +65,9 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
     count: async (name) => (await client.actor(Counter, name).get())!.status!.context.count,
   };
   return {
-    ...(setup === 'handlers' || setup === 'mutations' ? { handlers, mutations }[setup] : machines),
+    ...(setup === 'cluster'
+      ? machines
+      : { Counter: machines, Tally: handlers, Score: mutations }[COUNTER_KINDS[setup]]),
     pids: { code: replica.pid!, servers: testbed.servers.map(({ pid }) => pid) },
     pages: {
       add: (name) => client.actor(Page, name).send(ADD),
