@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { Application, Comment, Converter, makeRecursiveVisitor, ReflectionKind } from 'typedoc';
-import { MarkdownPageEvent } from 'typedoc-plugin-markdown';
+import { MarkdownPageEvent, MarkdownTheme } from 'typedoc-plugin-markdown';
 import ts from 'typescript';
 import { SetupProblem } from '../setup/run.mjs';
 
@@ -37,10 +37,31 @@ const OPTIONS = {
   expandParameters: true,
   indexFormat: 'table',
   parametersFormat: 'table',
+  theme: 'examples-first',
 };
+
+/** Puts the description and the example of a function or a method before its signature, which can fill a screen. */
+class ExamplesFirst extends MarkdownTheme {
+  getRenderContext(page) {
+    const context = super.getRenderContext(page);
+    const { partials } = context;
+    const { signature } = partials;
+    partials.signature = (model, options) => {
+      const comment = model.comment ?? (options.multipleSignatures ? undefined : model.parent.comment);
+      if (!comment || options.hideTitle) return signature(model, options);
+      const { headingLevel } = options;
+      // `@returns` is the only part of the comment that is shown with the signature.
+      const bare = Object.create(model, { comment: { value: new Comment([], comment.getTags('@returns')) } });
+      const heading = comment.blockTags.length > 0 ? [`${'#'.repeat(headingLevel)} Signature`] : [];
+      return [partials.comment(comment, { headingLevel }), ...heading, signature(bare, options)].join('\n\n');
+    };
+    return context;
+  }
+}
 
 export async function writeReference(root, out) {
   const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out }, []);
+  app.renderer.defineTheme(OPTIONS.theme, ExamplesFirst);
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     removeDistantTypes(project);
     for (const reflection of Object.values(project.reflections)) clarify(reflection);

@@ -158,6 +158,26 @@ test.each([
   expect(await page.locator('main').textContent()).not.toMatch(/@function|<a id/);
 });
 
+test.each(['defineHandlers', 'defineKind', 'serve'])(
+  'the first screen of %s shows an example',
+  async (name) => {
+    const first = (await open(`api/troupe/actors/functions/${name}.html`)).locator('main pre').first();
+    expect(await first.textContent()).toContain(`${name}({`);
+    const { y, height } = (await first.boundingBox())!;
+    expect(y + height).toBeLessThan(800);
+  },
+);
+
+test('no page of a function has a signature before its first example', () => {
+  const paths = readdirSync(SITE, { recursive: true, encoding: 'utf8' });
+  const pages = paths
+    .filter((path) => /^api\/.*\/functions\//.test(path))
+    .map((path) => ({ path, parts: readFileSync(join(SITE, path), 'utf8').split(/ id="examples?"/) }))
+    .filter(({ parts }) => parts.length > 1);
+  expect(pages.length).toBeGreaterThan(20);
+  expect(pages.filter(({ parts }) => parts[0]!.includes('<pre')).map(({ path }) => path)).toEqual([]);
+});
+
 test('on a phone, the menu leads to a guide, and wide content does not scroll the page sideways', async () => {
   const page = await open('index.html', 360);
   await page.getByRole('button', { name: 'Menu' }).click();
