@@ -419,6 +419,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.runsKind(id) && this.shards.has(shardOf(id, this.limits.shards));
   }
 
+  /** @internal It changes whenever the actor's shard moves, or resumes after a pause. */
+  leaseRevision(id: ActorId): number | undefined {
+    return this.leases.byShard.get(shardOf(id, this.limits.shards))?.revision;
+  }
+
   /** @internal */
   hasShard(shardGroup: string | undefined, shard: number): boolean {
     return shardGroup === this.shardGroup && this.shards.has(shard);

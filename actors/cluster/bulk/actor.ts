@@ -5,6 +5,7 @@ import { bulkOperationKind } from '../../../schemas/bulk-operation.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { defineKind } from '../../resources/index.ts';
 import { bulkAdmission } from './admission.ts';
+import { lastSteps } from './last-steps.ts';
 import { bulkMachine, withUnconfirmed } from './machine.ts';
 import { selections } from './selections.ts';
 import { countsWithUnanswered, step } from './step.ts';
@@ -19,17 +20,23 @@ export const BulkOperation = defineKind({
   machine: bulkMachine,
   events: t.type({ type: t.literal('bulk.stepped'), progress: t.UnknownRecord }),
   admission: bulkAdmission,
-  watches: [selections],
+  watches: [selections, lastSteps],
   effects: { step },
-  observe({ context: { object, progress, end }, view, nowMs, requeueIn }) {
+  observe({ context: { object, progress, end }, self, view, nowMs, requeueIn }) {
     const { dryRun, cancelled } = object.spec!;
+    const uid = object.metadata.uid!;
     if (end) {
-      selections.of(view).drop(object.metadata.uid!);
+      selections.of(view).drop(uid);
+      lastSteps.of(view).drop(uid);
       const leftMs = end.at + (dryRun ? KEPT_MS.dryRun : KEPT_MS.applied) - nowMs;
       if (leftMs <= 0) return { type: 'object.delete', body: {} };
       return void requeueIn(leftMs);
     }
-    if (cancelled) return { type: 'bulk.cancelled' };
+    if (cancelled)
+      return {
+        type: 'bulk.cancelled',
+        mayBeInterrupted: lastSteps.of(view).mayBeInterrupted(self, uid, progress),
+      };
     const pauseMs = progress.nextAt - nowMs;
     if (pauseMs > 0 && pauseMs <= MAX_PAUSE_MS) return void requeueIn(pauseMs);
     // The commit of the step's result causes the next reconcile, unless it fails.

@@ -22,7 +22,7 @@ export interface Selected {
 export interface Target extends Selected {
   /** A revision that the store had reached before the first copy of the request was sent. */
   readonly since: number;
-  /** The attempts that have had no outcome. */
+  /** The attempts that have had no outcome. With any, the request may have been applied. */
   readonly attempts?: number;
   /** Its request waits behind the calls of the actor. */
   readonly isHeld?: true;
@@ -68,13 +68,23 @@ interface Context {
 
 type BulkEvent =
   | { readonly type: 'step.due' }
-  | { readonly type: 'bulk.cancelled' }
+  | { readonly type: 'bulk.cancelled'; readonly mayBeInterrupted: boolean }
   | { readonly type: 'bulk.stepped'; readonly progress: Progress };
 
 /** Counts calls that their actors have accepted, and that the operation no longer follows. */
 export function withUnconfirmed(counts: BulkCounts, calls: number): BulkCounts {
   if (calls === 0) return counts;
   return { ...counts, succeeded: counts.succeeded + calls, unconfirmed: (counts.unconfirmed ?? 0) + calls };
+}
+
+/** Records that the target's request may have been applied. */
+export function asAttempted(target: Target): Target {
+  return { ...target, attempts: target.attempts ?? 1 };
+}
+
+/** A step that has stored no result may have sent any request of its batch. */
+export function afterInterruption(progress: Progress): Progress {
+  return { ...progress, batch: progress.batch.map(asAttempted) };
 }
 
 const START: Progress = { steps: 0, nextAt: 0, counts: NO_COUNTS, cursor: '', messagesTaken: 0, batch: [] };
@@ -92,7 +102,13 @@ export const bulkMachine = setup({
       always: { guard: ({ context }) => context.end !== undefined, target: 'ended' },
       on: {
         'step.due': { actions: { type: 'step', params: ({ context }) => ({ progress: context.progress }) } },
-        'bulk.cancelled': { actions: assign({ end: ({ event }) => ({ phase: 'Cancelled', at: event.at }) }) },
+        'bulk.cancelled': {
+          actions: assign({
+            progress: ({ context: { progress }, event }) =>
+              event.mayBeInterrupted ? afterInterruption(progress) : progress,
+            end: ({ event }) => ({ phase: 'Cancelled', at: event.at }),
+          }),
+        },
         'bulk.stepped': {
           // A former owner can report a step that the present one has repeated.
           guard: ({ context, event }) => event.progress.steps === context.progress.steps + 1,

@@ -2,6 +2,7 @@
 //
 // A batch is committed before any of its requests is sent. So after a crash, every target before the cursor either is
 // counted or is still in the batch, and apply.ts recognizes those of the batch that were applied already.
+// An operation that ends early does not repeat its batch, so it counts the targets that it may have changed as failed.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
@@ -10,7 +11,16 @@ import { type BulkCounts, type BulkOperation, doneCount } from '../../../schemas
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { type EffectScope, isDeferral } from '../../machines/index.ts';
 import { applyTo, isLetter } from './apply.ts';
-import { type Outcome, type Progress, type Selected, type Target, withUnconfirmed } from './machine.ts';
+import { lastSteps } from './last-steps.ts';
+import {
+  afterInterruption,
+  asAttempted,
+  type Outcome,
+  type Progress,
+  type Selected,
+  type Target,
+  withUnconfirmed,
+} from './machine.ts';
 import { authorizeOperation, type Plan, planOf } from './plan.ts';
 import type { Window } from './select.ts';
 import { selections } from './selections.ts';
@@ -35,10 +45,12 @@ const MAX_MESSAGE_LENGTH = 512;
 type Selections = ReturnType<typeof selections.of>;
 
 export async function step({ progress }: { progress: Progress }, scope: EffectScope<BulkOperation>) {
-  const { world, object, view } = scope;
+  const { world, object, view, self, uid } = scope;
   const held = selections.of(view);
   const startedAt = world.clock.now();
   let next: Progress = { ...progress, steps: progress.steps + 1, message: undefined };
+  if (lastSteps.of(view).mayBeInterrupted(self, uid, progress)) next = afterInterruption(next);
+  const remember = lastSteps.of(view).begin(self, uid);
   let isAbortable = true;
   try {
     await view.freshness.confirm();
@@ -57,6 +69,7 @@ export async function step({ progress }: { progress: Progress }, scope: EffectSc
     const fields = { name: object.metadata.name, message: next.message };
     world.trace.log('warn', `a bulk operation ${next.isAborted ? 'is aborted' : 'waits'}`, fields);
   }
+  remember(next);
   return { type: 'bulk.stepped' as const, progress: next };
 }
 
@@ -92,9 +105,11 @@ async function withBatchApplied(
     else if (outcome.type === 'failed' || attempts > MAX_ATTEMPTS)
       counts = withFailure(counts, target, outcome.error);
     else {
+      // A `retry` can be refused after it has redelivered some of the actor's dead letters.
+      const refused = plan.spec.verb === 'retry' && target.messages > 0 ? asAttempted(target) : target;
       // Without a replica every actor would fail, so these attempts do not count.
-      if (outcome.error.code === 'NO_HOST') open.push(target);
-      else open.push(isDeferral(outcome.error) ? { ...target, isHeld: true } : { ...target, attempts });
+      if (outcome.error.code === 'NO_HOST') open.push(refused);
+      else open.push(isDeferral(outcome.error) ? { ...refused, isHeld: true } : { ...target, attempts });
       blocker ??= outcome.error;
     }
   }
@@ -107,14 +122,14 @@ async function withBatchApplied(
   return { ...progress, counts, batch: open, nextAt, message: blocker && textOf(blocker) };
 }
 
-/** For an operation that has ended early. A request without a reply may have been applied, so its actor is named. */
+/** For an operation that has ended early. It names each actor with an unanswered request or an unfinished `retry`. */
 export function countsWithUnanswered({ batch, counts }: Progress): BulkCounts {
   const error = new TroupeError(
     'TIMEOUT',
-    'the operation ended without an outcome, and may have been applied',
+    'the operation ended before it had an outcome for this actor, and may have changed it',
   );
   return batch
-    .filter((target) => target.attempts && !isFollowed(target))
+    .filter((target) => (target.attempts || target.part) && !isFollowed(target))
     .reduce((sum, target) => withFailure(sum, target, error), counts);
 }
 

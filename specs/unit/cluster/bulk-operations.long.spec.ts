@@ -1,11 +1,13 @@
 // A BulkOperation in a cluster: crashes, outages, permissions and mixed releases.
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, sendTo } from 'xstate';
 import { credentialGroup, credentialRecord } from '../../../actors/access/credentials.ts';
 import { WINDOW_LIMITS } from '../../../actors/cluster/bulk/select.ts';
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { encodeRecord } from '../../../actors/runtime/index.ts';
+import { preferredHost } from '../../../actors/runtime/sharding/owners.ts';
 import { clientOf } from '../../../client/index.ts';
-import { defineKind } from '../../../index.ts';
+import { actorOf, defineKind } from '../../../index.ts';
+import { shardOf } from '../../../messaging/identity.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -13,6 +15,12 @@ import { grantOf, rule } from '../../support/rbac.ts';
 
 const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));
 const touch: any = assign(({ context }: any) => ({ touches: context.touches + 1 }));
+const bugs = new Set<string>();
+const fragile: any = assign(({ context }: any) => {
+  if (bugs.has('fragile')) throw new Error('a bug');
+  return { count: context.count + 1 };
+});
+const relay: any = sendTo(() => actorOf(Ticket, 't0'), { type: 'fragile' });
 const Ticket: any = defineKind({
   kind: 'Ticket',
   machine: createMachine({
@@ -21,6 +29,8 @@ const Ticket: any = defineKind({
     on: {
       touch: { actions: touch },
       count: { actions: count },
+      relay: { actions: relay },
+      fragile: { actions: fragile },
       close: { target: '.closed', actions: count },
     },
     states: { open: {}, closed: {} },
@@ -178,6 +188,141 @@ test('it selects every actor of a kind that changes too fast for a list', async 
   await clock.until(api.actor(Ticket, 't7').send({ type: 'close' }));
   await clock.advance(20_000);
   expect(await status()).toMatchObject({ phase: 'Succeeded', actors: 519 });
+});
+
+describe('an operation that ends early', () => {
+  /** Its first batch of five is applied, and the second is due in half a second. */
+  async function begun() {
+    const rig = await start(15);
+    const { clock, run, api, create, as, status } = rig;
+    const rules = [
+      rule('create', 'bulkoperations', 'messaging.troupe.dev'),
+      rule('list create', 'tickets tickets/send', 'actors.troupe.dev'),
+    ];
+    await run(api.apply(grantOf('ann', rules, 'default') as any));
+    await create({ all: true, rate: 10 }, as('ann'));
+    await clock.advance(100);
+    expect(await status()).toMatchObject({ succeeded: 5 });
+    return {
+      ...rig,
+      cancel: () => run(api.patch('bulkoperations', 'op', { spec: { cancelled: true } })),
+      revoke: () => run(api.delete('rolebindings', 'ann')),
+      /** The actors apply the second batch, but its step gets no reply. */
+      async loseReplies() {
+        rig.intercept((from, subject) => !(from === 's1' && subject.startsWith('_INBOX')));
+        await clock.advance(600);
+        rig.intercept(() => {});
+      },
+      async end() {
+        await clock.advance(60_000);
+        return { ...(await status()), changed: (await rig.counts()).filter(Boolean).length };
+      },
+    };
+  }
+  const UNSURE = { succeeded: 5, failed: 5, failures: Array(5).fill({ code: 'TIMEOUT' }), changed: 10 };
+
+  test('does not count a batch that it has not sent', async () => {
+    const { cancel, end } = await begun();
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', succeeded: 5, failed: 0, changed: 5 });
+  });
+
+  test('does not count a batch that has found no replica', async () => {
+    const { run, clock, service, cancel, end } = await begun();
+    await run(service.stop());
+    await clock.advance(100_000);
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', succeeded: 5, failed: 0, changed: 5 });
+  });
+
+  test('counts the replies that its last step still gets', async () => {
+    const { loseReplies, cancel, end } = await begun();
+    await loseReplies();
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', succeeded: 10, failed: 0, changed: 10 });
+  });
+
+  test('counts the actors whose replies are lost', async () => {
+    const { clock, intercept, cancel, end } = await begun();
+    intercept((from, subject) => !(from === 's1' && subject.startsWith('_INBOX')));
+    await clock.advance(600);
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', ...UNSURE });
+  });
+
+  test('counts the actors whose last replica has crashed before its replies', async () => {
+    const { service, loseReplies, cancel, end } = await begun();
+    await loseReplies();
+    service.crash();
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', ...UNSURE });
+  });
+
+  test.each([
+    ['cancel', 'Cancelled'],
+    ['revoke', 'Failed'],
+  ] as const)('counts the batch of a step that has crashed: %s', async (how, phase) => {
+    const rig = await begun();
+    await rig.loseReplies();
+    await rig[how]();
+    rig.host.kernel.crash();
+    await rig.world.host('h2');
+    expect(await rig.end()).toMatchObject({ phase, ...UNSURE });
+  });
+
+  test('counts the batch of a step that has crashed, after further steps without a replica', async () => {
+    const { world, clock, run, host, service, loseReplies, cancel, end } = await begun();
+    await loseReplies();
+    host.kernel.crash();
+    await run(service.stop());
+    await world.host('h2');
+    await clock.advance(60_000);
+    await cancel();
+    expect(await end()).toMatchObject({ phase: 'Cancelled', ...UNSURE });
+  });
+
+  test.each(['a message', 'its replica'])('counts a retry that loses %s halfway', async (how) => {
+    const { clock, run, api, service, intercept, create, status, counts } = await start(1);
+    bugs.add('fragile');
+    for (let sent = 0; sent < 10; sent += 1) await run(api.actor(Ticket, 't0').send({ type: 'relay' }));
+    await clock.advance(60_000);
+    bugs.clear();
+    let requests = 0;
+    intercept((_, subject) => {
+      const isFifth = subject.includes('.mail.') && subject.endsWith('.t0') && ++requests === 5;
+      if (isFifth && how === 'its replica') service.crash();
+      // A lost message uses up the time of one request, which leaves the other dead letters to the next.
+      return !isFifth || how === 'its replica';
+    });
+    await create({ all: true, verb: 'retry', body: undefined, rate: 1 });
+    await clock.advance(100);
+    await run(api.patch('bulkoperations', 'op', { spec: { cancelled: true } }));
+    await clock.advance(60_000);
+    const [applied] = await counts();
+    expect(applied).toBeGreaterThan(0);
+    expect(applied).toBeLessThan(10);
+    expect(await status()).toMatchObject({
+      phase: 'Cancelled',
+      failures: [{ name: 't0', code: 'TIMEOUT' }],
+    });
+  });
+
+  test('counts a batch that another host has sent before the operation moved back', async () => {
+    const { world, clock, run, api, intercept, create, status, counts } = await start(3);
+    const id = { plural: 'bulkoperations', namespace: 'default', name: 'op' };
+    const name = [...'abcdefgh'].find((one) => preferredHost(shardOf(id, 64), ['h1', one]) === one)!;
+    await create({ all: true, rate: 1 });
+    await clock.advance(100);
+    intercept((from, subject) => !(from === 's1' && subject.startsWith('_INBOX')));
+    const other = await world.host(name);
+    await clock.advance(2_000);
+    expect(other.kernel.owns(id)).toBe(true);
+    await run(api.patch('bulkoperations', 'op', { spec: { cancelled: true } }));
+    other.kernel.crash();
+    await clock.advance(30_000);
+    expect(await counts()).toEqual([1, 1, 0]);
+    expect(await status()).toMatchObject({ phase: 'Cancelled', succeeded: 1, failures: [{ name: 't1' }] });
+  });
 });
 
 describe('permissions', () => {
