@@ -49,7 +49,7 @@ export class Post {
         if (outcomes.has(cause)) throw cause;
         if (isTransient(cause) || (holdMs && cause.status === 500)) isUnknown ||= mayBeApplied(cause);
         else if (isUnknown && !applied) break;
-        else throw Object.assign(cause, { applied });
+        else throw new RemoteError(cause.status, { ...cause, message: cause.message, applied });
         await backOff(failures++);
       }
     }

@@ -23,6 +23,7 @@ import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { refuse } from '../schemas/options.ts';
 import { askUntil } from './ask-until.ts';
+import { callerError } from './caller-error.ts';
 import { confirmedError } from './confirm-error.ts';
 import { type ActorDiagnosis, diagnoseActor } from './diagnosis.ts';
 import { withClientOptions } from './event-options.ts';
@@ -99,7 +100,7 @@ export class ActorRef<
       });
       return headers[HEADER.result] !== 'unchanged';
     } catch (error) {
-      throw withClientOptions(error, false);
+      throw callerError(withClientOptions(error, false), this.#kind.kind, this.id, Object(event).type);
     }
   }
 
@@ -133,8 +134,10 @@ export class ActorRef<
         throw appliedWithoutResult('its first attempt had until; repeat it with that');
       return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
     } catch (error) {
+      if (error === options?.signal?.reason) throw error;
       const confirmed = isCall ? await confirmedError(this.#rawClient.requester, this.id, error) : error;
-      throw withClientOptions(confirmed, options?.until !== undefined);
+      const explained = withClientOptions(confirmed, options?.until !== undefined);
+      throw callerError(explained, this.#kind.kind, this.id, event?.type);
     }
   }
 

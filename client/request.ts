@@ -19,6 +19,7 @@ import type { UserInfo } from '../schemas/access/user.ts';
 import { backOff } from '../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { withCallerStack } from './caller-error.ts';
 import { type DirectRoutes, isRoutable } from './direct-routes.ts';
 import { type HedgeOptions, hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
@@ -248,7 +249,7 @@ async function sendWithRetries(
     } catch (error) {
       if (attempts?.isUnresolvable || wasApplied(error)) throw error;
       if (attempts && staleStampRevision(error) !== undefined && clock.monotonic() < endsAt) continue;
-      if (!isTransient(error) || (isSentOnce && error.code === 'TIMEOUT')) throw error;
+      if (!isTransient(error) || (isSentOnce && error.code === 'TIMEOUT')) throw withCallerStack(error);
       if (attempts?.turn) adjustWidth(attempts.turn, error);
       if (progressIn(error) > progress) startedAt = clock.monotonic();
       progress = Math.max(progress, progressIn(error));
@@ -263,7 +264,8 @@ async function sendWithRetries(
       const pauseMs = isUnblocked ? 0 : pauseAfter(error, attempt, startedAt, requester);
       // A last copy that has no time for a reply would turn "not applied" into "unknown".
       const replyMs = attempts && !isPending ? Math.min(CLIENT_LIMITS.replyMs, requestTimeoutMs / 4) : 0;
-      if (clock.monotonic() + pauseMs + replyMs >= endsAt) throw finalError(error, lastError);
+      if (clock.monotonic() + pauseMs + replyMs >= endsAt)
+        throw withCallerStack(finalError(error, lastError));
       requester.onRetry(error);
       await pause(requester, pauseMs, isOverload(error) ? undefined : turn);
     }

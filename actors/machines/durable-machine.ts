@@ -79,7 +79,7 @@ import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
 import { liveWaits } from './waits/live-waits.ts';
 import { ATTEMPT } from './xstate/invoke-identity.ts';
-import { LOCAL, REPORT, type ReportEvent, type StepRuntime } from './xstate/protocol.ts';
+import { LOCAL, type LocalWork, REPORT, type ReportEvent } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 import { atStepTime } from './xstate/step-time.ts';
 
@@ -293,7 +293,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     if (effect.type !== LOCAL) return this.runEffect(effect, stored);
     this.retried?.exited(effect);
     const invocations = this.openInvocations();
-    if (invocations) (effect.params as (runtime: StepRuntime) => void)(invocations);
+    if (invocations) (effect.params as LocalWork)(invocations, effect.traceparent);
     return undefined;
   }
 

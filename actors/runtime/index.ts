@@ -210,7 +210,7 @@ export { View } from './store/view.ts';
 export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
 export { WriteFailures } from './store/write-failures.ts';
 export { ActorCounts } from './telemetry/actor-counts.ts';
-export { effectSpan, objectAttributes, stateName } from './telemetry/actor-spans.ts';
+export { actorAttributes, objectAttributes, stateName } from './telemetry/actor-spans.ts';
 export { MessageLog } from './telemetry/message-log.ts';
 export { isClockAhead, localDeadlines } from './timers/clock-skew.ts';
 export { OUTBOX_DUE } from './timers/deadlines.ts';

@@ -57,6 +57,8 @@ export interface ActorMessage {
   /** The sender's revision. A lower one than already seen from this sender is rejected. */
   readonly fence?: number;
   readonly traceparent?: string;
+  /** @internal For a report: the user's name of the work that it is from. */
+  readonly work?: string;
   /** The time at which the sender stops waiting for the reply, on this host's monotonic clock. */
   readonly untilMs?: number;
   readonly options?: Readonly<Record<string, unknown>>;

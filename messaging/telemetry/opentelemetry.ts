@@ -31,6 +31,7 @@ export function tracerOf(provider: api.TracerProvider, shared: SpanAttributes): 
           span.setAttribute('error.type', error instanceof TroupeError ? error.code : 'INTERNAL');
           span.setStatus({ code: api.SpanStatusCode.ERROR });
         },
+        recordException: (exception) => span.recordException(exception),
         end: () => span.end(),
         run: (work) => api.context.with(api.trace.setSpan(api.ROOT_CONTEXT, span), work),
       };

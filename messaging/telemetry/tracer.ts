@@ -20,6 +20,8 @@ export interface Span {
   set(attributes: SpanAttributes): void;
   /** Marks the span as failed, with the error's code. */
   fail(error: unknown): void;
+  /** @internal Adds the exception of a user's code, which is the only text that a span holds. */
+  recordException?(exception: { name: string; message: string; stack?: string }): void;
   end(): void;
   /** @internal Runs `work` with this as the application's active span. */
   run?<T>(work: () => T): T;

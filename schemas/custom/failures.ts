@@ -156,9 +156,12 @@ function withoutIds(name: string): string {
   return name.replace(/(?<![A-Za-z\d])(?:\d+|(?=[A-Za-z]*\d[A-Za-z]*\d)[A-Za-z\d]+)(?![A-Za-z\d])/g, DATA);
 }
 
+/** What `withCall` adds to the message of a timeout. */
+const NAMED_CALL = / \(calling [\w.-]+ \S+ [^()]*\)/g;
+
 /** Replaces numbers, quoted text, addresses and the known `values`. A list of them becomes one. */
 function withoutData(message: string, values: readonly string[]): string {
-  let text = message.replace(KEPT_OR_VALUE, (_, kept) => kept ?? DATA);
+  let text = message.replace(NAMED_CALL, '').replace(KEPT_OR_VALUE, (_, kept) => kept ?? DATA);
   for (const value of values) {
     if (value.length < MIN_VALUE_LENGTH || !text.includes(value)) continue;
     const escaped = value.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');

@@ -1,7 +1,7 @@
 // `troupe/actors` in the installed package: what it loads, bundling, and the test kit under Jest and Vitest.
 import { execFile } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { cp, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { startCluster } from '../../index.ts';
@@ -206,6 +206,27 @@ test.each([
     );
   },
 );
+
+test('a bundle that imports troupe has the server of the dashboard', async () => {
+  await write('whole.js', `import 'troupe';${COUNTER}`);
+  const options = ['--bundle', '--platform=node', '--outfile=../whole/main.cjs'];
+  await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'whole.js', ...options);
+  await cp(join(ROOT, 'dist/web'), join(installed.directory, '../whole/dist/web'), { recursive: true });
+  expect(await node('../whole/main.cjs')).toContain('<html');
+});
+
+test('an uncaught error of a call has the line of the program', async () => {
+  await write(
+    'uncaught.js',
+    `import { defineHandlers, serve } from 'troupe/actors';
+    const Order = defineHandlers({ kind: 'Order', state: {}, mutations: { place: ({ refuse }) => refuse('sold out') } });
+    await Order.of(await serve({ kinds: [Order], nats: process.argv[2] }), 'o1').place();`,
+  );
+  await using server = await userNats(JETSTREAM);
+  await expect(node('uncaught.js', server.url)).rejects.toThrow(
+    /sold out\n( +at .*\n)* +at .*uncaught\.js:3:/,
+  );
+});
 
 test('the test kit works in Jest, with real timers and with fake ones from before the import', async () => {
   const tests = TESTS.replace(/import (.+) from (.+);/g, 'const $1 = require($2);');

@@ -3,12 +3,13 @@
 import { isTraceparent } from '../../../messaging/telemetry/tracer.ts';
 import type { ActorRecord, Ref } from '../../runtime/index.ts';
 import { shortMessageOf } from '../effects/user-code.ts';
+import { MUTATION_THREW } from '../failures/failed-calls.ts';
 import { ATTEMPT_TIMEOUT, policyOf } from '../invocations/retry.ts';
 import { traceOfWork, workNameOf, workRefOf } from '../invocations/work.ts';
 import { Refusal } from '../record/stored-call.ts';
 import { invocationsOf, withFields } from '../record/stored-machine.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
-import { localEffect, REPORT, type ReportEvent } from '../xstate/protocol.ts';
+import { LOCAL, localEffect, REPORT, type ReportEvent } from '../xstate/protocol.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
 /** An invocation reports its own error at once. Only the step knows of a timeout. */
@@ -42,9 +43,10 @@ export function withTraces(given: Commit, turn: DurableTurn): Commit {
   const { record, effects } = given;
   const parent = traceOfStep(turn, record);
   const named = turn.definition.stepper.charts.effects;
+  const mayHaveSpan = (type: string) => named.has(type) || type === LOCAL || type === MUTATION_THREW;
   const decision = {
     ...given,
-    effects: effects.map((one) => (named.has(one.type) ? { ...one, traceparent: parent } : one)),
+    effects: effects.map((one) => (mayHaveSpan(one.type) ? { ...one, traceparent: parent } : one)),
   };
   const { machine } = record.actor;
   if (!machine?.actors) return decision;

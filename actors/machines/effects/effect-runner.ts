@@ -12,10 +12,11 @@ import {
   type ActorHandle,
   type ActorRecord,
   type ActorReply,
+  actorAttributes,
   EFFECT_FAILED,
-  effectSpan,
   type LoadedRecord,
   type Origin,
+  objectAttributes,
 } from '../../runtime/index.ts';
 import type {
   CommonDefinition,
@@ -26,7 +27,7 @@ import type {
 } from '../definition/definition.ts';
 import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
-import { runUserCode, stackOf } from './user-code.ts';
+import { logFieldsOf, runUserCode, stackOf } from './user-code.ts';
 
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;
@@ -81,7 +82,14 @@ export class EffectRunner {
   private spanOf({ type, traceparent }: Effect, { record }: LoadedRecord): Span | undefined {
     const { actor, host, hooks } = this;
     const parent = hooks ? (traceparent ?? record.actor.traceparent) : actor.span?.traceparent;
-    return parent ? effectSpan(host.world, actor.id, type, { parent, keepsUnsampled: !!hooks }) : undefined;
+    if (!parent) return undefined;
+    const { id } = actor;
+    const attributes = hooks ? actorAttributes(hooks.definition.kind.kind, id, type) : objectAttributes(id);
+    return host.world.tracer?.start(`${id.plural} effect ${type}`, {
+      parent,
+      attributes,
+      keepsUnsampled: !!hooks,
+    });
   }
 
   /** A move would abort an entry effect, so it waits for one whose state is active. */
@@ -121,8 +129,8 @@ export class EffectRunner {
       const failure = { effect: effect.type, code, message };
       event = { type: EFFECT_FAILED, ...failure, ...(this.hooks && { params: effect.params }) };
       if (!origin.signal?.aborted) {
-        const stack = this.hooks && { stack: stackOf(error) };
-        host.world.trace.log('warn', 'effect failed', { key: actor.key, ...failure, ...stack });
+        const ofUser = this.hooks && { ...logFieldsOf(this.hooks, effect.type), stack: stackOf(error) };
+        host.world.trace.log('warn', 'effect failed', { key: actor.key, ...failure, ...ofUser });
         this.hooks?.failed(effect, error, span);
       }
     }

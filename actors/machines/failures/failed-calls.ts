@@ -9,7 +9,7 @@ import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord, StoredFailure } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
-import { reportError, shortMessageOf } from '../effects/user-code.ts';
+import { logFieldsOf, reportError, runSpan, shortMessageOf } from '../effects/user-code.ts';
 import { Refusal } from '../record/stored-call.ts';
 import type { Effect } from '../xstate/step.ts';
 import { limitsRefusals, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
@@ -33,14 +33,17 @@ export interface FailedCall extends Pick<StoredFailure, 'isAwaited' | 'isReporte
 }
 
 export function reportFailedCall(
-  { actor, host }: DurableOwner,
+  { actor, host, definition }: DurableOwner,
   call: Pick<FailedCall, 'id' | 'from' | 'event' | 'error'>,
   { record }: LoadedRecord,
 ): void {
   const { id, from, event, error } = call;
   const details = { reason: 'ActionFailed', message: `the handler "${event.type}" failed: ${error.message}` };
   if (!error.details.refused) {
-    host.world.trace.log('warn', 'machine error', { key: actor.key, ...details });
+    host.world.trace.log('warn', 'machine error', {
+      ...logFieldsOf({ actor, definition }, event.type),
+      ...details,
+    });
     host.recordEvent(record.object, { type: 'Warning', ...details });
   }
   actor.deadLetter(actor.id, { event, id, from }, error);
@@ -49,11 +52,15 @@ export function reportFailedCall(
 /** Reports it as the exception of a handler, whether or not a caller waits. */
 export function reportMutationError(
   owner: DurableOwner,
-  { params, thrown }: Effect,
+  { params, thrown, traceparent }: Effect,
   { record }: LoadedRecord,
 ): void {
   const source = { type: 'handler', name: String(params) } as const;
-  reportError(owner, thrown, source, owner.actor.span);
+  // The span of its message has ended with the commit.
+  const span = runSpan(owner, source, traceparent);
+  span?.fail(thrown);
+  reportError(owner, thrown, source, span);
+  span?.end();
   const message = `${failureTitle(source)}: ${shortMessageOf(thrown)}`;
   owner.host.recordEvent(record.object, { type: 'Warning', reason: 'AttemptFailed', message });
 }

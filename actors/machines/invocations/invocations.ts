@@ -8,10 +8,19 @@ import { failureTitle } from '../../../messaging/history.ts';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import { type LoadedRecord, objectAttributes, type Ref, type StuckSource } from '../../runtime/index.ts';
+import type { LoadedRecord, Ref, StuckSource } from '../../runtime/index.ts';
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
-import { callErrorHook, reportError, runUserCode, shortMessageOf, stackOf } from '../effects/user-code.ts';
+import {
+  callErrorHook,
+  logFieldsOf,
+  recordException,
+  reportError,
+  runSpan,
+  runUserCode,
+  shortMessageOf,
+  stackOf,
+} from '../effects/user-code.ts';
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
@@ -110,7 +119,11 @@ export class Invocations implements StepRuntime {
       nextId: () => host.nextId(),
       origin: { type: 'report', uid },
       send: (event, fields) =>
-        host.deliverResult(actor.id, event, { traceparent: this.traceOfResult(event[REPORT]!), ...fields }),
+        host.deliverResult(actor.id, event, {
+          traceparent: this.traceOfResult(event[REPORT]!),
+          work: this.runs.get(event[REPORT]!.from!)?.work.name,
+          ...fields,
+        }),
       isWanted: ({ from }) => !host.stopped.aborted && (from === undefined || this.runs.has(from)),
       onRefused: (type, { message }) => this.warn('EventFailed', `${type}: ${message}`),
     });
@@ -284,8 +297,9 @@ export class Invocations implements StepRuntime {
       runUserCode(this.owner, run.span, () => actor.start());
     } catch (error) {
       run.span?.fail(error);
+      recordException(run.span, error);
       this.end(run);
-      this.warn('InvocationFailed', `${run.id} cannot start: ${messageOf(error)}`);
+      this.warn('InvocationFailed', `${run.id} cannot start: ${messageOf(error)}`, run.work.name);
     }
     for (const event of events) this.forward(run.ref, event);
   }
@@ -319,13 +333,8 @@ export class Invocations implements StepRuntime {
   }
 
   private startSpan(run: Run): void {
-    const { id } = this.owner.actor;
     const parent = traceOfWork(run.started.record, run.ref);
-    if (run.logic !== 'ask') {
-      const attributes = { ...objectAttributes(id), 'troupe.attempt': run.work.attempt ?? 1 };
-      const options = { parent, attributes, keepsUnsampled: true };
-      run.span = this.host.world.tracer!.start(`${id.plural} run ${run.work.name}`, options);
-    }
+    if (run.logic !== 'ask') run.span = runSpan(this.owner, run.work, parent);
     run.traceparent = run.span?.traceparent ?? parent;
   }
 
@@ -366,10 +375,13 @@ export class Invocations implements StepRuntime {
       this.warn('EventFailed', `${event.type}: ${run.id} has not started, and too many events wait for it`);
   }
 
-  run(name: string, action: () => unknown): void {
+  run(name: string, action: () => unknown, traceparent = this.owner.actor.span?.traceparent): void {
     const onError = (error: unknown) => {
-      this.warn('ActionFailed', `${name}: ${messageOf(error)}`, stackOf(error));
-      callErrorHook(this.owner, error, { type: 'action', name });
+      this.warn('ActionFailed', `${name}: ${messageOf(error)}`, name, stackOf(error));
+      const span = runSpan(this.owner, { name }, traceparent);
+      span?.fail(error);
+      callErrorHook(this.owner, error, { type: 'action', name }, span);
+      span?.end();
     };
     const { simulateAction } = this.host.world;
     try {
@@ -383,7 +395,7 @@ export class Invocations implements StepRuntime {
   log(values: readonly unknown[]): void {
     const value = values.at(-1);
     const text = typeof values[0] === 'string' ? values[0] : 'log';
-    this.host.world.trace.log('info', text, { key: this.owner.actor.key, ...(value !== text && { value }) });
+    this.host.world.trace.log('info', text, { ...logFieldsOf(this.owner), ...(value !== text && { value }) });
   }
 
   report(report: Report): void {
@@ -432,8 +444,13 @@ export class Invocations implements StepRuntime {
     return this.owner.effects.scope(this.current);
   }
 
-  private warn(reason: string, message: string, stack?: string): void {
-    this.host.world.trace.log('warn', 'machine error', { key: this.owner.actor.key, reason, message, stack });
+  private warn(reason: string, message: string, work?: string, stack?: string): void {
+    this.host.world.trace.log('warn', 'machine error', {
+      ...logFieldsOf(this.owner, work),
+      reason,
+      message,
+      stack,
+    });
     this.scope().recordEvent({ type: 'Warning', reason, message });
   }
 }

@@ -2,7 +2,9 @@
 import { type AnyEventObject, type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { resolveActor } from '../../../messaging/actor-address.ts';
+import { withCall } from '../../../messaging/telemetry/summary.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
 import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
@@ -76,7 +78,13 @@ export function askActor<
       if (timeoutMs === null) return reply;
       return new Promise((resolve, reject) => {
         const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
-        const timer = scope.world.clock.after(timeoutMs, () => reject(new TroupeError('TIMEOUT', text)));
+        const timer = scope.world.clock.after(timeoutMs, () => {
+          const name = typeof kind === 'string' ? kind : kind.kind.kind;
+          const named = orElse(text, () =>
+            withCall(text, name, resolveActor(to.kind, to.address), event.type),
+          );
+          reject(new TroupeError('TIMEOUT', named));
+        });
         signal.addEventListener('abort', () => timer.cancel());
         reply.then(resolve, reject).finally(() => timer.cancel());
       });

@@ -4,6 +4,7 @@ import type { AnyActorRef } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
+import { logFieldsOf } from '../effects/user-code.ts';
 import { refOfWork, scopeOfInvocation, startOfInvocation } from '../invocations/live-actor.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { CallSends } from './call-sends.ts';
@@ -49,7 +50,7 @@ export function handlerMessages(
       const logs = outboxOf(record)?.calls?.[run.run];
       // A later attempt of a handler can send on purpose, for example to undo the call.
       const warn = ({ message }: Error) =>
-        owner.host.world.trace.log('warn', message, { actor: owner.actor.key });
+        owner.host.world.trace.log('warn', message, { ...logFieldsOf(owner), actor: owner.actor.key });
       return sends.end(
         record,
         logs && { logs, made: calls.made, onAmbiguous: isMutation ? undefined : warn },

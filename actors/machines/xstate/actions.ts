@@ -6,7 +6,7 @@ import { ANNOUNCE, type Ref } from '../../runtime/index.ts';
 import type { Marker } from './charts.ts';
 import { effect, isEffect } from './declared-effects.ts';
 import { copyJson, textIfJson } from './json.ts';
-import { LOG, localEffect, SEND, type StepRuntime } from './protocol.ts';
+import { LOG, type LocalWork, localEffect, SEND, type StepRuntime } from './protocol.ts';
 import type { Effect } from './step.ts';
 
 /** Identifies a state of the root or of a child machine. */
@@ -41,11 +41,11 @@ export class Actions {
     this.local((runtime) => runtime[verb](ref));
   }
 
-  local(perform: (runtime: StepRuntime) => void): void {
+  local(perform: LocalWork): void {
     this.effects.push(
-      localEffect((runtime) => {
+      localEffect((runtime, traceparent) => {
         this.runtime = runtime;
-        perform(runtime);
+        perform(runtime, traceparent);
       }),
     );
   }
@@ -59,7 +59,9 @@ export class Actions {
     if (marks) return;
     if (isEffect(type, exec, this.named)) this.effects.push({ type, params, state: entering });
     else if (exec && exec !== effect()) {
-      this.local((runtime) => runtime.run(type, () => runUnchanged(info.context, () => exec(info, params))));
+      this.local((runtime, traceparent) =>
+        runtime.run(type, () => runUnchanged(info.context, () => exec(info, params)), traceparent),
+      );
     } else if (exec || this.isStrict) throw new Error(`the effect ${type} is missing from \`effects\``);
   }
 

@@ -44,12 +44,15 @@ export interface StepRuntime {
   /** Aborts the entry effects of a state. */
   exit(state: string): void;
   /** Runs an action with a body. */
-  run(name: string, action: () => unknown): void;
+  run(name: string, action: () => unknown, traceparent?: string): void;
   log(values: readonly unknown[]): void;
   report(report: Report): void;
 }
 
-export function localEffect(perform: (runtime: StepRuntime) => void): Effect {
+/** `traceparent` is that of the step, if it was committed. */
+export type LocalWork = (runtime: StepRuntime, traceparent?: string) => void;
+
+export function localEffect(perform: LocalWork): Effect {
   return { type: LOCAL, params: perform };
 }
 

@@ -6,8 +6,8 @@ import type { Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { RequestMetrics } from '../../../messaging/telemetry/metrics.ts';
 import { isTraceparent, type Span } from '../../../messaging/telemetry/tracer.ts';
-import { ERRORS, type TroupeError } from '../../../schemas/errors.ts';
-import { objectAttributes, VERBS } from '../../runtime/index.ts';
+import { ERRORS, orElse, type TroupeError } from '../../../schemas/errors.ts';
+import { actorAttributes, objectAttributes, VERBS } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { servedKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -42,7 +42,14 @@ export class ApiTelemetry {
     const parent = message.headers[HEADER.traceparent];
     if (!isTraceparent(parent) && (address.node !== undefined || !WRITES.has(address.verb))) return undefined;
     const name = `api ${this.verbOf(address)} ${this.resourceOf(address)}`.trim();
-    return tracer.start(name, { parent, kind: 'server', attributes: objectAttributes(address) });
+    const kind = orElse(undefined, () => servedKind(this.host.registry, address.plural));
+    const named =
+      kind && actorAttributes(kind.kind, { ...address, plural: kind.plural }, `api ${this.verbOf(address)}`);
+    return tracer.start(name, {
+      parent,
+      kind: 'server',
+      attributes: { ...named, ...objectAttributes(address) },
+    });
   }
 
   /** An event without a span still passes its caller's on, so that the user's code makes the same sampling decision. */

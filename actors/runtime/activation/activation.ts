@@ -262,7 +262,7 @@ export class Activation implements GroupingActor {
 
   private startSpan(message: ActorMessage): Span | undefined {
     const { tracer } = this.host.world;
-    this.span = tracer && messageSpan(tracer, this.id, message);
+    this.span = tracer && messageSpan(tracer, this.behavior.name, this.id, message);
     return this.span;
   }
 
@@ -463,8 +463,10 @@ export class Activation implements GroupingActor {
     if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
     for (const member of members) {
       member.span?.set(commitAttributes(this.current?.record, revision));
-      if ('refusal' in member) member.message.answer({ ok: false, error: asFinal(member.refusal) });
-      else this.answerCommitted(member, revision);
+      if ('refusal' in member) {
+        member.span?.fail(member.refusal);
+        member.message.answer({ ok: false, error: asFinal(member.refusal) });
+      } else this.answerCommitted(member, revision);
       if (member !== members[0]) member.span?.end();
     }
     if (this.decider.pending) this.requests.release('committed');

@@ -5,11 +5,13 @@
 // quarantined.
 
 import type { Timer } from '../../../messaging/ports.ts';
+import { summaryOf } from '../../../messaging/telemetry/summary.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { Behavior } from '../behavior.ts';
 import type { ActorMessage } from '../message.ts';
+import { labelOf } from '../telemetry/actor-spans.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { stamped } from './stamp.ts';
 import { Supervision } from './supervision.ts';
@@ -63,6 +65,7 @@ export class FailedSteps {
     const event = origin.type === 'timer' ? origin.deadline : message.event.type;
     const text = `${event}: ${cause.message}`;
     host.world.trace.log('error', 'step failed', {
+      summary: summaryOf(actor.kind.behavior.name, actor.id, labelOf(message)),
       key: actor.key,
       event,
       message: text,

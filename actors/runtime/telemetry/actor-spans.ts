@@ -1,11 +1,10 @@
-// The spans of an actor's messages and effects. They only continue traces: a message without a traceparent has no span.
+// The spans of an actor's messages. They only continue traces: a message without a traceparent has no span.
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { World } from '../../../messaging/ports.ts';
+import { summaryOf, workLabel } from '../../../messaging/telemetry/summary.ts';
 import {
   isTraceparent,
   type Span,
   type SpanAttributes,
-  type SpanOptions,
   type Tracer,
 } from '../../../messaging/telemetry/tracer.ts';
 import type { ActorMessage } from '../message.ts';
@@ -19,26 +18,28 @@ export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttr
   };
 }
 
-export function messageSpan(
-  tracer: Tracer,
-  id: ActorId,
-  { traceparent, event }: ActorMessage,
-): Span | undefined {
-  if (!isTraceparent(traceparent)) return undefined;
-  return tracer.start(`${id.plural} ${event.type}`, {
-    parent: traceparent,
-    attributes: objectAttributes(id),
-  });
+/** For a user's kind, these also name the actor and its work in the user's terms. */
+export function actorAttributes(kind: string, id: ActorId, work: string): SpanAttributes {
+  const summary = summaryOf(kind, id, work);
+  const attributes = objectAttributes(id);
+  return summary ? { ...attributes, 'troupe.kind': kind, 'troupe.summary': summary } : attributes;
 }
 
-export function effectSpan(
-  { tracer }: World,
+export function labelOf({ origin, event, work }: ActorMessage): string {
+  return workLabel(origin.type === 'timer' ? origin.deadline : event.type, work);
+}
+
+export function messageSpan(
+  tracer: Tracer,
+  kind: string,
   id: ActorId,
-  effect: string,
-  options: Omit<SpanOptions, 'attributes'>,
+  message: ActorMessage,
 ): Span | undefined {
-  const attributes = objectAttributes(id);
-  return tracer?.start(`${id.plural} effect ${effect}`, { ...options, attributes });
+  if (!isTraceparent(message.traceparent)) return undefined;
+  return tracer.start(`${id.plural} ${message.event.type}`, {
+    parent: message.traceparent,
+    attributes: actorAttributes(kind, id, labelOf(message)),
+  });
 }
 
 export function commitAttributes(record: ActorRecord | undefined, revision: number): SpanAttributes {

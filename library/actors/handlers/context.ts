@@ -8,11 +8,12 @@ import {
   targetOf,
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
-import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import { callerError } from '../../../client/caller-error.ts';
+import { type ActorAddress, resolveActor } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { currentWaiter, waitForActor } from '../../../messaging/system/waiter.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkArgument, described, fields, text, warnOnce } from '../../../schemas/options.ts';
 import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
@@ -79,11 +80,16 @@ export class OtherActors {
       const limit = this.hasEnded ? undefined : this.messages?.callLimit;
       if (limit) return this.refusal(limit);
       const handlerOf = kind.kind.functions?.get(type) === 'handler' ? to.kind.plural : undefined;
-      const result = waitForActor(() => ask(type, args).catch(throwWithOwnFields), handlerOf, this.waiter);
-      // The handler may await it later or never, which must not end the process.
-      result.catch((error) => {
-        if (error instanceof TroupeError && !error.details.refused) this.failures.push(error.message);
-      });
+      const fail = (thrown: unknown): never => {
+        if (thrown instanceof TroupeError && !thrown.details.refused) this.failures.push(thrown.message);
+        const receiver = orElse(undefined, () => resolveActor(kind.kind, id));
+        const error = receiver ? callerError(thrown, kind.kind.kind, receiver, type) : thrown;
+        // The handler may await it later or never, which must not end the process. This reaction follows the capture
+        // of the stack, which it would cut off.
+        result.catch(() => {});
+        return throwWithOwnFields(error);
+      };
+      const result = waitForActor(() => ask(type, args).catch(fail), handlerOf, this.waiter);
       return result;
     }, this.unused);
   };

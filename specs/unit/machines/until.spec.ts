@@ -94,7 +94,8 @@ test('a wait ends with one of several states, and fails when none can follow or 
   expect((await aborted).message).toMatch(/before the wait was aborted/);
   expect(await host.run(slow)).toMatchObject({
     code: 'TIMEOUT',
-    message: 'the request was applied, but "b" did not reach "paid" within 5000 ms; it was last in "held"',
+    message:
+      'the request was applied, but "b" did not reach "paid" within 5000 ms; it was last in "held" (calling Booking b join)',
     details: { applied: true },
   });
   await host.run(booking.send({ type: 'cancel' }));

@@ -1,5 +1,6 @@
 // The spans that users' code starts, with the OpenTelemetry SDK.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { readFileSync } from 'node:fs';
 import { type Context, context, ROOT_CONTEXT, SpanStatusCode, trace } from '@opentelemetry/api';
 import {
   BasicTracerProvider,
@@ -7,7 +8,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import { askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
-import { createMachine, fromPromise } from 'xstate';
+import { assign, createMachine, fromPromise } from 'xstate';
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { emptyResource } from '../../../messaging/system/detached.ts';
 import { tracerOf } from '../../../messaging/telemetry/opentelemetry.ts';
@@ -152,6 +153,105 @@ test('a handler has no async context from serve, from a caller or from another h
   ]);
   await bank.book('query');
   expect(pathsTo('query')).toEqual([expect.not.stringContaining('first')]);
+});
+
+describe('a function that throws', () => {
+  function chargeCard(): never {
+    throw Object.assign(new RangeError('declined'), { token: 'hunter2' });
+  }
+  const Order = defineHandlers({
+    kind: 'Order',
+    state: { count: 0 },
+    queries: { total: chargeCard },
+    mutations: { add: chargeCard, count: ({ state }) => ++state.count },
+    handlers: { place: async () => chargeCard(), ship: async () => {} },
+  });
+  const machine = createMachine(
+    {
+      initial: 'idle',
+      on: { step: { actions: assign(chargeCard) }, mail: { actions: 'mail' }, ring: { actions: 'ring' } },
+      states: { idle: { on: { load: 'busy' } }, busy: { invoke: { src: 'load', onError: 'idle' } } },
+    },
+    { actions: { ring: chargeCard }, actors: { load: fromPromise(async () => chargeCard()) } },
+  );
+  const Door: any = defineKind({ kind: 'Door', machine, effects: { mail: async () => chargeCard() } } as any);
+  const withException = () => exporter.getFinishedSpans().filter(({ events }) => events.length > 0);
+
+  test('has the exception on its span, and one summary there and in the log', async () => {
+    const log = jest.fn();
+    await using app = await serve({
+      kinds: [Order, Door],
+      time: 'virtual',
+      logger: { ...logger, warn: log, error: log },
+    });
+    const calls = [
+      ...['total', 'add', 'place'].map((type) => [Order, type]),
+      ...['step', 'mail', 'ring', 'load'].map((type) => [Door, type]),
+    ];
+    for (const [kind, type] of calls) {
+      exporter.reset();
+      await inSpan('request', () =>
+        app
+          .actor(kind, 'o1')
+          .ask({ type } as never)
+          .catch(() => {}),
+      );
+      await app.advance(100);
+      const summary = `${kind.kind.kind} o1 ${type}`;
+      const exception = {
+        'exception.type': 'RangeError',
+        'exception.message': 'declined',
+        'exception.stacktrace': expect.stringMatching(/^RangeError: declined\n.*chargeCard/),
+      };
+      expect(
+        withException().map(({ attributes, status, events }) => [
+          attributes['troupe.summary'],
+          status.code,
+          events.map((event) => event.attributes),
+        ]),
+      ).toEqual([[summary, SpanStatusCode.ERROR, [exception]]]);
+      expect(pathsTo(withException()[0]!.name)).toEqual([expect.stringMatching(/^request/)]);
+      expect(log).toHaveBeenCalledWith(expect.objectContaining({ summary }), expect.any(String));
+    }
+  });
+
+  test('fails only its own trace if mutations share a commit or wait for a handler', async () => {
+    await using app = await start(Order);
+    const types = ['count', 'count', 'add', 'count', 'ship', 'add', 'count'] as const;
+    await Promise.allSettled(
+      types.map((type, at) => inSpan(`${at}`, async () => Order.of(app, 'o1')[type]())),
+    );
+    expect(withException()).toHaveLength(2);
+    expect(pathsTo('orders_actors_troupe_dev run add').map((path) => path[0])).toEqual(['2', '5']);
+  });
+
+  test("is named in the user's terms by the documented span processor", async () => {
+    const page = readFileSync(`${import.meta.dirname}/../../../docs/operations/monitoring.md`, 'utf8');
+    const processor = new Function(
+      `${/^const summaryNames = .*?^};/ms.exec(page)![0]} return summaryNames;`,
+    )();
+    trace.disable();
+    trace.setGlobalTracerProvider(
+      new BasicTracerProvider({ spanProcessors: [processor, new SimpleSpanProcessor(exporter)] }),
+    );
+    await using app = await start(Order);
+    await inSpan('request', () => Order.of(app, 'o1').ship());
+    await inSpan('request', () =>
+      Order.of(app, 'o1')
+        .place()
+        .catch(() => {}),
+    );
+    const names = exporter.getFinishedSpans().map(({ name }) => name);
+    expect(names).toEqual(
+      expect.arrayContaining([
+        'Order o1 api ask',
+        'Order o1 ship',
+        'Order o1 ship done',
+        'Order o1 place failed',
+      ]),
+    );
+    expect(names.filter((name) => /_troupe_|xstate/.test(name))).toEqual([]);
+  });
 });
 
 test('the empty context is also empty if a request creates it', () => {
