@@ -1,8 +1,8 @@
 // The duration of 100 fault runs of a small NATS worker, against as many runs without a fault.
 import { testNats } from 'troupe/lab';
-import { runUndisturbed } from '../lab/nats/baseline.ts';
 import { settingsOf } from '../lab/nats/options.ts';
 import { Scope } from '../lab/nats/scope.ts';
+import { runUndisturbed } from '../lab/nats/undisturbed.ts';
 import { runAll } from '../lab/programs/runs.ts';
 import { type Figure, scaled } from './figures.ts';
 import { withNewerServer } from './testbed.ts';

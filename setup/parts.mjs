@@ -9,7 +9,7 @@ const PARTS = {
   ports: /^specs\/(conformance|kernel)\//,
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
-  lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats'),
+  lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats sim-nats-verdicts'),
   members: named('system', 'members? hosts bad-week'),
   data: named(
     'system',

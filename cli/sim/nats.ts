@@ -30,6 +30,7 @@ export interface NatsFlags extends RunFlags {
   readonly config?: string;
   readonly driver?: string;
   readonly check?: string;
+  readonly strict?: boolean;
   readonly only?: string[];
   readonly runs?: string;
   readonly idle?: string;
@@ -42,10 +43,11 @@ const REPLAYED_FLAGS = ['config', 'driver', 'check', 'idle', 'settle', 'timeout'
 const LINE_WIDTH = 110;
 
 const HELP = `
-The program gets NATS_URL, HTTP_URL, STATE_DIR and PORT, and the same values in place of {nats}, {http}, {dir} and
-{port} in its arguments.
+The program gets NATS_URL, HTTP_URL, STATE_DIR, PORT and TROUPE_RUN_NAME, and the same values in place of {nats},
+{http}, {dir}, {port} and {run-name} in its arguments.
 Fault types: ${NATS_FAULT_TYPES.slice(0, 7).join(', ')},
-${NATS_FAULT_TYPES.slice(7).join(', ')}.
+${NATS_FAULT_TYPES.slice(7, 14).join(', ')},
+${NATS_FAULT_TYPES.slice(14).join(', ')}.
 
 Exit codes: 0 if every run ends like an undisturbed one, 1 if one differs, 2 for invalid input or no verdict.
 
@@ -62,6 +64,7 @@ export function declareNats(sim: Command): void {
     .option('--config <file>', 'YAML or JSON file with the streams, buckets and messages')
     .option('--driver <command>', 'shell command that sends the input')
     .option('--check <command>', 'shell command that must succeed at the end of each run')
+    .option('--strict', 'fail if the test has a gap, such as a socket or a file that it does not compare')
     .option('--only <fault>', 'run only this fault type or fault ID; may be repeated', collectRepeated)
     .option('--runs <number>', 'most fault runs; of more faults, a sample runs (default: 100)')
     .option('--seed <number>', 'seed of the sample (default: 1)')
@@ -95,6 +98,7 @@ export async function runNats(session: Session, command: string[], flags: NatsFl
       command,
       driver: flags.driver ?? config.driver,
       check: flags.check ?? config.check,
+      strict: flags.strict ?? config.strict,
       seed: firstSeed(flags),
       runs: integerFlag('runs', flags.runs, 1, 100_000),
       only: flags.only,
@@ -148,6 +152,7 @@ function replayLine(command: readonly string[], flags: NatsFlags): ReplayLine {
   const kept = REPLAYED_FLAGS.flatMap((name) =>
     flags[name] === undefined ? [] : [`--${name}`, flags[name]],
   );
+  if (flags.strict) kept.push('--strict');
   return ({ fault }) => {
     const only = fault.type === 'none' ? [] : ['--only', fault.id];
     return ['troupe', 'sim', 'nats', ...kept, ...only, '--', ...command].map(shellWord).join(' ');

@@ -2,69 +2,21 @@
 import { hasCode } from '../../schemas/errors.ts';
 import { type Difference, Expectation, type Results } from './expectation.ts';
 import {
+  DEPENDENCIES,
+  isBurst,
+  MAX_ACK_WAIT_MS,
   type NatsFault,
-  type Point,
   planFaults,
-  REORDERING,
-  type StepTraits,
+  reorders,
   unsharedWrite,
 } from './faults.ts';
 import type { Injector } from './injector.ts';
-import type { Journal } from './journal.ts';
 import type { Settings } from './options.ts';
-import { NatsRun } from './run.ts';
+import type { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
 import type { Reference } from './settler.ts';
-import { type Ending, performSteps } from './steps.ts';
-
-export interface Undisturbed extends Ending {
-  readonly journal: Journal;
-  readonly points: readonly Point[];
-  readonly steps: readonly StepTraits[];
-  readonly acknowledging: ReadonlySet<string>;
-  readonly memoryStreams: readonly string[];
-}
-
-/** Errors: `SETUP` if the program does nothing that a fault could change; those of `performSteps`. */
-export async function runUndisturbed(
-  settings: Settings,
-  scope: Scope,
-  order?: readonly number[],
-): Promise<Undisturbed> {
-  await using run = new NatsRun(settings, scope);
-  const ending = await performSteps(run, [], order);
-  const {
-    journal,
-    traffic: { points },
-    client,
-    store,
-  } = run;
-  if (ending.problems.length === 0) {
-    if (points.every(({ verb }) => verb === 'message'))
-      throw run.failure(
-        'SETUP',
-        'received no message and sent none; give it messages or a driver on its subjects',
-      );
-    const hasWritten = journal.writes.size > 0 || client.replies.length > 0;
-    const hasResults = ending.checkpoints.some(({ results }) => results.entries.length > 0);
-    if (!(hasWritten && hasResults) && !settings.check)
-      throw run.failure(
-        'SETUP',
-        'left no result to compare; send its HTTP calls to $HTTP_URL, or add a request or a check',
-      );
-  }
-  const acknowledging = [...store.consumers].filter(([, { config }]) => config.ack_policy !== 'none');
-  return {
-    ...ending,
-    journal,
-    points,
-    steps: client.steps,
-    acknowledging: new Set(acknowledging.map(([name]) => name)),
-    memoryStreams: store.streams
-      .filter(({ config }) => config.storage === 'memory' && !scope.isStreamIgnored(config.name))
-      .map(({ config }) => config.name),
-  };
-}
+import type { Ending } from './steps.ts';
+import { runUndisturbed, type Undisturbed } from './undisturbed.ts';
 
 function common<T>([first, ...others]: readonly (readonly T[])[]): T[] {
   const sets = others.map((other) => new Set(other));
@@ -75,16 +27,22 @@ export class Baseline {
   /** By step. */
   readonly references: readonly Reference[];
   readonly faults: readonly NatsFault[];
-  readonly warnings = new Set<string>();
+  /** The messages that use up `max_deliver` without faults. */
+  readonly exhausted: ReadonlySet<string>;
   readonly #runs: readonly Undisturbed[];
   readonly #scope: Scope;
   /** The results of undisturbed runs with the messages in another order, by that order. */
   readonly #reordered = new Map<string, Promise<Results[]>>();
 
-  constructor(runs: readonly Undisturbed[], scope: Scope, { driver, messages = [], skip = [] }: Settings) {
-    const { checkpoints, points, steps, acknowledging, memoryStreams } = runs[0]!;
+  constructor(
+    runs: readonly Undisturbed[],
+    scope: Scope,
+    { driver, dump, messages = [], skip = [] }: Settings,
+  ) {
+    const { checkpoints, points, steps, acknowledging, memoryStreams, readsMemoryStream } = runs[0]!;
     this.#runs = runs;
     this.#scope = scope;
+    this.exhausted = new Set(runs[0]!.history.exhausted.map(({ name }) => name));
     this.references = checkpoints.map((_, step) => {
       const all = runs.map((run) => run.checkpoints[step]!);
       return {
@@ -105,14 +63,29 @@ export class Baseline {
       points.filter(({ id }) => shared.has(id)),
       steps,
       acknowledging,
-    ).filter(({ type }) => type !== 'server-restart' || memoryStreams.length === 0);
+      dump !== undefined,
+    ).filter(
+      // Before the first message, a restart deletes consumers, but no results.
+      ({ type, point }) =>
+        type !== 'server-restart' ||
+        memoryStreams.length === 0 ||
+        (readsMemoryStream && point.id === 'message:1'),
+    );
     if (memoryStreams.length > 0)
-      this.warnings.add(
-        `the server was not restarted, because that deletes the memory streams ${memoryStreams.join(', ')}`,
+      scope.warnings.add(
+        `the server was not restarted${readsMemoryStream ? ' after the first message' : ''}, ` +
+          `because that deletes the memory streams ${memoryStreams.join(', ')}`,
+      );
+    const isTooLong = points.some(
+      ({ verb, ackWaitMs = 0 }) => DEPENDENCIES.includes(verb) && ackWaitMs > MAX_ACK_WAIT_MS,
+    );
+    if (isTooLong && !skip.includes('slow-dependency'))
+      scope.warnings.add(
+        `slow-dependency was not tested with an ack_wait above ${MAX_ACK_WAIT_MS / 1_000} s`,
       );
     const unshared = unsharedWrite(points, steps);
     if (unshared && unshared.step > 0 && !skip.includes('second-instance'))
-      this.warnings.add(
+      scope.warnings.add(
         'second-instance was not tested: without a queue group or a durable pull consumer, ' +
           `each instance may repeat ${unshared.noun}`,
       );
@@ -120,9 +93,9 @@ export class Baseline {
       publish && checkpoints[index + 1]!.arrivals === 0 ? [index + 1] : [],
     );
     if (unseen.length > 0)
-      this.warnings.add(`these messages did not reach the program: ${unseen.join(', ')}`);
+      scope.warnings.add(`these messages did not reach the program: ${unseen.join(', ')}`);
     if (steps.some(({ isAtMostOnce }) => isAtMostOnce))
-      this.warnings.add(
+      scope.warnings.add(
         'some input is delivered at most once, so a kill or a cut connection can lose it; that was not tested',
       );
   }
@@ -143,9 +116,9 @@ export class Baseline {
     let unexplained = strict;
     if (this.#runs[0]!.steps[injector.hitStep]!.isDriver) {
       // The driver's messages cannot be sent in another order, so only counts and buckets are certain.
-      if (REORDERING.includes(type) || deliveries.wasReordered)
+      if (reorders(injector.fault) || deliveries.wasReordered)
         unexplained = strict.filter((one) => one.type !== 'different-result');
-    } else if (REORDERING.includes(type)) {
+    } else if (reorders(injector.fault)) {
       const known = this.#runs.map((run) => run.checkpoints[step]!.results);
       for (const order of [undefined, ...otherOrders(injector, settings.messages?.length ?? 0)]) {
         if (order) known.push(...(await this.#resultsOf(order, settings)));
@@ -155,7 +128,7 @@ export class Baseline {
     }
     if (unexplained.length === 0)
       for (const { object } of strict)
-        this.warnings.add(`${object} depends on the order of the messages, which NATS can change`);
+        this.#scope.warnings.add(`${object} depends on the order of the messages, which NATS can change`);
     return unexplained;
   }
 
@@ -173,7 +146,7 @@ export class Baseline {
   #resultsOf(order: readonly number[], settings: Settings): Promise<Results[]> {
     const results =
       this.#reordered.get(`${order}`) ??
-      runUndisturbed(settings, this.#scope, order).then(
+      runUndisturbed(settings, this.#scope, { compensatesOverload: true }, order).then(
         ({ checkpoints, problems }) => (problems.length > 0 ? [] : [checkpoints.at(-1)!.results]),
         (error: unknown) => {
           // A program that cannot handle this order explains no difference by it.
@@ -194,6 +167,6 @@ function otherOrders({ fault, hitStep = 1, releaseStep = hitStep }: Injector, co
   const movedTo = (end: number): number[] => all.toSpliced(first, 1).toSpliced(end - 1, 0, first);
   const span = all.slice(first, releaseStep);
   const orders = [movedTo(releaseStep), movedTo(Math.max(hitStep, releaseStep - 1))];
-  if (fault!.type === 'burst') orders.unshift(all.toSpliced(first, span.length, ...span.toReversed()));
+  if (isBurst(fault)) orders.unshift(all.toSpliced(first, span.length, ...span.toReversed()));
   return orders.filter((order) => `${order}` !== `${all}`);
 }

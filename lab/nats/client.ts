@@ -7,7 +7,7 @@ import { type Entry, RUN_LIMITS } from './journal.ts';
 import { isSystemSubject, sent } from './operations.ts';
 import type { NatsTestMessage } from './options.ts';
 import type { Place } from './places.ts';
-import { type AckAddress, headerOf, headOf, type Message, payloadOf, statusOf } from './protocol.ts';
+import { type AckAddress, headerOf, headOf, type Message, statusOf } from './protocol.ts';
 import type { NatsRun } from './run.ts';
 
 export interface Request {
@@ -47,11 +47,11 @@ export class Client {
 
   /** `index` is the message's position in the options. Errors: `BAD_REQUEST`. */
   async send(input: NatsTestMessage, index: number): Promise<void> {
-    const { server, store, journal } = this.#run;
+    const { server, store, journal, fill } = this.#run;
     const key = input.put ?? input.delete;
     const subject = input.publish ?? input.request ?? `$KV.${key}`;
-    const head = headOf({ ...input.headers, ...(input.delete && { 'KV-Operation': 'DEL' }) });
-    const message = { subject, head, data: payloadOf(input.data) };
+    const head = `${fill(headOf({ ...input.headers, ...(input.delete && { 'KV-Operation': 'DEL' }) }))}`;
+    const message = { subject, head, data: fill(input.data) };
     const stream = store.streamOf(subject);
     const isRequest = input.request !== undefined;
     const reject = (reason: string): void => {

@@ -25,6 +25,8 @@ const keyOf = (address: AckAddress): string => `${consumerOf(address)}/${address
 export class Deliveries {
   /** Whether a message came again after a later one had been delivered. */
   wasReordered = false;
+  /** Whether a real `ack_wait` has ended while the program had the message. */
+  hasExpiredAtWork = false;
   #hasProgressed = false;
   readonly #newest = new Map<string, number>();
   readonly #open = new Map<string, Delivery>();
@@ -54,6 +56,8 @@ export class Deliveries {
   delivered(address: AckAddress, reply: string, link: Link): void {
     if (this.#info(address)?.config.ack_policy === 'none' || this.#open.size >= RUN_LIMITS.operations) return;
     this.#hasProgressed ||= (this.#info(address)?.config.max_deliver ?? 0) > 0;
+    this.hasExpiredAtWork ||=
+      address.deliveries > 1 && (this.find(address)?.state ?? 'working') === 'working';
     const newest = this.#newest.get(address.stream) ?? 0;
     this.wasReordered ||= address.deliveries > 1 && address.sequence < newest;
     this.#newest.set(address.stream, Math.max(newest, address.sequence));
@@ -94,6 +98,21 @@ export class Deliveries {
     delivery.state = 'due';
     if (this.canShorten(delivery))
       this.#server.publish({ subject: delivery.reply, head: '', data: payloadOf('-NAK') });
+  }
+
+  /** Restarts the `ack_wait` of the messages that the program works on. */
+  extend(): void {
+    for (const { state, reply } of this.open)
+      if (state === 'working') this.#server.publish({ subject: reply, head: '', data: payloadOf('+WPI') });
+  }
+
+  /** The `ack_wait` of the oldest message that the program works on. */
+  get currentAckWaitMs(): number | undefined {
+    for (const delivery of this.#open.values()) {
+      const config = delivery.state === 'working' ? this.#info(delivery)?.config : undefined;
+      if (config?.ack_wait) return (config.backoff?.[0] ?? config.ack_wait) / NANOS_PER_MS;
+    }
+    return undefined;
   }
 
   /** How long the server may take to redeliver by itself. */

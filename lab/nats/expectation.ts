@@ -3,6 +3,7 @@ import { groupBy } from '../../schemas/group-by.ts';
 import { differingPaths, type Fields, textOf, unmatched, varyingPaths } from '../programs/fields.ts';
 import type { Entry } from './journal.ts';
 import { holdsOneValue, labelOf, type Place } from './places.ts';
+import { columnsOf, headerLineOf, recordsOf } from './records.ts';
 import type { NatsDifference } from './result.ts';
 import type { Scope } from './scope.ts';
 
@@ -12,6 +13,10 @@ const SEPARATORS = /([./])/;
 export interface Results {
   readonly entries: readonly Entry[];
   readonly writes: ReadonlyMap<string, number>;
+  /** The steps whose work had no certain acknowledgement, so that `allowDuplicates` applies. Default: all. */
+  readonly doubtfulSteps?: ReadonlySet<number>;
+  /** The labels that an instance wrote after SIGTERM. */
+  readonly shutdownLabels?: ReadonlySet<string>;
 }
 
 export interface Difference extends NatsDifference {
@@ -44,6 +49,8 @@ export class Expectation {
   /** The labels that have a generated token, which is written `*`. */
   readonly #generated: ReadonlySet<string>;
   readonly #runs: readonly ReadonlyMap<string, Entry[]>[];
+  /** The line of column names that starts each batch, by label. */
+  readonly #headers: ReadonlyMap<string, string | undefined>;
 
   /** With `sortsArrays`, the order of the items of an array does not matter. */
   constructor(runs: readonly Results[], scope: Scope, sortsArrays = false) {
@@ -62,12 +69,15 @@ export class Expectation {
     this.#generated = new Set(
       runs.flatMap(({ entries }) => entries.map(({ place }) => this.#generalLabel(place))),
     );
+    const batches = groupBy(runs[0]!.entries, ({ place }) => labelOf(place));
+    this.#headers = new Map([...batches].map(([label, all]) => [label, headerLineOf(all)]));
     this.#runs = runs.map(({ entries }) => this.#grouped(entries));
     for (const label of new Set(this.#runs.flatMap((run) => [...run.keys()]))) this.#learn(label);
   }
 
   /** `isRace`: two writers ran at the same time, or an old message came after newer ones. */
-  differences({ entries, writes }: Results, isRace = false): Difference[] {
+  differences(results: Results, isRace = false): Difference[] {
+    const { entries, writes } = results;
     const actual = this.#grouped(entries);
     const first = this.#runs[0]!;
     return [...new Set([...first.keys(), ...actual.keys()])].sort().flatMap((object) => {
@@ -78,7 +88,7 @@ export class Expectation {
       const moreWrites = (writes.get(object) ?? 0) - (this.#writes.get(object) ?? 0);
       const cause =
         holdsOneValue(place) && place.sort !== 'reply' ? causeOf(moreWrites, isRace) : 'different-result';
-      const difference = this.#compare(object, expected, found, cause);
+      const difference = this.#compare(object, expected, found, cause, results);
       return difference ? [{ ...difference, object, place }] : [];
     });
   }
@@ -88,15 +98,25 @@ export class Expectation {
     expected: Entry[],
     found: Entry[],
     cause: Difference['type'],
+    { doubtfulSteps, shutdownLabels }: Results,
   ): Omit<NatsDifference, 'object'> | undefined {
     const { values } = this.#scope;
     const { place } = (expected[0] ?? found[0])!;
     const wanted = expected.map((entry) => this.#stableFields(label, entry));
     const seen = found.map((entry) => this.#stableFields(label, entry));
     const { missing, extra: surplus } = unmatched(wanted, seen);
-    const allowed = new Set(this.#scope.allowsDuplicates(place) ? wanted.map(textOf) : []);
+    const mayRepeat = this.#scope.allowsDuplicates(place);
+    const isInDoubt = (index: number): boolean => doubtfulSteps?.has(expected[index]!.step ?? 0) ?? true;
+    const texts = wanted.map(textOf);
+    const known = new Set(texts);
+    const allowed = new Set(texts.filter((_, index) => mayRepeat && isInDoubt(index)));
     const extra = surplus.filter((fields) => !allowed.has(textOf(fields)));
     if (missing.length === 0 && extra.length === 0) return undefined;
+    // No undisturbed run shuts down, so none has a last report or a checkpoint.
+    if (missing.length === 0 && shutdownLabels?.has(label) && !extra.some((one) => known.has(textOf(one)))) {
+      this.#scope.notes.add(`${values.mask(label)}: what is written only after SIGTERM`);
+      return undefined;
+    }
     if (missing.length === extra.length) {
       const shown = (fields: Fields, path: string): string =>
         fields.has(path) ? values.show(fields.get(path)!, path) : 'no value';
@@ -113,6 +133,11 @@ export class Expectation {
     if (found.length === 0) return { type: 'lost-work', message: `nothing, but ${value} without faults` };
     const counts = `${found.length} in all, but ${expected.length} without faults`;
     if (isLost) return { type: 'lost-work', message: `${value} is missing: ${counts}` };
+    if (mayRepeat && known.has(textOf(extra[0]!)))
+      return {
+        type: 'repeated-work',
+        message: `${value} came again, although its acknowledgement was not in doubt: ${counts}`,
+      };
     const key = place.sort === 'http' ? ` with ${entry.key ? 'a new' : 'no'} idempotency key` : '';
     return { type: 'repeated-work', message: `${value} came again${key}: ${counts}` };
   }
@@ -146,7 +171,7 @@ export class Expectation {
 
   #grouped(entries: readonly Entry[]): Map<string, Entry[]> {
     return groupBy(
-      entries.filter(({ place }) => !this.#scope.isIgnored(place)),
+      entries.filter(({ place }) => !this.#scope.isIgnored(place)).flatMap((entry) => this.#records(entry)),
       ({ place }) => {
         const general = this.#generalLabel(place);
         return this.#generated.has(general) ? general : labelOf(place);
@@ -154,7 +179,16 @@ export class Expectation {
     );
   }
 
+  #records(entry: Entry): Entry[] {
+    if (!this.#scope.hasBatches(entry.place)) return [entry];
+    const header = this.#headers.get(labelOf(entry.place));
+    return recordsOf(entry.data!)
+      .filter((data, index) => index > 0 || `${data}` !== header)
+      .map((data) => ({ ...entry, data }));
+  }
+
   #generalLabel(place: Place): string {
+    if (place.sort === 'dump') return labelOf(place);
     const tokens = this.#scope.values.mask(place.name).split(SEPARATORS);
     return labelOf({
       ...place,
@@ -163,9 +197,12 @@ export class Expectation {
   }
 
   #fields({ place, data, extra = {} }: Entry): Fields {
-    const fields = this.#scope.values.fields(data!, this.#sortsArrays);
-    for (const [name, value] of Object.entries(extra))
-      if (value) fields.set(name, this.#scope.values.mask(value));
+    const { values } = this.#scope;
+    const columns = place.sort === 'dump' && columnsOf(data!);
+    const fields = columns
+      ? new Map(columns.map((text, index) => [`column${index + 1}`, values.mask(text)]))
+      : values.fields(data!, this.#sortsArrays);
+    for (const [name, value] of Object.entries(extra)) if (value) fields.set(name, values.mask(value));
     return new Map([...fields].filter(([path]) => !this.#scope.isFieldIgnored(place, path)));
   }
 
@@ -185,6 +222,7 @@ function fieldName(label: string, { sort, group, name }: Place, path: string): s
     subject: name.replace(/\..*/, '.>'),
     reply: name,
     http: undefined,
+    dump: undefined,
   }[sort];
   return `${owner ? `${sort} ${owner}` : label}, field ${path.replace(/\[\d+\]/g, '[*]')}`;
 }

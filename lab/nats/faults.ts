@@ -17,6 +17,9 @@ export const NATS_FAULT_TYPES = [
   'downtime',
   'server-restart',
   'unavailable',
+  'deploy',
+  'rolling-deploy',
+  'slow-dependency',
 ] as const;
 
 export type NatsFaultType = (typeof NATS_FAULT_TYPES)[number];
@@ -24,6 +27,7 @@ export type NatsFaultType = (typeof NATS_FAULT_TYPES)[number];
 /**
  * `message`: the test is about to send input. `deliver` and `receive`: the program gets a message from a consumer, or
  * from core NATS. `store` publishes to a stream and asks for the acknowledgement, and `publish` asks for none.
+ * `http` is an HTTP request that writes, and `fetch` one that reads.
  */
 export type Verb =
   | 'message'
@@ -36,7 +40,8 @@ export type Verb =
   | 'publish'
   | 'request'
   | 'reply'
-  | 'http';
+  | 'http'
+  | 'fetch';
 
 /** An operation at which a fault can be injected. */
 export interface Point {
@@ -50,6 +55,8 @@ export interface Point {
   readonly consumer?: string;
   /** Whether a stream stores its subject. */
   readonly hasStream?: boolean;
+  /** The `ack_wait` of the message that the program works on. */
+  readonly ackWaitMs?: number;
 }
 
 /** How the input of a step reached the program. */
@@ -69,10 +76,32 @@ export interface NatsFault {
   readonly type: NatsFaultType;
   readonly description: string;
   readonly point: Point;
+  /** Whether it comes before the operation takes effect. */
+  readonly isBefore?: boolean;
+  /** Whether the message of a rolling deploy is sent while both instances run. */
+  readonly sharesMessage?: boolean;
 }
 
-/** The faults after which a correct program may have handled messages in another order. */
-export const REORDERING: readonly (NatsFaultType | undefined)[] = ['overtaken', 'second-instance', 'burst'];
+/** Whether several messages arrive together. */
+export const isBurst = (fault?: NatsFault): boolean =>
+  fault?.type === 'burst' || (fault?.type === 'deploy' && fault.point.verb === 'message');
+
+/** Whether a correct program may have handled messages in another order. */
+export const reorders = (fault?: NatsFault): boolean =>
+  fault?.type === 'overtaken' || fault?.type === 'second-instance' || isBurst(fault);
+
+/** The other types whose effect a fault can have. A program that skips one of them need not pass the fault. */
+export function includedTypes(fault: NatsFault): NatsFaultType[] {
+  if (fault.type === 'deploy') return isBurst(fault) ? ['kill', 'burst', 'overtaken'] : ['kill'];
+  if (fault.type === 'rolling-deploy') return ['kill', 'second-instance'];
+  return fault.type === 'slow-dependency' ? ['redelivery', 'reply-lost'] : [];
+}
+
+/** A slow dependency takes real time, because only that shows whether the program reports its progress. */
+export const MAX_ACK_WAIT_MS = 60_000;
+/** Clients give a JetStream request up after this time, so a later reply is a lost one. */
+const JETSTREAM_TIMEOUT_MS = 5_000;
+export const DEPENDENCIES: readonly Verb[] = ['request', 'http', 'fetch'];
 const WRITES: readonly Verb[] = ['put', 'store', 'publish', 'http'];
 
 const VERBS: Record<NatsFaultType, readonly Verb[]> = {
@@ -90,6 +119,9 @@ const VERBS: Record<NatsFaultType, readonly Verb[]> = {
   downtime: ['message'],
   'server-restart': ['message', 'put', 'store'],
   unavailable: ['put', 'store', 'request', 'http'],
+  deploy: ['message', 'deliver', 'receive', 'put', 'store', ...DEPENDENCIES],
+  'rolling-deploy': ['message'],
+  'slow-dependency': ['get', 'put', 'store', ...DEPENDENCIES],
 };
 
 /** If every instance gets a message that causes a write, a second instance repeats that write by design. */
@@ -101,13 +133,46 @@ export function planFaults(
   points: readonly Point[],
   steps: readonly StepTraits[],
   acknowledging: ReadonlySet<string | undefined>,
+  hasDump = false,
 ): NatsFault[] {
   const canScale = !unsharedWrite(points, steps);
-  const applies = (type: NatsFaultType, { id, verb, step, consumer, hasStream }: Point): boolean => {
+  const operationOf = ({ id, noun }: Point): string => `${id} ${noun}`.replace(/\d+/g, '');
+  const operations = groupBy(points, operationOf);
+  const isFirst = (point: Point): boolean => operations.get(operationOf(point))![0] === point;
+  const faultsAt = (type: NatsFaultType, point: Point): NatsFault[] => {
+    const { verb, step } = point;
+    const fault = faultOf(type, point);
+    // The last message must show that the new instance works alone.
+    if (type === 'rolling-deploy')
+      return [{ ...fault, sharesMessage: canScale && steps[step]!.isShared && step < steps.length - 1 }];
+    // A write to a database is no point, so a kill after it is one before the acknowledgement.
+    const hasBefore =
+      type === 'kill'
+        ? hasDump && verb === 'ack'
+        : type === 'deploy' && verb === 'http' && !steps[step]!.isAtMostOnce;
+    return hasBefore ? [faultOf(type, point, true), fault] : [fault];
+  };
+  const applies = (type: NatsFaultType, point: Point): boolean => {
+    const { id, verb, step, consumer, hasStream, ackWaitMs = Infinity } = point;
     const { isStored, isAtMostOnce, isRequest, isDriver } = steps[step]!;
     const hasLater = isDriver || step < steps.length - 1;
     if (type === 'second-instance') return canScale;
     if (type === 'burst') return !isDriver && steps[step + 1]?.isRequest === isRequest;
+    if (type === 'slow-dependency') {
+      const isInTime = DEPENDENCIES.includes(verb)
+        ? ackWaitMs <= MAX_ACK_WAIT_MS
+        : ackWaitMs < JETSTREAM_TIMEOUT_MS;
+      return isInTime && !isAtMostOnce && isFirst(point);
+    }
+    if (type === 'deploy') {
+      if (verb === 'message') return applies('burst', point) && steps[step - 1]!.isRequest !== isRequest;
+      // A driver goes on sending while no instance runs.
+      return (
+        step > 0 &&
+        !(isDriver && isAtMostOnce) &&
+        (verb === 'deliver' || verb === 'receive' || isFirst(point))
+      );
+    }
     if (verb === 'message') return type !== 'downtime' || isStored === true;
     if (type === 'ack-lost' || type === 'redelivery') return acknowledging.has(consumer);
     if (type === 'late-redelivery') return hasLater && acknowledging.has(consumer);
@@ -126,13 +191,13 @@ export function planFaults(
   return NATS_FAULT_TYPES.flatMap((type) =>
     points
       .filter((point) => VERBS[type].includes(point.verb) && applies(type, point))
-      .map((point) => faultOf(type, point)),
+      .flatMap((point) => faultsAt(type, point)),
   );
 }
 
-function faultOf(type: NatsFaultType, point: Point): NatsFault {
+function faultOf(type: NatsFaultType, point: Point, isBefore = false): NatsFault {
   const { verb, noun } = point;
-  const moment = `${verb === 'message' ? 'before' : verb === 'deliver' ? 'during' : 'after'} ${noun}`;
+  const moment = `${verb === 'message' || isBefore ? 'before' : verb === 'deliver' ? 'during' : 'after'} ${noun}`;
   const description = {
     'ack-lost': `${noun} is lost, and the message comes again`,
     'puback-lost': `${noun} is applied, but its acknowledgement is lost`,
@@ -152,9 +217,18 @@ function faultOf(type: NatsFaultType, point: Point): NatsFault {
     downtime: `the program is down while ${noun} is published`,
     'server-restart': `the server restarts ${moment}`,
     unavailable: `${noun} fails, and so do its retries for one second`,
+    deploy: `the program gets SIGTERM ${deployMoment(point, isBefore)}, and is started again`,
+    'rolling-deploy': `a new instance starts before ${noun}, and then the old one gets SIGTERM`,
+    'slow-dependency': `${noun} is answered more slowly than ack_wait`,
   }[type];
   const at = VERBS[type].length === 1 && verb !== 'message' ? point.id.slice(verb.length + 1) : point.id;
-  return { id: `${type}:${at}`, type, description, point };
+  return { id: `${type}:${isBefore ? 'before-' : ''}${at}`, type, description, point, isBefore };
+}
+
+function deployMoment({ verb, noun }: Point, isBefore: boolean): string {
+  if (verb === 'message') return `with a backlog from ${noun} on`;
+  if (verb === 'deliver' || verb === 'receive') return `just after ${noun}`;
+  return isBefore ? `before ${noun} arrives` : `before ${noun} is answered`;
 }
 
 /** Takes one fault of each type and target before it takes a second of any. Keeps the order. */

@@ -1,16 +1,23 @@
 // Injects the one fault of a run. Some faults are held: they last while later messages are sent, until `release`.
+// Others are in progress for a while, and the step waits for them.
 import { subjectMatches } from '../../messaging/memory/subject-tree.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import type { Delivery } from './deliveries.ts';
-import type { NatsFault } from './faults.ts';
+import { isBurst, type NatsFault } from './faults.ts';
 import type { Instance } from './instance.ts';
 import type { Operation } from './operations.ts';
-import { encode, type Frame, type Message, NO_RESPONDERS, payloadOf } from './protocol.ts';
+import { encode, type Frame, NO_RESPONDERS, payloadOf } from './protocol.ts';
 import type { HttpCall } from './real/http-stand-in.ts';
 import type { Link } from './real/proxy.ts';
 import type { NatsRun } from './run.ts';
 
 const OUTAGE_MS = 1_000;
+/** How long an operation stays open after SIGTERM. It is below the usual timeouts of clients. */
+const SHUTDOWN_DELAY_MS = 250;
+/** The idle time in which a program starts to work on what it has got. */
+const START_MS = 20;
+/** The time after `ack_wait` in which the server redelivers. */
+const REDELIVERY_MS = 700;
 
 /** An operation on its way through the proxy. An HTTP request has a call, but no link and no frame. */
 export interface Crossing {
@@ -46,6 +53,10 @@ export class Injector {
   hasDisconnected = false;
   /** The step in which an ordered consumer lost a message. Its client notices that in the next step. */
   gapStep: number | undefined;
+  /** Resolves when a shutdown or a slow reply is over. */
+  inProgress: Promise<void> | undefined;
+  /** `of` is an HTTP call or a reply subject. */
+  #delay: { of: unknown; ended: Promise<unknown> } | undefined;
   readonly #run: NatsRun;
   readonly #clock = systemClock();
   #outage: { operation: Operation; endMs: number } | undefined;
@@ -74,7 +85,9 @@ export class Injector {
   affects(step: number): boolean {
     const { hitStep = Infinity, releaseStep = hitStep, fault } = this;
     return (
-      step >= hitStep && step <= releaseStep && (fault!.point.verb !== 'message' || fault!.type === 'burst')
+      step >= hitStep &&
+      step <= releaseStep &&
+      (fault!.point.verb !== 'message' || isBurst(fault) || !!fault!.sharesMessage)
     );
   }
 
@@ -113,7 +126,7 @@ export class Injector {
         refuse(crossing);
         break;
       case 'redelivery':
-        this.#note('NATS', `delays ${operation.noun} beyond ack_wait`);
+        this.#run.noteFault('NATS', `delays ${operation.noun} beyond ack_wait`);
         link!.toClient.hold(frame!);
         if (delivery) deliveries.expire(delivery);
         this.#release = () => link!.toClient.release();
@@ -121,9 +134,15 @@ export class Injector {
       case 'second-instance':
         this.#stall(crossing);
         break;
+      case 'deploy':
+        this.#deployAt(crossing);
+        break;
+      case 'slow-dependency':
+        this.#answerSlowly(crossing);
+        break;
       default:
         if (operation.verb === 'deliver' && type === 'disconnect' && !delivery) this.gapStep = journal.step;
-        if (operation.verb === 'deliver') record('lost');
+        if (operation.verb === 'deliver' || this.fault!.isBefore) record('lost');
         else pass();
         this.#interrupt(instance);
     }
@@ -131,19 +150,25 @@ export class Injector {
 
   /** Injects a fault whose point is before an input message. */
   injectBeforeMessage(): void {
-    const { instances, journal } = this.#run;
+    const { instances, journal, deploy } = this.#run;
+    const { type } = this.fault!;
     this.hitStep = journal.step;
-    if (this.fault!.type === 'burst') {
+    if (isBurst(this.fault)) {
       const links = instances.flatMap((instance) => instance.links);
-      this.#note('NATS', 'delays its deliveries');
+      this.#run.noteFault('NATS', 'delays its deliveries');
       for (const link of links) link.toClient.hold();
       this.#release = () => {
-        this.#note('NATS', 'delivers again');
+        this.#run.noteFault('NATS', 'delivers again');
         for (const link of links) link.toClient.release();
+        if (type === 'deploy') this.#stopAtWork(instances[0]!);
       };
-    } else
-      for (const instance of this.fault!.type === 'downtime' ? instances : [instances[0]!])
-        this.#interrupt(instance);
+    } else if (type === 'downtime') this.#begin(Promise.all(instances.map((one) => deploy.stop(one))));
+    else if (type !== 'rolling-deploy') this.#interrupt(instances[0]!);
+  }
+
+  /** Resolves when the HTTP stand-in may respond. */
+  async delayOf(call: HttpCall): Promise<void> {
+    if (this.#delay?.of === call) await this.#delay.ended;
   }
 
   /** Refuses an operation if its target is still unavailable. An outage ends with its step at the latest. */
@@ -157,7 +182,13 @@ export class Injector {
     return true;
   }
 
-  dropsReply(instance: Instance, { subject }: Message): boolean {
+  /** Whether it drops or delays a message for the program. */
+  takesReply(instance: Instance, link: Link, { message, bytes }: Frame): boolean {
+    const { subject } = message!;
+    if (this.#delay?.of === subject) {
+      void this.#delay.ended.then(() => link.toClient.send(bytes));
+      return true;
+    }
     if (subject !== this.#lostReply) return false;
     const { journal } = this.#run;
     this.#lostReply = undefined;
@@ -178,19 +209,69 @@ export class Injector {
   #interrupt(instance: Instance): void {
     const { type } = this.fault!;
     this.#run.client.expectNoReply();
-    if (type === 'kill' || type === 'downtime') {
-      this.#note(instance.name, 'is killed');
+    if (type === 'kill') {
+      this.#run.noteFault(instance.name, 'is killed');
       void instance.kill();
       return;
     }
     this.hasDisconnected = true;
     if (type === 'server-restart') {
-      this.#note('NATS', 'restarts');
+      this.#run.noteFault('NATS', 'restarts');
       this.#run.restartServer();
     } else {
-      this.#note(instance.name, 'loses its connection');
+      this.#run.noteFault(instance.name, 'loses its connection');
       for (const link of instance.links) link.cut();
     }
+  }
+
+  #begin(work: Promise<unknown>): void {
+    this.inProgress = work
+      .catch((error: unknown) => this.#run.fail(error))
+      .then(() => {
+        this.inProgress = undefined;
+        this.#run.journal.activity += 1;
+      });
+  }
+
+  #stopAtWork(instance: Instance): void {
+    const run = this.#run;
+    this.#begin(run.waitFor(() => false, START_MS).then(() => run.deploy.stop(instance)));
+  }
+
+  #deployAt({ instance, link, frame, call, operation: { verb }, pass, record }: Crossing): void {
+    if (verb === 'deliver' || verb === 'receive') {
+      pass();
+      this.#stopAtWork(instance);
+      return;
+    }
+    let ended = this.#clock.sleep(SHUTDOWN_DELAY_MS);
+    if (this.fault!.isBefore) ended = ended.then(() => (call!.isAborted() ? record('aborted') : pass()));
+    else {
+      // The server answers a write before a later PING, on which a client that drains relies.
+      if (verb === 'put' || verb === 'store') {
+        link!.toClient.hold();
+        ended = ended.then(() => link!.toClient.release());
+      } else this.#delay = { of: call ?? frame!.message!.reply, ended };
+      pass();
+    }
+    this.#begin(Promise.all([ended, this.#run.deploy.stop(instance)]));
+  }
+
+  /** The wait ends early if the program has finished its messages without the reply. */
+  #answerSlowly({ frame, call, pass }: Crossing): void {
+    const run = this.#run;
+    const actor = call ? 'HTTP' : 'NATS';
+    const startMs = this.#clock.monotonic();
+    const waitMs = this.fault!.point.ackWaitMs! + REDELIVERY_MS;
+    const endMs = (): number =>
+      Math.min(Math.max(startMs, run.overload.lastMs ?? 0), startMs + run.settings.settleMs) + waitMs;
+    const ended = run
+      .waitFor(() => this.#clock.monotonic() > endMs() || run.deliveries.open.length === 0)
+      .then(() => this.#run.noteFault(actor, 'replies'));
+    this.#delay = { of: call ?? frame!.message!.reply, ended };
+    pass();
+    this.#run.noteFault(actor, 'delays its reply beyond ack_wait');
+    this.#begin(ended);
   }
 
   #withhold(delivery: Delivery | undefined): void {
@@ -198,7 +279,7 @@ export class Injector {
     delivery.state = 'withheld';
     this.#withheld = delivery;
     this.#release = () => {
-      this.#note('NATS', `ends the ack_wait of ${delivery.stream} ${delivery.sequence}`);
+      this.#run.noteFault('NATS', `ends the ack_wait of ${delivery.stream} ${delivery.sequence}`);
       delivery.state = 'lost';
     };
   }
@@ -216,17 +297,12 @@ export class Injector {
     for (const one of links) one.toServer.hold(...(one === link ? [frame!] : []));
     this.#run.stalled = instance;
     this.#release = () => {
-      this.#note(instance.name, 'continues');
+      this.#run.noteFault(instance.name, 'continues');
       this.#run.stalled = undefined;
       for (const { toServer, subject, queue = '', sid } of shared)
         toServer.send(`SUB ${subject} ${queue} ${sid}\r\n`);
       if (!link) pass();
       for (const one of links) one.toServer.release();
     };
-  }
-
-  #note(actor: string, text: string): void {
-    this.#run.journal.activity += 1;
-    this.#run.journal.event({ actor, text, isFault: true });
   }
 }

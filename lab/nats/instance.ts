@@ -1,11 +1,11 @@
 // One process of a run. It has its own proxy and HTTP stand-in, so that its traffic is known to be its own.
-import { ProgramProcess } from '../programs/process.ts';
-import type { Settings } from './options.ts';
+import { type Launch, ProgramProcess } from '../programs/process.ts';
 import { type HttpCall, httpStandIn } from './real/http-stand-in.ts';
 import { freePort, listen } from './real/ports.ts';
 import { type Link, NatsProxy, type ProxyHandlers } from './real/proxy.ts';
+import type { TestServer } from './real/server.ts';
 
-export type Placeholders = Record<'nats' | 'http' | 'dir' | 'port', string>;
+export type Placeholders = Record<'nats' | 'http' | 'dir' | 'port' | 'run-name', string>;
 export type InstanceHandlers = ProxyHandlers & { onHttp(call: HttpCall): void };
 
 export class Instance {
@@ -14,6 +14,8 @@ export class Instance {
   placeholders: Placeholders | undefined;
   /** Whether it has connected since it was last started. */
   hasConnected = false;
+  /** Present from SIGTERM until it is started again. */
+  shutdown: { hasUnsubscribed: boolean } | undefined;
   /** Its pull requests and ephemeral consumers since it was last started, as `CALL STREAM`. */
   readonly streams = new Set<string>();
   readonly #command: readonly string[];
@@ -36,6 +38,10 @@ export class Instance {
     return [...this.#proxy.links];
   }
 
+  get natsPorts(): number[] {
+    return this.#proxy.ports;
+  }
+
   get isRunning(): boolean {
     return this.process !== undefined && this.process.ending === undefined && !this.process.wasKilled;
   }
@@ -44,20 +50,21 @@ export class Instance {
     return this.links.some(({ hasConnected, isCut }) => hasConnected && !isCut);
   }
 
-  async listen(dir: string, port?: string): Promise<void> {
+  async listen({ stateDirectory, runName }: TestServer, port?: string): Promise<void> {
     const nats = await this.#proxy.start();
     this.placeholders = {
       nats,
       http: `http://${await listen(this.#http)}`,
-      dir,
+      dir: stateDirectory,
+      'run-name': runName,
       port: port ?? `${await freePort()}`,
     };
   }
 
-  launch({ cwd, env }: Settings): void {
+  launch({ cwd, env, stdoutBytes }: Omit<Launch, 'command'>): void {
     const fill = (text: string): string =>
       text.replace(
-        /(?<!\$)\{(nats|http|dir|port)\}/g,
+        /(?<!\$)\{(nats|http|dir|port|run-name)\}/g,
         (_, name: keyof Placeholders) => this.placeholders![name],
       );
     // TROUPE_SERVER takes precedence over NATS_URL, and would send a Troupe program to another server.
@@ -66,14 +73,17 @@ export class Instance {
       HTTP_URL: '{http}',
       STATE_DIR: '{dir}',
       PORT: '{port}',
+      TROUPE_RUN_NAME: '{run-name}',
       NATS_URL: '{nats}',
       ...env,
     };
     this.hasConnected = false;
     this.streams.clear();
+    this.shutdown = undefined;
     this.process = new ProgramProcess({
       command: this.#command.map(fill),
       cwd,
+      stdoutBytes,
       env: Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, value && fill(value)])),
     });
   }

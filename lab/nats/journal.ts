@@ -10,6 +10,8 @@ export interface Entry {
   readonly place: Place;
   /** Absent for a deleted key. */
   readonly data?: Buffer;
+  /** The step in which it was written. */
+  readonly step?: number;
   /** Entries of one place with the same idempotency key count once. */
   readonly key?: string;
   /** Further fields: the query of a URL, or the error of a service. */
@@ -58,7 +60,7 @@ export class Journal {
   add(entry: Entry): void {
     if (this.isFull) return;
     this.#sizeBytes += entry.data?.length ?? 0;
-    this.entries.push({ ...entry, data: entry.data && Buffer.from(entry.data) });
+    this.entries.push({ ...entry, step: this.step, data: entry.data && Buffer.from(entry.data) });
   }
 
   /** The events of the steps that have a fault, and the later events at `labels`. Without a fault, the last step. */

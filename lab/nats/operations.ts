@@ -118,7 +118,7 @@ export function received(message: Message, values: Values): Operation | undefine
 export function called({ method, path, data, idempotencyKey }: HttpCall, values: Values): Operation {
   const key = idempotencyKey ? ` with key ${values.show(idempotencyKey)}` : '';
   return {
-    verb: ['GET', 'HEAD', 'OPTIONS'].includes(method) ? undefined : 'http',
+    verb: ['GET', 'HEAD', 'OPTIONS'].includes(method) ? 'fetch' : 'http',
     target: method,
     noun: `${method} ${path}`,
     text: `sends ${method} ${path} ${values.show(data)}${key}`,

@@ -29,7 +29,10 @@ export interface NatsTestMessage {
   readonly put?: string;
   /** The test deletes this `BUCKET.KEY`. Default: none. */
   readonly delete?: string;
-  /** A string or bytes are sent as they are, and any other value as JSON. Default: no data. */
+  /**
+   * A string or bytes are sent as they are, and any other value as JSON. In text, `{http}` becomes the URL of the HTTP
+   * stand-in. Default: no data.
+   */
   readonly data?: unknown;
   /** The message has these headers. Default: none. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -84,6 +87,10 @@ export interface NatsTestConfig {
   readonly responders?: readonly NatsTestResponder[];
   /** The HTTP stand-in answers a request with the first of these routes that matches. Default: none. */
   readonly http?: readonly NatsTestRoute[];
+  /** This command runs before the program in each run, for example to create a schema. Default: none. */
+  readonly prepare?: string | readonly string[];
+  /** This command prints what the program has stored outside NATS, and the test compares its rows. Default: none. */
+  readonly dump?: string | readonly string[];
   /** This command sends further input after `messages`, and must exit with 0. `sh` runs a string. Default: none. */
   readonly driver?: string | readonly string[];
   /** This command runs at the end of each run, which fails unless the command exits with 0. Default: none. */
@@ -95,21 +102,23 @@ export interface NatsTestConfig {
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** The test starts this many processes of the program. Default: 1. */
   readonly instances?: number;
-  /** These streams, subjects and HTTP paths may get a message more than once. With true, all may. Default: none. */
+  /** These streams, subjects and HTTP paths may get unacknowledged work again. With true, all may. Default: none. */
   readonly allowDuplicates?: boolean | readonly string[];
-  /** The test does not compare these results. Write each as `NAME` or `NAME:field.path`. Default: none. */
+  /** The test leaves these results, sockets and files out. Each is `NAME` or `NAME:field.path`. Default: none. */
   readonly ignore?: readonly string[];
+  /** If true, a gap fails the test, such as a socket or a file that it does not compare. Default: false. */
+  readonly strict?: boolean;
   /** The test does not inject faults of these types. Default: none. */
   readonly skip?: readonly NatsFaultType[];
 }
 
 export interface NatsTestOptions extends NatsTestConfig {
   /**
-   * This is the program with its arguments, and is required. The test replaces `{nats}`, `{http}`, `{dir}` and `{port}`
-   * in it.
+   * This is the program with its arguments, and is required. The test replaces `{nats}`, `{http}`, `{dir}`, `{port}`
+   * and `{run-name}` in it.
    */
   readonly command: readonly string[];
-  /** The program, the driver and the check run in this directory. Default: the working directory. */
+  /** The program, the driver and the other commands run in this directory. Default: the working directory. */
   readonly cwd?: string;
   /** If there are more faults than `runs`, this seed selects the sample. Default: 1. */
   readonly seed?: number;
@@ -225,6 +234,8 @@ export const NATS_TEST_CONFIG = fields<NatsTestConfig>({
       times: integer(1),
     }),
   ),
+  prepare: commandLine,
+  dump: commandLine,
   driver: commandLine,
   check: commandLine,
   env: mapOf(must('a string', (value) => value === undefined || typeof value === 'string')),
@@ -234,6 +245,7 @@ export const NATS_TEST_CONFIG = fields<NatsTestConfig>({
     (value) => typeof value === 'boolean' || isStrings(value),
   ),
   ignore: arrayOf(matching('of the form NAME or NAME:field.path', /^[^\s:]+(:.+)?$/)),
+  strict: ofType('boolean'),
   skip: arrayOf(oneOf(...NATS_FAULT_TYPES)),
 });
 

@@ -1,13 +1,15 @@
 // Names the places where a program leaves results, and matches them with the user's patterns.
 import { subjectMatches } from '../../messaging/memory/subject-tree.ts';
 
-/** A key of a bucket, a subject of a stream, a core subject, the reply to a request, or an HTTP path. */
+/** A key of a bucket, a subject of a stream, a core subject, the reply to a request, an HTTP path, or the dump. */
 export interface Place {
-  readonly sort: 'bucket' | 'stream' | 'subject' | 'reply' | 'http';
+  readonly sort: 'bucket' | 'stream' | 'subject' | 'reply' | 'http' | 'dump';
   /** The bucket, the stream, the number of the request, or the method. Empty for a core subject. */
   readonly group: string;
   readonly name: string;
 }
+
+export const DUMP: Place = { sort: 'dump', group: '', name: '' };
 
 export const labelOf = ({ sort, group, name }: Place): string =>
   [sort, group, name].filter(Boolean).join(' ');
@@ -35,9 +37,10 @@ export function globMatches(pattern: string, text: string): boolean {
   ).test(text);
 }
 
-/** A pattern is `*`, a stream, a bucket, `BUCKET.KEY`, a subject or an HTTP path. */
+/** A pattern is `*`, a stream, a bucket, `BUCKET.KEY`, a subject, an HTTP path or `dump`. */
 export function isNamedBy(pattern: string, { sort, group, name }: Place): boolean {
   if (pattern === '*') return true;
+  if (sort === 'dump') return pattern === 'dump';
   if (sort === 'http') return globMatches(pattern, name);
   return pattern === group || subjectMatches(pattern, sort === 'bucket' ? `${group}.${name}` : name);
 }

@@ -14,7 +14,8 @@ const BUCKET = { discard: 'new', allow_rollup_hdrs: true, deny_delete: true, all
 /** Errors: `BAD_REQUEST` with the server's reason. */
 export async function createResources(
   server: TestServer,
-  { streams = [], buckets = [] }: Settings,
+  { streams = [], buckets = [] }: Pick<Settings, 'streams' | 'buckets'>,
+  fill: (value: unknown) => Buffer,
 ): Promise<void> {
   const create = async (path: string, api: string, given: Config, stream?: unknown): Promise<void> => {
     const config = Object.fromEntries(
@@ -50,7 +51,8 @@ export async function createResources(
       ...BUCKET,
       ...limits,
     });
-    for (const [key, value] of Object.entries(values)) await server.request(`$KV.${name}.${key}`, value);
+    for (const [key, value] of Object.entries(values))
+      await server.request(`$KV.${name}.${key}`, fill(value));
   }
 }
 

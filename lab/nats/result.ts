@@ -10,7 +10,8 @@ export interface NatsDifference {
     | 'different-result'
     | 'never-acknowledged'
     | 'never-resumed'
-    | 'command-failed';
+    | 'command-failed'
+    | 'not-verified';
   /** Such as `bucket balances ada`, `stream SHIPPED shipped.7` or `http POST /charges`. */
   readonly object: string;
   readonly message: string;
@@ -28,7 +29,7 @@ export interface NatsEvent {
 }
 
 export interface NatsRunResult {
-  /** The type `none` is a run without faults that already fails. */
+  /** The type `none` is a run without faults that already fails, or with the ID `strict`, the gaps of the test. */
   readonly fault: {
     readonly id: string;
     readonly type: NatsFaultType | 'none';

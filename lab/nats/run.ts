@@ -1,72 +1,198 @@
 // The parts of one run: its server, the program's processes, and what observes and disturbs them.
+import { systemClock } from '../../messaging/system/clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { Client } from './client.ts';
 import { Deliveries } from './deliveries.ts';
-import { effective, type Results } from './expectation.ts';
+import { Deploy } from './deploy.ts';
+import { Dump } from './dump.ts';
+import { type Difference, effective, type Results } from './expectation.ts';
 import type { NatsFault } from './faults.ts';
+import { History } from './history.ts';
 import { Injector } from './injector.ts';
 import { Instance } from './instance.ts';
-import { type Entry, Journal } from './journal.ts';
+import { type Entry, Journal, RUN_LIMITS } from './journal.ts';
 import { hasInput, type Settings } from './options.ts';
+import { Outside } from './outside.ts';
+import { Overload } from './overload.ts';
+import { labelOf } from './places.ts';
+import { payloadOf } from './protocol.ts';
+import { httpStandIn } from './real/http-stand-in.ts';
+import { listen } from './real/ports.ts';
 import { TestServer } from './real/server.ts';
 import { createResources } from './resources.ts';
 import type { Scope } from './scope.ts';
-import { Store } from './store.ts';
+import { type ConsumerInfo, Store } from './store.ts';
 import { Traffic } from './traffic.ts';
+
+const OUTPUT_CHARACTERS = 600;
+const POLL_MS = 20;
+
+export interface RunMode {
+  readonly fault?: NatsFault;
+  /** The control run gets no input. It shows what the program writes by itself. */
+  readonly isControl?: boolean;
+  /** How the run looks for the program's other sockets and files. */
+  readonly watch?: 'strace' | 'proc';
+  /** Whether the test reports progress for the program, so that no `ack_wait` ends while it works. */
+  readonly extendsAckWait?: boolean;
+  /** Whether it does so only while the program waits for a CPU. */
+  readonly compensatesOverload?: boolean;
+}
 
 export class NatsRun {
   readonly settings: Settings;
   readonly scope: Scope;
-  /** The control run gets no input. It shows what the program writes by itself. */
-  readonly isControl: boolean;
+  readonly mode: RunMode;
   readonly server: TestServer;
   readonly store: Store;
   readonly deliveries: Deliveries;
   readonly injector: Injector;
+  readonly history: History;
+  readonly outside: Outside | undefined;
+  readonly deploy: Deploy = new Deploy(this);
+  readonly dump: Dump = new Dump(this);
+  readonly overload: Overload = new Overload(this);
   readonly journal = new Journal();
   readonly traffic: Traffic = new Traffic(this);
   readonly client: Client = new Client(this);
   readonly instances: Instance[] = [];
-  /** The driver and the check. */
-  readonly commands: Instance[] = [];
+  driver: Instance | undefined;
+  /** Whether the check or the dump runs. No fault hits what the program does for them. */
+  isInspected = false;
+  /** The consumers that a restart of the server has deleted with their memory streams. */
+  deletedConsumers: readonly ConsumerInfo[] = [];
   /** The instance whose messages are being delayed. */
   stalled: Instance | undefined;
   /** How often the program exited by itself. */
   exits = 0;
   firstExit: string | undefined;
+  /** The stand-in that `{http}` names in messages, which any instance can get. */
+  readonly #http = httpStandIn((call) =>
+    this.traffic.onHttp(this.traffic.lastReceiver ?? this.instances[0]!, call),
+  );
+  readonly #shutdownLabels = new Set<string>();
+  #httpUrl = '';
+  #isClosed = false;
   #error: unknown;
   #serverUse: Promise<unknown> = Promise.resolve();
 
-  constructor(settings: Settings, scope: Scope, fault?: NatsFault | 'control') {
+  constructor(settings: Settings, scope: Scope, mode: RunMode) {
     this.settings = settings;
     this.scope = scope;
-    this.isControl = fault === 'control';
-    this.server = new TestServer(settings);
+    this.mode = mode;
+    this.server = new TestServer(settings, this.fill);
     this.store = new Store(this.server, scope);
     this.deliveries = new Deliveries(this.server, this.store);
-    this.injector = new Injector(this, fault === 'control' ? undefined : fault);
+    this.history = new History(this.journal, this.store);
+    this.injector = new Injector(this, mode.fault);
+    this.outside = mode.watch && new Outside(this, mode.watch === 'strace');
   }
 
+  /** Encodes a value of the configuration, with the stand-in's URL in place of `{http}`. */
+  readonly fill = (value: unknown): Buffer =>
+    ArrayBuffer.isView(value)
+      ? payloadOf(value)
+      : Buffer.from(`${payloadOf(value)}`.replace(/(?<!\$)\{http\}/g, this.#httpUrl));
+
+  /** The ports that the test has given to the program. */
+  get ports(): number[] {
+    const given = this.instances.flatMap(({ placeholders }) => [placeholders!.http, placeholders!.port]);
+    return [
+      ...[this.#httpUrl, ...given].map((address) => Number(address.split(':').at(-1))),
+      ...this.instances.flatMap(({ natsPorts }) => natsPorts),
+    ];
+  }
+
+  /** Whether a process of the run is running or waits for a CPU. */
+  get isBusy(): boolean {
+    return (
+      [...this.instances, this.driver].some((one) => one?.isRunning && one.process!.isBusy) ||
+      this.server.isBusy
+    );
+  }
+
+  /** Errors: `SETUP` if `prepare` fails. */
   async start(): Promise<void> {
-    await this.whileServerRuns(() => createResources(this.server, this.settings));
+    await this.whileServerRuns(async () => {
+      this.#httpUrl = `http://${await listen(this.#http)}`;
+      await createResources(this.server, this.settings, this.fill);
+    });
+    this.scope.values.placeholders.set(this.#httpUrl, '{http}').set(this.server.runName, '{run-name}');
+    const prepare = this.settings.prepare && (await this.runCommand('prepare'));
+    if (prepare && !prepare.process!.hasSucceeded)
+      throw this.failure('SETUP', prepare.process!.ending!, prepare);
     await this.refresh();
     while (this.instances.length < this.settings.instances) await this.addInstance();
   }
 
-  async addInstance(): Promise<void> {
+  async addInstance(): Promise<Instance> {
     const name = this.instances.length > 0 ? `program ${this.instances.length + 1}` : 'program';
-    const instance = new Instance(name, this.settings.command, (own) => this.traffic.handlersOf(own));
+    const command = [...(this.outside?.trace?.prefix ?? []), ...this.settings.command];
+    const instance = new Instance(name, command, (own) => this.traffic.handlersOf(own));
     this.instances.push(instance);
-    await instance.listen(this.server.stateDirectory);
+    await instance.listen(this.server);
     instance.launch(this.settings);
+    return instance;
   }
 
-  async startCommand(name: 'driver' | 'check'): Promise<Instance> {
-    const command = new Instance(name, this.settings[name]!, () => this.client.handlersOf(name === 'driver'));
-    this.commands.push(command);
-    await command.listen(this.server.stateDirectory, this.instances[0]!.placeholders!.port);
-    command.launch(this.settings);
+  async startCommand(option: 'prepare' | 'driver' | 'dump' | 'check'): Promise<Instance> {
+    const name = option === 'prepare' ? 'prepare command' : option;
+    const command = new Instance(name, this.settings[option]!, () =>
+      this.client.handlersOf(option === 'driver'),
+    );
+    await command.listen(this.server, this.instances[0]?.placeholders?.port);
+    command.launch({ ...this.settings, stdoutBytes: option === 'dump' ? RUN_LIMITS.bytes : 0 });
     return command;
+  }
+
+  /** Resolves when the command has ended. Errors: `TIMEOUT`. */
+  async runCommand(option: 'prepare' | 'dump' | 'check'): Promise<Instance> {
+    const command = await this.startCommand(option);
+    this.isInspected = true;
+    const hasEnded = await this.waitFor(() => !command.isRunning);
+    this.isInspected = false;
+    await command.close();
+    this.throwIfFailed();
+    if (!hasEnded)
+      throw this.failure('TIMEOUT', `did not finish within ${this.settings.timeoutMs} ms`, command);
+    return command;
+  }
+
+  problemsOf({ name, process }: Instance): Difference[] {
+    if (process!.hasSucceeded) return [];
+    const output = this.scope.values.redact(process!.output).trim().slice(-OUTPUT_CHARACTERS);
+    return [
+      {
+        type: 'command-failed',
+        object: `the ${name}`,
+        message: `${process!.ending}${output && `: ${output}`}`,
+      },
+    ];
+  }
+
+  /** Resolves to false once the run has been idle for `idleMs` in all, has timed out or has ended. */
+  async waitFor(isMet: () => boolean, idleMs = Infinity): Promise<boolean> {
+    const clock = systemClock();
+    const deadline = clock.monotonic() + this.settings.timeoutMs;
+    for (let waitedMs = 0; !isMet(); ) {
+      if (
+        waitedMs >= idleMs ||
+        clock.monotonic() > deadline ||
+        this.#isClosed ||
+        this.settings.signal?.aborted
+      )
+        return false;
+      const delayMs = Math.max(POLL_MS, waitedMs / 20);
+      await clock.sleep(delayMs);
+      this.overload.compensate();
+      if (idleMs < Infinity && !this.isBusy) waitedMs += delayMs;
+    }
+    return true;
+  }
+
+  noteFault(actor: string, text: string): void {
+    this.journal.activity += 1;
+    this.journal.event({ actor, text, isFault: true });
   }
 
   /** A publisher may exit when it is done. */
@@ -74,11 +200,12 @@ export class NatsRun {
     return !hasInput(this.settings) && process!.hasSucceeded && !process!.wasKilled;
   }
 
-  wrote(entry: Entry): void {
+  wrote({ shutdown }: Instance, entry: Entry): void {
     const { place } = entry;
-    if (this.isControl) this.scope.addBackground(place);
+    if (this.mode.isControl) this.scope.addBackground(place);
     else if (!this.scope.isIgnored(place)) {
       this.journal.countWrite(place);
+      if (shutdown && !this.journal.isFull) this.#shutdownLabels.add(labelOf(place));
       if (place.sort === 'subject' || place.sort === 'http') this.journal.add(entry);
     }
   }
@@ -88,17 +215,38 @@ export class NatsRun {
     const unstored = this.journal.entries.filter(
       ({ place }) => place.sort === 'http' || !this.store.streamOf(place.name),
     );
-    const entries = effective([...this.store.entries, ...unstored, ...this.client.replies]);
+    const entries = effective([
+      ...this.store.entries,
+      ...unstored,
+      ...this.client.replies,
+      ...this.dump.entries,
+    ]);
     return {
       entries: entries.filter(({ place }) => !this.scope.isIgnored(place)),
       writes: new Map(this.journal.writes),
+      doubtfulSteps: new Set([...this.interruptedSteps, ...this.history.rewatchedSteps]),
+      shutdownLabels: this.#shutdownLabels,
     };
+  }
+
+  /** The steps whose work a correct program may repeat: its start, those of the fault, and those that came again. */
+  get interruptedSteps(): number[] {
+    const { client, injector, history } = this;
+    return [
+      ...[...client.steps.keys()].filter((step) => step === 0 || injector.affects(step)),
+      ...client.requests.filter(({ attempts }) => attempts > 1).map(({ step }) => step),
+      ...history.redeliveredSteps,
+    ];
   }
 
   /** The subjects, streams and push consumers on which the program waits for work. */
   get interests(): Set<string> {
+    return this.interestsOf(this.instances);
+  }
+
+  interestsOf(instances: readonly Instance[]): Set<string> {
     const interests = new Set(
-      this.instances
+      instances
         .filter((instance) => instance !== this.stalled && instance.isConnected)
         .flatMap(({ links, streams }) => [
           ...streams,
@@ -115,7 +263,7 @@ export class NatsRun {
 
   async refresh(): Promise<void> {
     const known = this.deliveries.open;
-    await this.whileServerRuns(() => this.store.refresh());
+    await this.whileServerRuns(() => this.store.refresh(this.journal.step));
     this.deliveries.prune(known);
   }
 
@@ -126,10 +274,16 @@ export class NatsRun {
     return result;
   }
 
+  /** What the configuration declares is not the program's to create, so the test creates it again. */
   restartServer(): void {
+    const { memoryStreams, memoryConsumers } = this.store;
+    const streams = this.settings.streams?.filter(({ name }) => memoryStreams.includes(`${name}`));
+    this.deletedConsumers = memoryConsumers;
     const links = this.instances.flatMap((instance) => instance.links);
     for (const link of links) link.cut();
-    this.server.restart(Promise.allSettled([this.#serverUse, ...links.map(({ closed }) => closed)]));
+    this.server.restart(Promise.allSettled([this.#serverUse, ...links.map(({ closed }) => closed)]), () =>
+      createResources(this.server, { streams }, this.fill),
+    );
   }
 
   /** Reports an error from a socket's handler to `throwIfFailed`. */
@@ -154,8 +308,22 @@ export class NatsRun {
     });
   }
 
+  /** The error for a program that has not connected to its proxy. */
+  notConnected(instance: Instance): TroupeError {
+    const { ending, output, pid } = instance.process!;
+    const address = this.scope.fixedAddress ?? /[\w.]+:4222\b/.exec(output)?.[0];
+    const advice = address
+      ? `it uses ${address}, but each run has its own server. ` +
+        'Read the URL from $NATS_URL, or pass {nats} in an argument or in env'
+      : 'it must use $NATS_URL';
+    const problem = ending ? `${ending} before it connected` : 'did not connect';
+    return this.failure('SETUP', pid === undefined ? ending! : `${problem}; ${advice}`, instance);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.instances, ...this.commands].map((instance) => instance.close()));
+    this.#isClosed = true;
+    await Promise.all([...this.instances, this.driver].map((instance) => instance?.close()));
+    this.#http.close().closeAllConnections();
     await this.server.close();
   }
 }

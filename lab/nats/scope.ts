@@ -1,4 +1,4 @@
-// Decides which places and fields the runs of a test compare.
+// Decides which places and fields the runs of a test compare, and collects what the test could not judge.
 import { systemClock } from '../../messaging/system/clock.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { Settings } from './options.ts';
@@ -17,6 +17,11 @@ export class Scope {
   readonly values: Values;
   /** What is not compared, with the reason. */
   readonly notes = new Set<string>();
+  readonly warnings = new Set<string>();
+  /** The warnings that fail a strict test. */
+  readonly gaps = new Set<string>();
+  /** The address with NATS' default port to which the program has tried to connect. */
+  fixedAddress: string | undefined;
   readonly #settings: Settings;
   readonly #usedPatterns = new Set<string>();
   readonly #writtenOnce = new Set<string>();
@@ -74,11 +79,27 @@ export class Scope {
     );
   }
 
+  /** Whether the user ignores a socket or a file. */
+  isTargetIgnored(name: string): boolean {
+    return this.#matches(this.#settings.ignore, (pattern) => globMatches(pattern, name));
+  }
+
+  /** Whether its payloads are split into records. The user can ignore an item by its index only in a whole payload. */
+  hasBatches(place: Place): boolean {
+    const namesIndex = (pattern: string): boolean =>
+      /:.*\[\d+\]/.test(pattern) && isNamedBy(pattern.split(':')[0]!, place);
+    return !holdsOneValue(place) && place.sort !== 'dump' && !this.#settings.ignore?.some(namesIndex);
+  }
+
   isFieldIgnored(place: Place, path: string): boolean {
+    // A pattern can name the field of a record, or its path in the batch.
+    const paths = this.hasBatches(place) ? [path, `[0]${path && '.'}${path}`] : [path];
     return this.#matches(this.#settings.ignore, (pattern) => {
       const [, name, field] = /^([^:]+):(.+)$/.exec(pattern) ?? [];
       return (
-        !!name && isNamedBy(name, place) && ['', '.*', '[*'].some((rest) => globMatches(field + rest, path))
+        !!name &&
+        isNamedBy(name, place) &&
+        ['', '.*', '[*'].some((rest) => paths.some((one) => globMatches(field + rest, one)))
       );
     });
   }
@@ -87,7 +108,7 @@ export class Scope {
     const { allowDuplicates = false } = this.#settings;
     if (holdsOneValue(place)) return false;
     return typeof allowDuplicates === 'boolean'
-      ? allowDuplicates
+      ? allowDuplicates && place.sort !== 'dump'
       : this.#matches(allowDuplicates, (pattern) => isNamedBy(pattern, place));
   }
 

@@ -8,10 +8,11 @@ import { systemClock } from '../../messaging/system/clock.ts';
 import type { Request } from './client.ts';
 import { consumerOf } from './deliveries.ts';
 import type { Difference, Expectation } from './expectation.ts';
-import { REORDERING } from './faults.ts';
+import { reorders } from './faults.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { labelOf } from './places.ts';
 import type { NatsRun } from './run.ts';
+import type { ConsumerInfo } from './store.ts';
 
 const TICK_MS = { min: 15, max: 200 };
 /** Added to the program's own longest pause, before and after the fault. */
@@ -50,6 +51,10 @@ export class Settler {
   hasDiverged = false;
   /** Whether the work that comes next follows an action of the test, and not a pause of the program. */
   #hasActed = false;
+  /** The journal's activity at the last dump, and the quiet time at which the next is due. */
+  #dumped = { activity: -1, dueMs: 0 };
+  /** Whether the step must end with the whole idle time, because the program may have work that no proxy sees. */
+  #needsIdle = false;
 
   constructor(run: NatsRun) {
     this.#run = run;
@@ -58,26 +63,54 @@ export class Settler {
   /** Errors: `TIMEOUT`; `SETUP` if the program exits without a fault. */
   async settle(reference?: Reference, isLast = false): Promise<void> {
     const run = this.#run;
-    const { timeoutMs } = run.settings;
-    const deadline = this.#clock.monotonic() + timeoutMs;
+    const { timeoutMs, dump, allowDuplicates } = run.settings;
+    let deadline = this.#clock.monotonic() + timeoutMs;
+    const isBeforeFault = run.injector.fault?.point.step === run.journal.step + 1;
+    this.#needsIdle = Boolean((isLast && dump) || (isBeforeFault && run.journal.step > 0 && allowDuplicates));
     this.#quietMs = 0;
     this.#stuckMs = 0;
     this.#staleMs = Infinity;
+    this.#dumped.activity = -1;
     do {
       if (this.#clock.monotonic() > deadline)
         throw run.failure(
           'TIMEOUT',
           `did not finish within ${timeoutMs} ms`,
-          run.commands.find(({ isRunning }) => isRunning),
+          run.driver?.isRunning ? run.driver : undefined,
         );
       await this.#tick(reference);
+      if (run.injector.inProgress) {
+        await run.injector.inProgress;
+        deadline = this.#clock.monotonic() + timeoutMs;
+        this.#stuckMs = 0;
+      }
       if (run.journal.isFull || run.store.isFull)
         throw run.failure(
           'TIMEOUT',
           `wrote more than ${RUN_LIMITS.operations} messages or ${RUN_LIMITS.bytes} bytes`,
         );
       await this.#supervise();
-    } while (this.#act(reference) || !this.#isFinished(reference, isLast));
+    } while (run.injector.inProgress || this.#act(reference) || !this.#isFinished(reference, isLast));
+  }
+
+  /** The consumers that nothing has created again after a restart of the server. */
+  get missingConsumers(): Difference[] {
+    const { deletedConsumers, store } = this.#run;
+    const countOf = (all: readonly ConsumerInfo[], stream: string): number =>
+      all.filter(({ stream_name }) => stream_name === stream).length;
+    const durable = deletedConsumers.filter(({ config }) => config.durable_name);
+    // A consumer can come back under another name.
+    const isShort = (stream: string): boolean =>
+      countOf([...store.consumers.values()], stream) < Math.max(1, countOf(durable, stream));
+    return deletedConsumers
+      .filter(
+        ({ stream_name, name }) => isShort(stream_name) && !store.consumers.has(`${stream_name}/${name}`),
+      )
+      .map(({ stream_name, name }) => ({
+        type: 'never-resumed',
+        object: `consumer ${stream_name}/${name}`,
+        message: 'is missing: the restart deleted its memory stream, and the program did not create it again',
+      }));
   }
 
   /** The work that the program has left undone. */
@@ -127,22 +160,23 @@ export class Settler {
 
   async #tick(reference: Reference | undefined): Promise<void> {
     const run = this.#run;
-    const tickMs = Math.min(Math.max(TICK_MS.min, this.#quietMs / 3), TICK_MS.max);
+    const tickMs = Math.min(
+      Math.max(TICK_MS.min, this.#quietMs / 3),
+      TICK_MS.max / (run.mode.extendsAckWait ? 4 : 1),
+    );
     await this.#clock.sleep(tickMs);
     await run.server.port;
     run.throwIfFailed();
+    if (run.mode.extendsAckWait) run.deliveries.extend();
+    run.overload.compensate();
+    await run.outside?.look();
     const { frames, activity } = run.journal;
     // The server may not have processed the subscription that the proxy has just seen.
     const isListening = this.#isListening(reference);
     const hasWorked = activity !== this.#seen.activity || (isListening && !this.#seen.isListening);
     const hasTraffic = hasWorked || frames !== this.#seen.frames;
     this.#seen = { frames, activity, isListening };
-    if (
-      !hasTraffic &&
-      ([...run.instances, ...run.commands].some((one) => one.isRunning && one.process!.isBusy) ||
-        run.server.isBusy)
-    )
-      return;
+    if (!hasTraffic && run.isBusy) return;
     this.#stuckMs += tickMs;
     if (hasWorked) {
       if (run.journal.step > 0 && !this.#hasActed) this.pauseMs = Math.max(this.pauseMs, this.#quietMs);
@@ -152,11 +186,15 @@ export class Settler {
     } else this.#quietMs += hasTraffic ? tickMs / 3 : tickMs;
     this.#staleMs += tickMs;
     if (run.deliveries.takeProgress()) this.#stuckMs = 0;
-    if (!(hasTraffic && this.#quietMs < MARGIN_MS.disturbed) && this.#staleMs < TICK_MS.max) return;
+    const hasDumped = await this.#dumpIfDue(reference);
+    if (!hasDumped && !(hasTraffic && this.#quietMs < MARGIN_MS.disturbed) && this.#staleMs < TICK_MS.max)
+      return;
     this.#staleMs = 0;
     await run.refresh();
     const { results } = run;
-    const isKnown = ({ data }: Entry, index: number): boolean =>
+    // A dump that prints a clock would never stop changing.
+    const isKnown = ({ data, place }: Entry, index: number): boolean =>
+      (place.sort === 'dump' && index < this.#entries.length) ||
       this.#entries[index]?.data?.equals(data!) === true;
     // A message that keeps coming back is no progress, whatever the program writes for it.
     const isLooping = run.deliveries.open.some(({ deliveries }) => deliveries > 2);
@@ -165,17 +203,39 @@ export class Settler {
     this.#differences = reference?.expectation.differences(results) ?? [];
   }
 
+  /** Reads the dump when the step could end, and again while it does not. */
+  async #dumpIfDue(reference: Reference | undefined): Promise<boolean> {
+    const { settings, journal, dump } = this.#run;
+    if (!settings.dump || !(this.#seen.isListening || this.#isQuietFor(settings.idleMs))) return false;
+    const isQuiet = this.#isQuietFor(this.#finalWaitMs(reference));
+    const isDue = isQuiet
+      ? this.#dumped.activity !== journal.activity || this.#quietMs >= this.#dumped.dueMs
+      : this.#stuckMs >= settings.settleMs;
+    if (!isDue || this.unfinished(reference).length > 0) return false;
+    await dump.read();
+    // The dump may ask the program, whose answer is no new work.
+    this.#seen.activity = journal.activity;
+    this.#dumped = {
+      activity: journal.activity,
+      dueMs: this.#quietMs + Math.min(this.#quietMs + TICK_MS.max, 2_000),
+    };
+    return true;
+  }
+
   /** Starts a process again after it has ended, with a back-off, as a supervisor would. */
   async #supervise(): Promise<void> {
     const run = this.#run;
     if (run.stalled && run.instances.length === 1) await run.addInstance();
     for (const instance of run.instances.slice(0, run.settings.instances)) {
       const { ending, wasKilled, hasSucceeded } = instance.process!;
+      const isAstray = !instance.hasConnected && !run.injector.fault;
+      if (isAstray && run.scope.fixedAddress && (ending || this.#isQuietFor(2 * run.settings.idleMs)))
+        throw run.notConnected(instance);
       if (ending === undefined || run.hasFinished(instance)) continue;
       // On a busy computer, a client's first connection can time out.
       const mayRetry = run.injector.fault || (run.traffic.points.length === 0 && !hasSucceeded);
       if (run.injector.hitStep === undefined && !(mayRetry && run.exits < 2))
-        throw run.failure('SETUP', ending, instance);
+        throw isAstray ? run.notConnected(instance) : run.failure('SETUP', ending, instance);
       // A supervisor takes exit code 0 to mean that the program wants to stay down.
       if (hasSucceeded && !wasKilled) continue;
       if (this.#quietMs < Math.min(100 * (2 ** run.exits - 1), MAX_RESTART_DELAY_MS)) continue;
@@ -201,6 +261,11 @@ export class Settler {
     return injector.hitStep === undefined ? MARGIN_MS.undisturbed : MARGIN_MS.disturbed + pauseMs;
   }
 
+  /** The quiet time after which the expected results are final. */
+  #finalWaitMs(reference: Reference | undefined): number {
+    return Math.max(this.#shortWaitMs(reference), this.#needsIdle ? this.#run.settings.idleMs : 0);
+  }
+
   /** The quiet time after which the program has given a message or a request up. It exceeds clients' timeouts. */
   #longWaitMs(reference: Reference | undefined): number {
     const { settleMs } = this.#run.settings;
@@ -214,17 +279,21 @@ export class Settler {
     const isUp = instances.every(
       (one, index) => one.isConnected || (index >= settings.instances && !one.isRunning),
     );
-    return isUp && (reference?.interests.every((one) => interests.has(one)) ?? interests.size > 0);
+    // Before the next message, the program gets the time to create its consumers again.
+    const isRestored = run.client.steps.length > run.journal.step || this.missingConsumers.length === 0;
+    return (
+      isUp && isRestored && (reference?.interests.every((one) => interests.has(one)) ?? interests.size > 0)
+    );
   }
 
   /** Returns whether it gave the program something to do. */
   #act(reference: Reference | undefined): boolean {
-    const { deliveries, injector, client, journal, stalled, commands } = this.#run;
+    const { deliveries, injector, client, journal, stalled, driver } = this.#run;
     const isGivenUp = this.#isQuietFor(this.#longWaitMs(reference));
     const isReady = isGivenUp || (this.#isQuietFor(this.#shortWaitMs(reference)) && this.#seen.isListening);
     const before = journal.activity;
     // A driver does not wait for the program, so lost messages must come back before its next ones.
-    const isDriven = commands.length > 0 && !stalled;
+    const isDriven = driver !== undefined && !stalled;
     for (const delivery of deliveries.open.sort((a, b) => a.sequence - b.sequence)) {
       const { state, link } = delivery;
       const isLost =
@@ -257,23 +326,23 @@ export class Settler {
         (step === journal.step && this.#differences.some(({ type }) => type === 'lost-work'))
       );
     const differs = this.#differences.some(({ object }) => object === labelOf(place));
-    return differs && (isError || !REORDERING.includes(injector.fault!.type));
+    return differs && (isError || !reorders(injector.fault));
   }
 
   #isFinished(reference: Reference | undefined, isLast: boolean): boolean {
-    const { settings, injector, journal, client, deliveries, traffic, commands } = this.#run;
+    const { settings, injector, journal, client, deliveries, traffic, driver } = this.#run;
     if (
       journal.step === 0 &&
       !reference &&
       this.#run.instances.some((one) => !one.isRunning && !this.#run.hasFinished(one))
     )
       return false;
-    const isDriving = commands.some(({ isRunning }) => isRunning);
+    const isDriving = driver?.isRunning;
     const isListening = this.#seen.isListening && this.#isListening(reference);
     const hasArrived =
       client.arrivals >= (reference?.arrivals ?? 0) && !(injector.hasDisconnected && traffic.isCatchingUp);
     const isDone = !isDriving && this.unfinished(reference).length === 0;
-    const isQuiet = this.#isQuietFor(this.#shortWaitMs(reference));
+    const isQuiet = this.#isQuietFor(this.#finalWaitMs(reference));
     const isIdle = this.#isQuietFor(Math.max(settings.idleMs, this.#shortWaitMs(reference)));
     if (injector.isHolding) {
       // The message that is held may be the input of this step.
@@ -300,8 +369,7 @@ export class Settler {
     }
     const awaitsTimeout =
       injector.activityAtDrop === journal.activity && !this.#isQuietFor(this.#longWaitMs(reference));
-    const isReordered =
-      !isLast && injector.hitStep !== undefined && REORDERING.includes(injector.fault?.type);
+    const isReordered = !isLast && injector.hitStep !== undefined && reorders(injector.fault);
     if (isDone && !awaitsTimeout) {
       if (isListening && hasArrived && isQuiet && (this.#differences.length === 0 || isReordered))
         return true;

@@ -1,12 +1,8 @@
 // Takes a run through its steps: the program's start, each input message, the driver and the check.
-import { poll } from '../../messaging/retry.ts';
-import { systemClock } from '../../messaging/system/clock.ts';
 import type { Difference, Results } from './expectation.ts';
-import type { Instance } from './instance.ts';
+import { isBurst } from './faults.ts';
 import type { NatsRun } from './run.ts';
 import { type Reference, Settler } from './settler.ts';
-
-const OUTPUT_CHARACTERS = 600;
 
 /** A run at the end of a step. */
 export interface Checkpoint extends Omit<Reference, 'expectation'> {
@@ -18,6 +14,8 @@ export interface Ending {
   readonly checkpoints: readonly Checkpoint[];
   /** Unfinished work and failed commands. */
   readonly problems: readonly Difference[];
+  /** What explains a difference, if there is one. */
+  readonly causes: readonly Difference[];
 }
 
 /** `order` has the indexes of the messages to send. Errors: those of `Settler.settle`. */
@@ -35,7 +33,7 @@ export async function performSteps(
   await run.start();
   await settler.settle(references[0], inputs.length === 0);
   const silent = run.instances.find(({ hasConnected }) => !hasConnected);
-  if (silent && !type) throw run.failure('SETUP', 'did not connect; it must use $NATS_URL', silent);
+  if (silent && !type) throw run.notConnected(silent);
   const checkpoints = [checkpointOf(run, settler)];
   for (const input of inputs) {
     if (settler.isStuck || (settler.hasDiverged && injector.hitStep === undefined)) break;
@@ -47,18 +45,18 @@ export async function performSteps(
       step,
       noun: input === 'driver' ? 'the driver' : `message ${step}`,
     });
-    if (injector.fault?.point.id === id) {
-      injector.injectBeforeMessage();
-      if (type === 'downtime')
-        await Promise.all(run.instances.flatMap(({ links }) => links.map(({ closed }) => closed)));
-      else if (type !== 'burst') await settler.settle({ ...references[step - 1]!, arrivals: 0 });
-    }
+    const isOverlapping =
+      injector.fault?.point.id === id && (await injectBeforeMessage(run, settler, references[step - 1]!));
     if (input === 'driver') {
       client.beginStep({ isDriver: true });
-      await run.startCommand('driver');
+      run.driver = await run.startCommand('driver');
     } else await client.send(messages[input]!, input);
+    if (isOverlapping) {
+      await run.waitFor(() => client.arrivals > 0 && !run.isBusy, settings.idleMs);
+      await run.deploy.handOver();
+    }
     const isLast = step === inputs.length;
-    if (type === 'burst' && injector.isHolding) {
+    if (isBurst(injector.fault) && injector.isHolding) {
       // A request may read what the messages before it wrote, so a burst has only one sort of message.
       if (step < messages.length && isRequest(step + 1) === isRequest(step)) continue;
       await run.refresh();
@@ -75,11 +73,34 @@ export async function performSteps(
     checkpoints[step] = checkpointOf(run, settler);
   }
   const unfinished = settler.isStuck ? settler.unfinished(references[journal.step]) : [];
-  if (check && !settler.isStuck && !order && journal.step === inputs.length) await runCheck(run);
+  const isComplete = !settler.isStuck && journal.step === inputs.length;
+  const commands = [run.driver, check && isComplete && !order && (await run.runCommand('check'))];
+  const failed = commands.flatMap((command) => (command ? run.problemsOf(command) : []));
+  if (settings.dump && settler.isStuck) {
+    await run.dump.read();
+    checkpoints[journal.step] = checkpointOf(run, settler);
+  }
   return {
     checkpoints,
-    problems: [...unfinished, ...run.commands.flatMap((command) => failureOf(run, command))],
+    problems: [...unfinished, ...failed, ...(isComplete ? run.dump.problems : [])],
+    causes: settler.missingConsumers,
   };
+}
+
+/** Resolves to whether an old and a new instance both wait for the message. */
+async function injectBeforeMessage(run: NatsRun, settler: Settler, previous: Reference): Promise<boolean> {
+  const { injector, deploy } = run;
+  const fault = injector.fault!;
+  injector.injectBeforeMessage();
+  if (fault.type === 'rolling-deploy') {
+    if ((await deploy.startSuccessor(previous)) && fault.sharesMessage) return true;
+    await deploy.handOver();
+  }
+  if (fault.type === 'downtime') {
+    await injector.inProgress;
+    await Promise.all(run.instances.flatMap(({ links }) => links.map(({ closed }) => closed)));
+  } else if (!isBurst(fault)) await settler.settle({ ...previous, arrivals: 0 });
+  return false;
 }
 
 function checkpointOf(
@@ -89,24 +110,4 @@ function checkpointOf(
   const consumers = [...traffic.consumers].filter((name) => store.consumers.get(name)?.config.durable_name);
   const arrivals = client.steps.at(-1)!.isDriver ? 0 : client.arrivals;
   return { results, interests: [...interests], consumers, arrivals, pauseMs };
-}
-
-async function runCheck(run: NatsRun): Promise<void> {
-  const { timeoutMs, signal } = run.settings;
-  const check = await run.startCommand('check');
-  await poll({ clock: systemClock(), delayMs: 20, withinMs: timeoutMs }, signal, () => !check.isRunning);
-  run.throwIfFailed();
-  if (check.isRunning) throw run.failure('TIMEOUT', `did not finish within ${timeoutMs} ms`, check);
-}
-
-function failureOf({ scope }: NatsRun, { name, process }: Instance): Difference[] {
-  if (process!.hasSucceeded) return [];
-  const output = scope.values.redact(process!.output).trim().slice(-OUTPUT_CHARACTERS);
-  return [
-    {
-      type: 'command-failed',
-      object: `the ${name}`,
-      message: `${process!.ending}${output && `: ${output}`}`,
-    },
-  ];
 }

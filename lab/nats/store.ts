@@ -84,13 +84,25 @@ export class Store {
     if (Array.isArray(config?.subjects)) this.#expected.set(`${config.name}`, config.subjects.map(String));
   }
 
+  /** The streams that a restart of the server deletes, other than those that the user ignores. */
+  get memoryStreams(): string[] {
+    return this.streams
+      .filter(({ config }) => config.storage === 'memory' && !this.#scope.isStreamIgnored(config.name))
+      .map(({ config }) => config.name);
+  }
+
+  get memoryConsumers(): ConsumerInfo[] {
+    const { memoryStreams } = this;
+    return [...this.consumers.values()].filter(({ stream_name }) => memoryStreams.includes(stream_name));
+  }
+
   /** The shortest time after which the server forgets a value or a message ID. */
   get shortestLifetimeMs(): number {
     const lifetimes = this.streams.flatMap(({ config }) => [config.max_age, config.duplicate_window]);
     return Math.min(...lifetimes.map((nanos) => (nanos || Infinity) / NANOS_PER_MS));
   }
 
-  async refresh(): Promise<void> {
+  async refresh(step: number): Promise<void> {
     this.streams = await this.#list<StreamInfo>('STREAM.LIST', 'streams');
     for (const { config } of this.streams) this.#expected.delete(config.name);
     const consumers = await Promise.all(
@@ -110,7 +122,7 @@ export class Store {
         const key = `${name} ${stream.created} ${sequence}`;
         // Setting the key at once keeps the stream's order.
         messages.set(key, this.#messages.get(key));
-        if (!this.#messages.has(key)) messages.set(key, await this.#read(name, sequence));
+        if (!this.#messages.has(key)) messages.set(key, await this.#read(name, sequence, step));
       });
     }
     this.#messages = messages;
@@ -147,7 +159,7 @@ export class Store {
     ).filter((sequence) => !deleted.has(sequence) && (isBucket || !this.inputs.has(`${name} ${sequence}`)));
   }
 
-  async #read(stream: string, seq: number): Promise<Entry | undefined> {
+  async #read(stream: string, seq: number, step: number): Promise<Entry | undefined> {
     type Stored = { message: { subject: string; hdrs?: string; data?: string } };
     const { message } = await this.#server.request<Stored>(`$JS.API.STREAM.MSG.GET.${stream}`, { seq });
     if (!message || INTERNAL.test(message.subject)) return undefined;
@@ -155,6 +167,7 @@ export class Store {
     const isGone = ['KV-Operation', 'Nats-Marker-Reason', 'Nats-TTL'].some((name) => headerOf(head, name));
     return {
       place: placeOf(message.subject, stream),
+      step,
       data: isGone ? undefined : Buffer.from(message.data ?? '', 'base64'),
     };
   }

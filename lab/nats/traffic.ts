@@ -29,6 +29,8 @@ export class Traffic {
   readonly consumers = new Set<string>();
   /** How long the program's client may take to notice that a pull request or a consumer is gone. */
   recoveryMs = 0;
+  /** The instance that got the last message. */
+  lastReceiver: Instance | undefined;
   readonly #run: NatsRun;
   readonly #occurrences = new Map<string, number>();
   /** The consumer of the last pull request, by stream. */
@@ -63,7 +65,7 @@ export class Traffic {
       serverPort: () => this.#run.server.port,
       fromClient: (link, frame) => this.#fromClient(instance, link, frame),
       fromServer: (link, frame) => this.#fromServer(instance, link, frame),
-      onHttp: (call) => this.#onHttp(instance, call),
+      onHttp: (call) => this.onHttp(instance, call),
       onError: (error) => this.#run.fail(error),
     };
   }
@@ -77,6 +79,8 @@ export class Traffic {
       journal.activity += 1;
       if (journal.step > 0) journal.event({ actor: instance.name, peer: 'NATS', text: 'connects' });
     }
+    if (op === 'UNSUB' && frame.args.length === 1 && instance.shutdown)
+      instance.shutdown.hasUnsubscribed = true;
     const operation = message && this.#operationOf(message);
     if (message?.reply) remember(this.#asked, message.reply, {});
     if (!message || !operation) {
@@ -84,6 +88,7 @@ export class Traffic {
       link.toServer.send(bytes);
       return;
     }
+    if (operation.address) this.#run.history.answered(operation.address, `${message.data}`);
     const forward = (event?: JournalEvent): void => {
       const { verb, place, address } = operation;
       const { subject, reply, head, data } = message;
@@ -94,12 +99,12 @@ export class Traffic {
         verb === 'request' &&
         settings.responders?.some((one) => one.writes && subjectMatches(one.subject, subject));
       if (verb === 'put' || verb === 'store' || verb === 'publish' || isCommand)
-        this.#run.wrote({
+        this.#run.wrote(instance, {
           place: place!,
           data,
           key: headerOf(head, 'Nats-Msg-Id') ?? headerOf(head, 'Idempotency-Key'),
         });
-      else if (verb === 'request' && this.#run.isControl) this.#run.scope.addBackground(place!);
+      else if (verb === 'request' && this.#run.mode.isControl) this.#run.scope.addBackground(place!);
     };
     this.#cross({ instance, link, frame, operation }, forward);
   }
@@ -135,7 +140,7 @@ export class Traffic {
     const { journal, deliveries, injector, scope, client } = this.#run;
     const { message, bytes } = frame;
     journal.frames += 1;
-    if (message && injector.dropsReply(instance, message)) return;
+    if (message && injector.takesReply(instance, link, frame)) return;
     const asked = message && this.#asked.get(message.subject);
     if (message && asked?.event && !link.isCut) {
       asked.event.text += outcomeText(asked.operation!, message, scope.values);
@@ -150,16 +155,18 @@ export class Traffic {
     const { address } = operation;
     if (address) {
       deliveries.delivered(address, message.reply!, link);
+      this.#run.history.delivered(address);
       this.consumers.add(consumerOf(address));
     }
     if (link.isCut) return;
     this.#cross({ instance, link, frame, operation }, () => {
       link.toClient.send(bytes);
+      this.lastReceiver = instance;
       client.noteArrival(message, address, link.subscriptions.get(message.sid!)?.queue);
     });
   }
 
-  #onHttp(instance: Instance, call: HttpCall): void {
+  onHttp(instance: Instance, call: HttpCall): void {
     const { journal, scope, settings } = this.#run;
     const operation = called(call, scope.values);
     journal.frames += 1;
@@ -174,15 +181,15 @@ export class Traffic {
       if (route) this.#routeUses.set(route, uses(route) + 1);
       const { status = 200, body } = route ?? {};
       if (status >= 400 && event) event.text += ` (status ${status})`;
-      if (status < 400 && operation.verb)
-        this.#run.wrote({
+      if (status < 400 && operation.verb === 'http')
+        this.#run.wrote(instance, {
           place: operation.place!,
           data: call.data,
           key: call.idempotencyKey,
           extra: { '?query': call.query },
         });
       // A kill at this request comes before the response.
-      void Promise.resolve().then(() => call.respond(status, body));
+      void this.#run.injector.delayOf(call).then(() => call.respond(status, body, this.#run.fill));
     });
   }
 
@@ -194,7 +201,8 @@ export class Traffic {
       return;
     }
     // A program can poll for ever, so reads are not work.
-    if ((verb || address) && verb !== 'get' && !(place && scope.isIgnored(place))) journal.activity += 1;
+    if ((verb || address) && verb !== 'get' && verb !== 'fetch' && !(place && scope.isIgnored(place)))
+      journal.activity += 1;
     const record = (fault?: string): JournalEvent =>
       journal.event(
         {
@@ -207,7 +215,7 @@ export class Traffic {
         place,
       );
     const pass = (): void => forward(record());
-    const isTested = (journal.step > 0 || !hasInput(settings)) && this.#run.commands.at(-1)?.name !== 'check';
+    const isTested = (journal.step > 0 || !hasInput(settings)) && !this.#run.isInspected;
     if (verb && isTested && this.points.length < RUN_LIMITS.operations) {
       const key = `${verb}:${target}`;
       const occurrence = (this.#occurrences.get(key) ?? 0) + 1;
@@ -219,6 +227,7 @@ export class Traffic {
         noun: scope.values.redact(noun),
         step: journal.step,
         consumer: address && consumerOf(address),
+        ackWaitMs: this.#run.deliveries.currentAckWaitMs,
         hasStream: place?.sort === 'stream' || place?.sort === 'bucket',
       });
       if (injector.fault?.point.id === id) {

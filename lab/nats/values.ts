@@ -16,6 +16,7 @@ const TIME =
   /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:?\d\d)?|\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT/g;
 /** Seconds to nanoseconds since 1970. */
 const EPOCH = /(?<![\d.])\d{10}(\d{3}){0,3}(\.\d+)?(?!\d)/g;
+const OF_RUN = /http:\/\/127\.0\.0\.1:\d+|run_[0-9a-f]{12}/g;
 const SECRET_NAME = /password|passwd|secret|token|authorization|credential|(?:api|private)[_-]?key/i;
 const SECRET_FIELD = new RegExp(
   `((?:${SECRET_NAME.source})\\w*"?\\s*[:=]\\s*)("(?:[^"\\\\]|\\\\.)*"?|(?:Bearer )?[^\\s&,}]+)`,
@@ -25,6 +26,8 @@ const SECRET_FIELD = new RegExp(
 const MIN_SECRET_LENGTH = 8;
 
 export class Values {
+  /** The placeholders of the values that differ in each run, by value. */
+  readonly placeholders = new Map<string, string>();
   readonly #given: ReadonlySet<string>;
   readonly #nowMs: number;
   readonly #secrets: readonly string[];
@@ -43,6 +46,7 @@ export class Values {
     const isRecent = (digits: string): boolean =>
       Math.abs(Number(digits.slice(0, 10)) * 1_000 - this.#nowMs) < 31 * DAY_MS;
     return text
+      .replace(OF_RUN, (value) => this.placeholders.get(value) ?? value)
       .replace(ID, (id) => (this.#given.has(id) ? id : '<id>'))
       .replace(TIME, (time) => (this.#given.has(time) ? time : '<time>'))
       .replace(EPOCH, (time) => (this.#given.has(time) || !isRecent(time) ? time : '<time>'));

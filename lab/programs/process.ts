@@ -1,7 +1,7 @@
 // Runs a program in its own process group, and tells whether any of its threads is running or waiting for a CPU.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 
 const OUTPUT_CHARACTERS = 4_000;
 /** Running or runnable, waiting for a disk, and stopped by a signal or a debugger. */
@@ -20,6 +20,8 @@ export interface Launch {
   readonly command: readonly string[];
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string | undefined>>;
+  /** How much of its standard output `stdout` holds. Default: none. */
+  readonly stdoutBytes?: number;
 }
 
 export class ProgramProcess {
@@ -32,8 +34,10 @@ export class ProgramProcess {
   readonly #ended: Promise<void>;
   /** Whether each process of the computer belongs to the group, by PID. */
   #membership = new Map<string, boolean>();
+  #stdout: Buffer[] | undefined = [];
+  #isTerminating = false;
 
-  constructor({ command: [program, ...args], cwd, env }: Launch) {
+  constructor({ command: [program, ...args], cwd, env, stdoutBytes = 0 }: Launch) {
     this.#child = spawn(program!, args, {
       cwd,
       env: { ...process.env, ...env },
@@ -45,11 +49,19 @@ export class ProgramProcess {
         this.output = (this.output + text).slice(-OUTPUT_CHARACTERS);
       });
     }
+    let sizeBytes = 0;
+    this.#child.stdout?.on('data', (text: string) => {
+      sizeBytes += Buffer.byteLength(text);
+      if (sizeBytes > stdoutBytes) this.#stdout = undefined;
+      this.#stdout?.push(Buffer.from(text));
+    });
     if (running.add(this.#killGroup).size === 1) process.once('exit', killAll);
     this.#ended = new Promise<string>((resolve) => {
       this.#child.once('error', ({ message }) => resolve(`could not be started: ${message}`));
       this.#child.once('exit', (code, signal) => resolve(`exited with ${signal ?? `code ${code}`}`));
     }).then(async (ending) => {
+      // A shell ends on SIGTERM before the program that it has started.
+      while (this.#isTerminating && !this.wasKilled && this.isAlive()) await sleep(20);
       this.#killGroup();
       running.delete(this.#killGroup);
       if (running.size === 0) process.off('exit', killAll);
@@ -65,17 +77,58 @@ export class ProgramProcess {
     return this.#child.exitCode === 0;
   }
 
-  /** Always false where there is no /proc. */
-  get isBusy(): boolean {
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  /** Undefined if it has exceeded `stdoutBytes`. */
+  get stdout(): Buffer | undefined {
+    return this.#stdout && Buffer.concat(this.#stdout);
+  }
+
+  /** The PIDs of the process group. Empty where there is no /proc. */
+  get members(): number[] {
     const known = this.#membership;
     const isMember = (pid: string): boolean =>
       known.get(pid) ?? statOf(`/proc/${pid}`)[2] === `${this.#child.pid}`;
     const pids = entriesOf('/proc').filter((name) => /^\d+$/.test(name));
     this.#membership = new Map(pids.map((pid) => [pid, isMember(pid)]));
-    return pids
-      .filter((pid) => this.#membership.get(pid))
-      .flatMap((pid) => entriesOf(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}`))
-      .some((thread) => BUSY_STATES.includes(statOf(thread)[0] ?? ''));
+    return pids.filter((pid) => this.#membership.get(pid)).map(Number);
+  }
+
+  /** Always false where there is no /proc. */
+  get isBusy(): boolean {
+    return this.#threads.some((thread) => BUSY_STATES.includes(statOf(thread)[0] ?? ''));
+  }
+
+  /** How long its threads have waited for a CPU in all. Always 0 where there is no /proc. */
+  get cpuWaitMs(): number {
+    return this.#threads.reduce(
+      (sum, thread) => sum + Number(procText(`${thread}/schedstat`).split(' ')[1] ?? 0) / 1e6,
+      0,
+    );
+  }
+
+  get #threads(): string[] {
+    return this.members.flatMap((pid) =>
+      entriesOf(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}`),
+    );
+  }
+
+  /** Whether one of `pids` still runs, or without any, a process of the group. */
+  isAlive(pids: readonly number[] = []): boolean {
+    if (this.ending !== undefined) return false;
+    if (!canSeeThreads()) return signal(-this.pid!, 0);
+    return (pids.length > 0 ? pids : this.members).some((pid) => (statOf(`/proc/${pid}`)[0] ?? 'Z') !== 'Z');
+  }
+
+  /** Sends SIGTERM to those of `pids` whose parent is not among them, or without any, to the group. */
+  terminate(pids: readonly number[] = []): void {
+    if (this.ending !== undefined) return;
+    this.#isTerminating = true;
+    for (const pid of pids.filter((one) => !pids.includes(Number(statOf(`/proc/${one}`)[1]))))
+      signal(pid, 'SIGTERM');
+    if (pids.length === 0 && !signal(-this.pid!, 'SIGTERM')) this.#child.kill('SIGTERM');
   }
 
   /** Asks the process to shut down. */
@@ -92,26 +145,35 @@ export class ProgramProcess {
 
   readonly #killGroup = (): void => {
     if (this.ending !== undefined || this.#child.pid === undefined) return;
-    try {
-      process.kill(-this.#child.pid, 'SIGKILL');
-    } catch {
-      // The group is empty, or the platform has no process groups.
-      this.#child.kill('SIGKILL');
-    }
+    if (!signal(-this.#child.pid, 'SIGKILL')) this.#child.kill('SIGKILL');
   };
+}
+
+/** Returns false if there is no such process or group, or the platform has no process groups. */
+function signal(pid: number, name: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, name);
+  } catch {
+    return false;
+  }
 }
 
 /** The fields after the command name: state, parent, process group and so on. Empty if the process has ended. */
 function statOf(directory: string): string[] {
+  const text = procText(`${directory}/stat`);
+  return text ? text.slice(text.lastIndexOf(')') + 2).split(' ', 3) : [];
+}
+
+/** Empty if the process has ended. */
+export function procText(path: string): string {
   try {
-    const text = readFileSync(`${directory}/stat`, 'utf8');
-    return text.slice(text.lastIndexOf(')') + 2).split(' ', 3);
+    return readFileSync(path, 'utf8');
   } catch {
-    return [];
+    return '';
   }
 }
 
-function entriesOf(directory: string): string[] {
+export function entriesOf(directory: string): string[] {
   try {
     return readdirSync(directory);
   } catch {

@@ -61,13 +61,13 @@ export function natsHtml(report: NatsReport, replay: ReplayLine): string {
               </p>
             ),
           )}
-          <Sequence events={run!.events} />
+          {run!.events.length > 0 && <Sequence events={run!.events} />}
           <pre>{replay(run!)}</pre>
           {others.length > 0 && <p class="muted">Also with: {idsOf(others).join(' ')}</p>}
         </section>
       ))}
       <List title="Warnings" items={warnings} />
-      <Faults runs={runs} />
+      <Faults runs={runs.filter(({ fault }) => fault.id !== 'strict')} />
       <List title="Not compared" items={notCompared} />
       <List title="Not sampled" items={compactIds(notSampled)} />
     </main>

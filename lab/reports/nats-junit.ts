@@ -4,7 +4,8 @@ import { escaped, junitDocument } from './junit.ts';
 import { differenceLine, failureLines, natsTotals, type ReplayLine } from './nats-text.ts';
 
 export function natsJunit(report: NatsReport, replay: ReplayLine): string {
-  const { runs, verdict, warnings } = report;
+  const { runs, verdict, warnings, notCompared } = report;
+  const notes = [...warnings, ...notCompared.map((text) => `Not compared: ${text}`)];
   const count = (outcome: string): number => runs.filter((run) => run.outcome === outcome).length;
   // Without this case, a test in which no fault was reached would be shown as passed.
   const noVerdict =
@@ -13,7 +14,7 @@ export function natsJunit(report: NatsReport, replay: ReplayLine): string {
       : [];
   const errors = count('timed-out') + noVerdict.length;
   const totals = `tests="${runs.length + noVerdict.length}" failures="${count('failed')}" errors="${errors}"`;
-  return junitDocument('nats', totals, [...runs.map((run) => testCase(run, replay)), ...noVerdict], warnings);
+  return junitDocument('nats', totals, [...runs.map((run) => testCase(run, replay)), ...noVerdict], notes);
 }
 
 function testCase(run: NatsRunResult, replay: ReplayLine): string {

@@ -49,12 +49,14 @@ export function compactIds(ids: readonly string[]): string[] {
 }
 
 export const idsOf = (runs: readonly NatsRunResult[]): string[] =>
-  compactIds(runs.map(({ fault }) => fault.id));
+  compactIds(runs.flatMap(({ fault }) => (fault.type === 'none' ? [] : fault.id)));
 
-export function natsTotals({ runs, notSampled, seed }: NatsReport): string {
-  if (runs[0]?.fault.type === 'none') return 'the program fails without faults';
+export function natsTotals({ runs: all, notSampled, seed }: NatsReport): string {
+  if (all[0]?.fault.id === 'none') return 'the program fails without faults';
+  const runs = all.filter(({ fault }) => fault.type !== 'none');
+  const gaps = runs.length < all.length ? ', and the strict test has gaps' : '';
   const count = (outcome: string): number => runs.filter((run) => run.outcome === outcome).length;
   const sample =
     notSampled.length > 0 ? ` (sampled from ${runs.length + notSampled.length} with seed ${seed})` : '';
-  return `${count('passed')} of ${runs.length} faults passed, ${count('failed')} failed${sample}`;
+  return `${count('passed')} of ${runs.length} faults passed, ${count('failed')} failed${sample}${gaps}`;
 }

@@ -1,6 +1,7 @@
 // An HTTP server that takes the place of the APIs that the program calls.
 import { createHash } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
+import { gunzipSync } from 'node:zlib';
 import { FRAME_LIMITS, payloadOf } from '../protocol.ts';
 
 export interface HttpCall {
@@ -9,8 +10,10 @@ export interface HttpCall {
   readonly query: string;
   readonly idempotencyKey?: string;
   readonly data: Buffer;
+  /** Whether the client has closed the connection. */
+  isAborted(): boolean;
   /** The default body has an `id` that is equal for equal requests. */
-  respond(status: number, body?: unknown): void;
+  respond(status: number, body?: unknown, encode?: (body: unknown) => Buffer): void;
 }
 
 export function httpStandIn(onCall: (call: HttpCall) => void): Server {
@@ -29,7 +32,7 @@ export function httpStandIn(onCall: (call: HttpCall) => void): Server {
       }
       const { method = 'GET', url = '/', headers } = request;
       const [path = '/', ...query] = url.split('?');
-      const data = Buffer.concat(chunks);
+      const data = decoded(Buffer.concat(chunks), headers['content-encoding']);
       const idempotencyKey =
         (headers['idempotency-key'] ?? headers['x-idempotency-key'])?.toString() || undefined;
       const id = createHash('sha256')
@@ -37,12 +40,29 @@ export function httpStandIn(onCall: (call: HttpCall) => void): Server {
         .update(idempotencyKey ?? data)
         .digest('hex')
         .slice(0, 12);
-      const respond = (status: number, body: unknown = { id }): void => {
+      const respond = (status: number, body: unknown = { id }, encode = payloadOf): void => {
         const type = typeof body === 'string' ? 'text/plain' : 'application/json';
         response.statusCode = status;
-        response.setHeader('content-type', type).end(payloadOf(body));
+        response.setHeader('content-type', type).end(encode(body));
       };
-      onCall({ method, path, query: query.join('?'), idempotencyKey, data, respond });
+      onCall({
+        method,
+        path,
+        query: query.join('?'),
+        idempotencyKey,
+        data,
+        respond,
+        isAborted: () => !request.socket.writable,
+      });
     });
   });
+}
+
+/** A body that is invalid or too large stays as it is. */
+function decoded(body: Buffer, encoding: string | undefined): Buffer {
+  try {
+    return encoding === 'gzip' ? gunzipSync(body, { maxOutputLength: FRAME_LIMITS.payloadBytes }) : body;
+  } catch {
+    return body;
+  }
 }

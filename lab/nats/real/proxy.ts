@@ -153,6 +153,10 @@ export class NatsProxy {
     for (const listener of this.#listeners) listener.maxConnections = MAX_CONNECTIONS;
   }
 
+  get ports(): number[] {
+    return this.#addresses.map((address) => Number(address.split(':')[1]));
+  }
+
   /** Resolves to the URL. */
   async start(): Promise<string> {
     this.#addresses = await Promise.all(this.#listeners.map((listener) => listen(listener)));
@@ -166,7 +170,7 @@ export class NatsProxy {
 
   #info({ bytes }: Frame): string {
     const info = jsonOf<object>(bytes.subarray('INFO'.length));
-    const port = Number(this.#addresses[0]!.split(':')[1]);
+    const [port] = this.ports;
     return `INFO ${JSON.stringify({ ...info, port, connect_urls: this.#addresses })}\r\n`;
   }
 

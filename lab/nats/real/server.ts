@@ -1,4 +1,5 @@
 // The nats-server of one run, its temporary directory, and the test's own connection, which no fault affects.
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -24,6 +25,9 @@ export class TestServer {
   port: Promise<number>;
   /** A directory for the program's own files. */
   readonly stateDirectory: string;
+  /** Unique, and valid as the name of a schema or a file. */
+  readonly runName = `run_${randomBytes(6).toString('hex')}`;
+  readonly #fill: (value: unknown) => Buffer;
   readonly #binary: string;
   readonly #directory: string;
   readonly #responders: NonNullable<Settings['responders']>;
@@ -33,7 +37,9 @@ export class TestServer {
   #socket: Socket | undefined;
   #requests = 0;
 
-  constructor({ env, responders = [] }: Settings) {
+  /** `fill` encodes the reply of a responder. */
+  constructor({ env, responders = [] }: Settings, fill: (value: unknown) => Buffer) {
+    this.#fill = fill;
     this.#binary = findServer({ ...process.env, ...env });
     this.#responders = responders;
     this.#directory = mkdtempSync(join(tmpdir(), 'troupe-sim-nats-'));
@@ -46,13 +52,15 @@ export class TestServer {
     return this.#process?.isBusy ?? false;
   }
 
-  /** Shuts the server down after `drained`, and starts it on the same store. New connections wait for that. */
-  restart(drained: Promise<unknown>): void {
+  /** Shuts the server down after `drained`, and starts it on the same store. New connections wait for `restore`. */
+  restart(drained: Promise<unknown>, restore: () => Promise<void>): void {
     this.port = drained.then(async () => {
       this.#process!.interrupt();
       await poll(this.#polling, undefined, () => this.#process!.ending);
       await this.#process!.kill();
-      return this.#start();
+      const port = await this.#start();
+      await restore();
+      return port;
     });
     // The run gets the error when it next waits for the port.
     this.port.catch(() => undefined);
@@ -111,7 +119,7 @@ export class TestServer {
       this.#waiting.delete(message.subject);
     } else if (message?.reply) {
       const { data } = this.#responders[Number(message.sid)]!;
-      this.publish({ subject: message.reply, head: '', data: payloadOf(data) });
+      this.publish({ subject: message.reply, head: '', data: this.#fill(data) });
     }
   }
 

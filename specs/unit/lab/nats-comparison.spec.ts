@@ -6,6 +6,7 @@ import type { Entry } from '../../../lab/nats/journal.ts';
 import { settingsOf } from '../../../lab/nats/options.ts';
 import { placeOf } from '../../../lab/nats/places.ts';
 import { payloadOf } from '../../../lab/nats/protocol.ts';
+import { targetOf } from '../../../lab/nats/real/trace.ts';
 import type { NatsReport } from '../../../lab/nats/result.ts';
 import { Scope } from '../../../lab/nats/scope.ts';
 import { natsHtml } from '../../../lab/reports/nats-html.tsx';
@@ -27,7 +28,7 @@ test('any order passes, one message less is lost work, and one more is repeated 
   const entries = fc.array(
     fc
       .tuple(fc.constantFrom('a', 'a.b'), fc.jsonValue({ maxDepth: 2 }))
-      .map(([name, value]) => entry(name, value)),
+      .map(([name, value]) => entry(name, { value, name })),
     { minLength: 1, maxLength: 4 },
   );
   const property = fc.property(entries, (all) => {
@@ -37,6 +38,53 @@ test('any order passes, one message less is lost work, and one more is repeated 
     expect(types([all], [...all, all[0]!], { allowDuplicates: true })).toEqual([]);
   });
   fc.assert(property, { seed: 1, numRuns: 50 });
+});
+
+test.each<[string, (records: object[]) => unknown]>([
+  ['arrays', (all) => all],
+  ['arrays or single objects', (all) => (all.length === 1 ? all[0] : all)],
+  ['envelopes', (events) => ({ source: 'shop', count: events.length, events })],
+  ['JSON lines', (all) => all.map((one) => `${JSON.stringify(one)}\n`).join('')],
+  [
+    'CSV',
+    (all) => ['id,text', ...all.map((one) => JSON.stringify(Object.values(one)).slice(1, -1))].join('\r\n'),
+  ],
+])('the records of %s are compared, and not the borders of their batches', (_, format) => {
+  const record = fc.record({
+    id: fc.nat(3),
+    text: fc.oneof(fc.string(), fc.array(fc.record({ n: fc.nat(1) }), { maxLength: 2 })),
+  });
+  const borders = fc.infiniteStream(fc.boolean());
+  const property = fc.property(fc.array(record, { minLength: 2, maxLength: 6 }), borders, (all, isBorder) => {
+    const batched = (records: object[]) => {
+      const batches: object[][] = [];
+      for (const one of records) batches.push([...((isBorder.next().value && batches.pop()) || []), one]);
+      return batches.map((batch) => entry('a', format(batch)));
+    };
+    const runs = [all.map((one) => entry('a', format([one]))), batched(all)];
+    expect(types(runs, batched(all.toReversed()))).toEqual([]);
+    expect(types(runs, batched(all.slice(1)), { allowDuplicates: true })).toEqual(['lost-work']);
+    expect(types(runs, batched([...all, all[0]!]))).toEqual(['repeated-work']);
+    expect(types(runs, batched([...all, all[0]!]), { allowDuplicates: true })).toEqual([]);
+    expect(types(runs, batched(all.with(0, { ...all[0]!, id: 9 })))).toEqual(['different-result']);
+  });
+  fc.assert(property, { seed: 1, numRuns: 30 });
+});
+
+test.each(['a:tries', 'a:[*].tries', 'a:[1].tries'])('%s ignores a field of a batch', (pattern) => {
+  const run = (tries: number) => [entry('a', [{ id: 1 }, { id: 2, tries }])];
+  expect(types([run(1)], run(2), { ignore: [pattern] })).toEqual([]);
+});
+
+test.each([
+  ['openat(AT_FDCWD</app>, "\\303\\244.db", O_RDWR|O_CREAT, 0644) = 3</app/x>', '/app/ä.db'],
+  ['openat(AT_FDCWD</app>, "main.js", O_RDONLY) = 3</app/main.js>', undefined],
+  ['rename("a.tmp", "a") = 0', '/cwd/a'],
+  ['mkdir("/tmp", 0777) = -1 EEXIST (File exists)', undefined],
+  ['connect(3, {sin6_port=htons(5432), inet_pton(AF_INET6, "::1", &sin6_addr)}, 28) = 0', '[::1]:5432'],
+  ['sendto(3, ""..., 4, 0, {sin_port=htons(8125), sin_addr=inet_addr("10.0.0.1")}, 16) = 4', '10.0.0.1:8125'],
+])('the traced call %s reaches %s', (line, name) => {
+  expect(targetOf(`17  ${line}`, '/cwd')?.name).toBe(name);
 });
 
 test('an allowed duplicate must equal an expected message', () => {
@@ -76,14 +124,18 @@ test('ignores a field with all below it, and hides credentials', () => {
 const points = (...verbs: Point['verb'][]) =>
   [1, 2].flatMap((step) => verbs.map((verb) => ({ id: `${verb}:a:${step}`, verb, step, noun: '' })));
 
-test('a core message is neither duplicated nor lost', () => {
+test('a core message is not duplicated, and only SIGTERM interrupts its work', () => {
   const faults = planFaults(
     points('message', 'receive', 'publish'),
     Array(3).fill({ isAtMostOnce: true }),
     new Set(),
   );
   expect(new Set(faults.map(({ type, point }) => `${type} ${point.verb}`))).toEqual(
-    new Set(['burst', 'disconnect', 'kill', 'server-restart'].map((type) => `${type} message`)),
+    new Set(
+      ['burst', 'disconnect', 'kill', 'server-restart', 'rolling-deploy']
+        .map((type) => `${type} message`)
+        .concat('deploy receive'),
+    ),
   );
 });
 
@@ -98,9 +150,9 @@ test.each([true, false])('a core publish fails only if a stream stores it: %s', 
 
 test.each([1, 2, 3, 4, 5])('the sample of seed %d delays a write that later messages follow', (seed) => {
   const faults = planFaults(points('put'), Array(3).fill({ isShared: true }), new Set());
-  expect(sampleFaults(faults, faults.length / 2, seed).map(({ id }) => id)).toContain(
-    'second-instance:put:a:1',
-  );
+  expect(
+    sampleFaults(faults, new Set(faults.map(({ type }) => type)).size, seed).map(({ id }) => id),
+  ).toContain('second-instance:put:a:1');
 });
 
 test('a sample has each type before it has one twice, and depends on the seed', () => {
@@ -129,4 +181,25 @@ test("the program's text stays text in HTML and JUnit, and no verdict is an erro
   };
   for (const render of [natsHtml, natsJunit]) expect(render(report, () => text)).not.toContain('<script');
   expect(natsJunit({ ...report, verdict: 'inconclusive', runs: [] }, () => '')).toContain('errors="1"');
+});
+
+test('HTML and JUnit show the gaps of a strict test, which count as no fault', () => {
+  const gaps = {
+    fault: { id: 'strict', type: 'none', description: '' },
+    outcome: 'failed',
+    exits: 0,
+    differences: [{ type: 'not-verified', object: 'the program', message: 'a socket' }],
+    events: [],
+  } as const;
+  const report: NatsReport = {
+    verdict: 'failed',
+    seed: 1,
+    runs: [gaps],
+    notSampled: [],
+    notCompared: ['a field'],
+    warnings: ['a file'],
+  };
+  for (const render of [natsHtml, natsJunit])
+    expect(render(report, () => '')).toMatch(/not verified: the program: a socket.*a file.*a field/s);
+  expect(natsHtml(report, () => '')).toContain('0 failed, and the strict test has gaps');
 });

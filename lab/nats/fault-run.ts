@@ -1,0 +1,119 @@
+// Runs the program with one fault, and judges how the run ends.
+import { hasCode } from '../../schemas/errors.ts';
+import type { Baseline } from './baseline.ts';
+import type { Difference } from './expectation.ts';
+import type { NatsFault } from './faults.ts';
+import type { Journal } from './journal.ts';
+import type { Settings } from './options.ts';
+import type { NatsRunResult } from './result.ts';
+import { NatsRun } from './run.ts';
+import type { Scope } from './scope.ts';
+import { type Ending, performSteps } from './steps.ts';
+import { exhaustion } from './undisturbed.ts';
+
+const MAX_DIFFERENCES = 100;
+/** Why a program repeats work under the faults that do not force it to. */
+const AVOIDABLE: Partial<Record<NatsFault['type'], string>> = {
+  burst: 'a backlog outlasts ack_wait, or work is retried',
+  deploy: 'the shutdown leaves work unfinished',
+  'rolling-deploy': 'the old instance leaves work unfinished, or both do it',
+  'slow-dependency': 'the program reports no progress, or gives the call up',
+};
+
+export async function runFault(
+  fault: NatsFault,
+  baseline: Baseline,
+  settings: Settings,
+  scope: Scope,
+  isRepeat = false,
+): Promise<NatsRunResult> {
+  const { id, type, description } = fault;
+  const run = new NatsRun(settings, scope, { fault, compensatesOverload: true });
+  const ending = await performSteps(run, baseline.references)
+    .catch((error: unknown) => {
+      if (!hasCode(error, 'TIMEOUT')) throw error;
+      scope.warnings.add(`${id}: ${error.details.reason}`);
+    })
+    .finally(() => run[Symbol.asyncDispose]());
+  if (run.firstExit) scope.warnings.add(`under ${type}, the program ${run.firstExit} and was started again`);
+  const result = { fault: { id, type, description }, exits: run.exits, differences: [], events: [] };
+  if (!ending) return { ...result, outcome: 'timed-out', ...evidence([], run.journal, scope) };
+  if (run.injector.hitStep === undefined) {
+    const [first] = [...ending.problems, ...(await baseline.differences(ending, run))];
+    if (first)
+      scope.warnings.add(`${first.object} differed in a run before its fault; fix the race, or ignore it`);
+    return { ...result, outcome: 'not-reached' };
+  }
+  const differences = [...ending.problems, ...(await baseline.differences(ending, run))];
+  const exhausted = run.history.exhausted.filter(({ name }) => !baseline.exhausted.has(name)).map(exhaustion);
+  if (differences.length === 0) {
+    noteExcused(run, ending, baseline);
+    if (type.endsWith('deploy') && run.client.requests.some(({ attempts }) => attempts > 1))
+      scope.warnings.add(
+        'a deploy failed a request, which the client repeated; to forbid that, set retry: false',
+      );
+    if (exhausted[0]) scope.warnings.add(`under ${type}, ${exhausted[0].message}`);
+    return { ...result, outcome: 'passed' };
+  }
+  if (!isRepeat && run.overload.lastMs !== undefined && run.deliveries.hasExpiredAtWork) {
+    const repeat = await runFault(fault, baseline, settings, scope, true);
+    if (repeat.outcome !== 'failed')
+      scope.warnings.add(`${id} failed once on an overloaded computer, but not when it was repeated`);
+    return repeat;
+  }
+  // Without shutdown code, SIGTERM is a kill, under which no program can keep such a message.
+  if (
+    run.deploy.wasAbrupt &&
+    run.client.steps.some((one, step) => one.isAtMostOnce && run.injector.affects(step))
+  ) {
+    scope.gaps.add(
+      'the program ends at once on SIGTERM, so a deploy loses input that is delivered at most once',
+    );
+    return { ...result, outcome: 'passed' };
+  }
+  return {
+    ...result,
+    outcome: 'failed',
+    ...evidence([...ending.causes, ...differences, ...exhausted], run.journal, scope),
+  };
+}
+
+/** Names the duplicates that `allowDuplicates` has excused, although the program might have avoided them. */
+function noteExcused(run: NatsRun, { checkpoints }: Ending, { references }: Baseline): void {
+  const { scope, history, injector } = run;
+  const { type } = injector.fault!;
+  const repeatedOutside = (steps: readonly number[]): string | undefined =>
+    references[checkpoints.length - 1]!.expectation.differences({
+      ...checkpoints.at(-1)!.results,
+      doubtfulSteps: new Set(steps),
+    }).find((one) => one.type === 'repeated-work')?.object;
+  const repeated = run.settings.allowDuplicates && repeatedOutside([0]);
+  if (!repeated) return;
+  const rewatched = history.rewatchedSteps.size > 0 && repeatedOutside(run.interruptedSteps);
+  if (rewatched)
+    scope.gaps.add(`${rewatched} gets finished work again when a new watch reads the bucket's keys`);
+  if (run.driver && history.hasReplayed)
+    scope.gaps.add(
+      `${repeated} got duplicates after a stream was read again; to judge them, use messages and no driver`,
+    );
+  const cause = AVOIDABLE[type];
+  if (cause) scope.warnings.add(`under ${type}, ${repeated} gets allowed duplicates, because ${cause}`);
+}
+
+export function evidence(
+  all: readonly Difference[],
+  journal: Journal,
+  { values }: Scope,
+): Pick<NatsRunResult, 'differences' | 'events'> {
+  const differences = all.slice(0, MAX_DIFFERENCES);
+  return {
+    differences: differences.map(({ type, object, message }) => ({
+      type,
+      object: values.withoutSecrets(object),
+      message,
+    })),
+    events: journal
+      .excerpt(differences.map(({ object }) => object))
+      .map((event) => ({ ...event, text: values.withoutSecrets(event.text) })),
+  };
+}

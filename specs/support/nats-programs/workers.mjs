@@ -1,0 +1,122 @@
+// `node workers.mjs SOURCE EFFECT [TRAIT...]` takes orders from a source, and has one effect for each.
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync } from 'node:fs';
+import { connect as dial } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { jetstream, jetstreamManager } from '@nats-io/jetstream';
+import { Kvm } from '@nats-io/kv';
+import { connect } from '@nats-io/transport-node';
+
+const [source, effect, ...traits] = process.argv.slice(2);
+const has = (trait) => traits.includes(trait);
+const { NATS_URL, HTTP_URL, STATE_DIR, PEER_PORT, PEER_PATH } = process.env;
+const nats = await connect({ servers: NATS_URL });
+const js = jetstream(nats);
+const manager = await jetstreamManager(nats);
+const shutdown = new AbortController();
+const seen = new Set();
+const running = new Set();
+let batch;
+
+async function post(url, data, headers) {
+  const signal = has('aborts') ? shutdown.signal : undefined;
+  const { ok } = await fetch(url, { method: 'POST', body: JSON.stringify(data), headers, signal });
+  if (!ok) throw new Error('the request failed');
+}
+
+const effects = {
+  mail: (order) => post(order.url ?? `${HTTP_URL}/mail`, order),
+  charge: (order) => post(`${HTTP_URL}/charges`, order, { 'Idempotency-Key': order.id }),
+  async quote({ id }) {
+    await nats.request('stock.check', '', { timeout: 20_000 });
+    nats.publish('quoted', `${id}`);
+  },
+  batch(order) {
+    batch ??= { orders: [] };
+    const { orders } = batch;
+    orders.push(order);
+    batch.sent ??= sleep(150).then(() => {
+      batch = undefined;
+      return post(`${HTTP_URL}/write`, orders);
+    });
+    return batch.sent;
+  },
+  file({ id }) {
+    if (!seen.has(id)) appendFileSync(`${STATE_DIR}/ledger`, `${id}|${process.pid}\n`);
+    seen.add(id);
+  },
+  async hidden(order) {
+    for (const peer of [{ host: '127.0.0.1', port: PEER_PORT }, { path: PEER_PATH }])
+      await once(dial(peer).end('charge').resume(), 'close');
+    execFileSync('sh', ['-c', 'cd "$STATE_DIR"; echo charge >> ledger']);
+    await effects.charge(order);
+  },
+};
+
+async function handle(message) {
+  const timer = has('progress') && setInterval(() => message.working(), 200);
+  try {
+    if (has('slow')) await sleep(1_500);
+    if (has('pauses')) await sleep(200);
+    await effects[effect](message.json());
+    if (!has('no-ack')) message.ack?.();
+    message.respond?.('done');
+  } catch {
+    if (has('acks-errors')) message.ack();
+    else message.nak?.(100);
+  }
+  clearInterval(timer);
+}
+
+const take = (message) => void running.add(handle(message));
+
+async function consume(config) {
+  const create = () =>
+    manager.consumers.add('ORDERS', {
+      ack_policy: 'explicit',
+      ...(has('short-wait') && { ack_wait: 1e9 }),
+      ...(has('two-tries') && { max_deliver: 2 }),
+      ...config,
+    });
+  const { name } = await create();
+  const consumer = await js.consumers[config.deliver_subject ? 'getPushConsumer' : 'get']('ORDERS', name);
+  const messages = await consumer.consume({
+    callback: take,
+    ...(!config.deliver_subject && { expires: 1_000 }),
+  });
+  void (async () => {
+    for await (const { type } of nats.status()) if (type === 'reconnect' && has('recreates')) await create();
+  })();
+  return () => messages.stop();
+}
+
+const sources = {
+  pull: () => consume({ durable_name: 'worker' }),
+  push: () => consume({ durable_name: 'worker', deliver_subject: 'deliver', deliver_group: 'workers' }),
+  ephemeral: () => consume({}),
+  queue() {
+    const subscription = nats.subscribe('orders.*', { queue: 'workers', callback: (_, one) => take(one) });
+    return () => subscription.drain();
+  },
+  async watch() {
+    const entries = await (await new Kvm(js).create('orders')).watch();
+    void (async () => {
+      for await (const entry of entries) take(entry);
+    })();
+    return () => entries.stop();
+  },
+};
+
+if (has('exits')) process.once('SIGTERM', () => nats.close().then(() => process.exit()));
+if (has('drains'))
+  process.once('SIGTERM', async () => {
+    shutdown.abort();
+    await stop();
+    await Promise.all(running);
+    if (has('deletes')) await manager.consumers.delete('ORDERS', 'worker');
+    nats.publish('goodbye');
+    await nats.drain();
+    process.exit();
+  });
+const stop = await sources[source]();
