@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { OWN_MAX_PAYLOAD_BYTES } from '../checks.ts';
 import { featuresOf } from '../nats/features.ts';
 import type { TrustConfig } from '../nats/trust.ts';
@@ -167,12 +167,15 @@ export function writeConfiguration(paths: ServerPaths, input: ConfigurationInput
     writePrivate(paths.configuration, MAINTENANCE_MARK + configurationText(paths, input));
     return;
   }
-  const { port, host, credentials } = input;
-  writePrivate(paths.remembered, `${JSON.stringify({ port, host, credentials }, null, 2)}\n`);
   writePrivate(
     paths.configuration,
     `# Written at each start; changes are lost.\n${configurationText(paths, input)}`,
   );
+  const { port, host, credentials } = input;
+  const settings = `${JSON.stringify({ port, host, credentials }, null, 2)}\n`;
+  // nodemon kills the program when a JSON file is written. This write is the last, so the next start can skip it.
+  if (orElse('', () => readFileSync(paths.remembered, 'utf8')) !== settings)
+    writePrivate(paths.remembered, settings);
 }
 
 export const SYNC_ALWAYS_SETTING = 'sync_interval: always';

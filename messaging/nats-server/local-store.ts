@@ -1,6 +1,6 @@
 // A local store is a private nats-server in a directory, which the processes that use the directory share. Each of them
 // starts the server if it is not running, also after a crash. It stops when the last of them has gone.
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { hasCode, orElse, TroupeError } from '../../schemas/errors.ts';
 import { compareVersions, featuresOf } from '../nats/features.ts';
@@ -182,7 +182,8 @@ async function start(joining: Joining): Promise<Joined | undefined> {
   const { syncAlways } = featuresOf(version);
   let access!: Access;
   const spawned = await spawnLocked(paths, program, async () => {
-    const { port, credentials = newCredentials() } = required ?? savedAccess(paths) ?? {};
+    const saved = required ?? savedAccess(paths);
+    const { port, credentials = newCredentials() } = saved ?? {};
     const isFree = port !== undefined && (await isPortFree(HOST, port));
     if (required && !isFree)
       throw new TroupeError('SETUP', `another program has taken port ${port}: restart this process`);
@@ -193,6 +194,8 @@ async function start(joining: Joining): Promise<Joined | undefined> {
     const system =
       compareVersions(version, SYSTEM_USER_SINCE) < 0 ? undefined : { ...credentials, user: SYSTEM_USER };
     const settings = { ...access, name: 'troupe', host: HOST, syncAlways, version, system };
+    // Otherwise a copy would keep the password of its original if this start were interrupted.
+    if (!saved) rmSync(paths.remembered, { force: true });
     writeConfiguration({ ...paths, store }, settings);
   });
   if (!spawned) return undefined;

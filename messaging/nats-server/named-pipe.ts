@@ -1,7 +1,7 @@
 // Named pipes as signs of life. The kernel closes a process's end of a pipe however the process exits, so a pipe that
 // was copied or has outlasted a reboot has neither readers nor writers.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, closeSync, constants, openSync, readSync } from 'node:fs';
+import { chmodSync, closeSync, constants, lstatSync, openSync, readSync } from 'node:fs';
 
 const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants;
 
@@ -16,6 +16,11 @@ export function createPipe(path: string): number {
   execFileSync('mkfifo', [path], { stdio: 'pipe', env: { PATH: toolPath() } });
   chmodSync(path, 0o600);
   return openSync(path, O_RDONLY | O_NONBLOCK);
+}
+
+/** The entries of `readdir` cannot tell: under Deno, their `isFIFO` is always false. */
+export function isPipe(path: string): boolean {
+  return unless(['ENOENT'], () => lstatSync(path).isFIFO()) ?? false;
 }
 
 /** Undefined if the pipe is missing or has no reader. */

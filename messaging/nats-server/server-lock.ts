@@ -12,10 +12,10 @@ import { join } from 'node:path';
 import type { Clock } from '../ports.ts';
 import { poll } from '../retry.ts';
 import type { ServerPaths } from './configuration.ts';
-import { createPipe, hasReader, hasWriter, openWriteEnd, toolPath } from './named-pipe.ts';
+import { createPipe, hasReader, hasWriter, isPipe, openWriteEnd, toolPath } from './named-pipe.ts';
 import { polling } from './process.ts';
 import { type SpawnedServer, spawnServer } from './spawn.ts';
-import { removeUnusedPipes } from './tracked-process.ts';
+import { HAS_PROC, removeUnusedPipes } from './tracked-process.ts';
 
 /** A server that takes longer to stop is killed. */
 const STOP_SECONDS = 10;
@@ -23,6 +23,9 @@ const STOP_SECONDS = 10;
 /**
  * Descriptor 3 reads the lock, 4 reads the users' pipe, and 5 writes to the lock, which fails once the server has
  * exited. The watchdog signals its own process group, so it cannot hit a process that has reused a pid.
+ *
+ * The first shell exits at once, so that neither is a descendant of the program: nodemon and `nest --watch` signal all
+ * descendants. Without /proc, it gives the lock a second name, by which `trackedPids` finds the server.
  */
 const WITH_WATCHDOG = `(
   exec 3<&- </dev/null >/dev/null 2>&1
@@ -38,7 +41,8 @@ const WITH_WATCHDOG = `(
   done
   rm -f "$PIPES.users" "$PIPES.lock"
 ) &
-exec "$@" 4<&- 5>&-`;
+exec "$@" 4<&- 5>&- &
+${HAS_PROC ? '' : 'ln "$PIPES.lock" ".nats-server.$!.alive"'}`;
 
 /** Keeps one server running. */
 export class ServerHold {
@@ -92,7 +96,7 @@ export async function spawnLocked(
   paths: ServerPaths,
   program: string,
   configure: () => Promise<void>,
-): Promise<{ readonly server: SpawnedServer; readonly hold: ServerHold } | undefined> {
+): Promise<{ readonly server: Omit<SpawnedServer, 'pid'>; readonly hold: ServerHold } | undefined> {
   const pipes = join(paths.directory, randomBytes(8).toString('hex'));
   const opened = [createPipe(`${pipes}.new`)];
   let end: number | undefined;
@@ -106,7 +110,7 @@ export async function spawnLocked(
     // The shell needs a blocking read end, which opens at once now that there is a writer.
     opened.push(openSync(`${pipes}.users`, 'r'), openWriteEnd(`${pipes}.lock`)!);
     closeSync(first);
-    const server = spawnServer(paths, {
+    const { failure } = spawnServer(paths, {
       command: ['/bin/sh', '-c', WITH_WATCHDOG, 'troupe-watchdog', program],
       // Ctrl-C signals the user's whole process group, and the handover that follows needs the server.
       detached: true,
@@ -114,6 +118,7 @@ export async function spawnLocked(
       environment: { PIPES: pipes, PATH: toolPath() },
       descriptors: opened,
     });
+    const server = { failure, isAlive: () => hasReader(`${pipes}.lock`) };
     return { server, hold: new ServerHold(paths, pipes, end) };
   } catch (error) {
     if (end !== undefined) closeSync(end);
@@ -130,11 +135,11 @@ export function isLocked(paths: ServerPaths): boolean {
 
 /** Returns their paths without the extension, and removes the pipes of closed locks. */
 function openLocks({ directory }: ServerPaths): string[] {
-  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const id = /^([0-9a-f]{16})\.lock$/.exec(entry.name)?.[1];
+  return readdirSync(directory).flatMap((entry) => {
+    const id = /^([0-9a-f]{16})\.lock$/.exec(entry)?.[1];
     if (id === undefined) return [];
     const pipes = join(directory, id);
-    if (entry.isFIFO() && hasReader(`${pipes}.lock`)) return [pipes];
+    if (isPipe(`${pipes}.lock`) && hasReader(`${pipes}.lock`)) return [pipes];
     removePipes(pipes);
     return [];
   });

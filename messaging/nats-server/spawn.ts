@@ -14,7 +14,7 @@ const READY_MS = 20_000;
 const SERVER_ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', GOGC: '50' };
 
 export interface SpawnOptions {
-  /** nats-server, or a command that replaces itself with it. */
+  /** nats-server, or a command that starts it with the further arguments. */
   readonly command: readonly [string, ...string[]];
   /** Gives the server a process group of its own. */
   readonly detached: boolean;

@@ -4,7 +4,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createPipe, hasReader } from './named-pipe.ts';
+import { createPipe, hasReader, isPipe } from './named-pipe.ts';
 
 export const HAS_PROC: boolean = existsSync('/proc/self/cmdline');
 
@@ -51,9 +51,10 @@ export function isTrackedAlive(pid: number): boolean {
 
 function pipesOf(directory: string, name: string): [pid: number, path: string][] {
   if (!existsSync(`${directory}/`)) return [];
-  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const [, owner, pid] = /^\.(.+)\.(\d+)\.alive$/.exec(entry.name) ?? [];
-    return owner === name && entry.isFIFO() ? [[Number(pid), join(directory, entry.name)]] : [];
+  return readdirSync(directory).flatMap((entry) => {
+    const [, owner, pid] = /^\.(.+)\.(\d+)\.alive$/.exec(entry) ?? [];
+    const path = join(directory, entry);
+    return owner === name && isPipe(path) ? [[Number(pid), path]] : [];
   });
 }
 

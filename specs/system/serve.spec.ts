@@ -1,13 +1,15 @@
 // `serve` on a nats-server that runs nothing else: replicas, signals, commands, permissions and adoption by a cluster.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { Dirent, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { connect, hostKinds, startCluster } from 'troupe';
 import { type App, connectApp, defineKind, type ServeOptions, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
+import { serversOf, storeProcesses } from '../support/local-store.ts';
 import { MAIN, troupe, until } from '../support/real-cluster.ts';
 import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
 
@@ -96,6 +98,43 @@ test("after SIGTERM, the last replica ends its streams and answers its program's
   child.kill('SIGTERM');
   expect(await closed).toEqual([0, null]);
   expect(output.stdout).toBe('1\n2\n');
+});
+
+describe('a local store among development tools', () => {
+  let directory: string;
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), 'troupe-tools-'));
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+  const open = () => connectApp({ directory, kinds: [Counter], logger });
+
+  test('starts again without writing a file that nodemon watches', async () => {
+    const watched = () =>
+      readdirSync(directory, { recursive: true, encoding: 'utf8' })
+        .filter((name) => /\.([cm]?[jt]s|json)$/.test(name))
+        .map((name) => [name, statSync(join(directory, name)).mtimeMs]);
+    await (await open()).close();
+    const before = watched();
+    await using _app = await open();
+    expect(watched()).toEqual(before);
+  });
+
+  test('has no process that descends from the program', async () => {
+    await using _app = await open();
+    const parents = storeProcesses(directory).map(({ pid }) =>
+      Number(/PPid:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]),
+    );
+    expect(parents).toHaveLength(2);
+    expect(parents).not.toContain(process.pid);
+  });
+
+  test('is shared if readdir does not recognize pipes, as under Deno', async () => {
+    jest.spyOn(Dirent.prototype, 'isFIFO').mockReturnValue(false);
+    await using _first = await open();
+    const [server] = serversOf(directory);
+    await using _second = await open();
+    expect(serversOf(directory)).toEqual([server]);
+  });
 });
 
 test('a replica without a logger writes warnings to standard error', async () => {
