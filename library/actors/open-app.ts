@@ -18,10 +18,14 @@ import { AppClient } from './app-client.ts';
 import { type Connection, connect } from './connection.ts';
 import { DurabilityMonitor } from './durability-monitor.ts';
 import { FoldedLog } from './folded-log.ts';
-import { isDurable, type ServeOptions } from './options.ts';
+import { drainMsOf, isDurable, type ServeOptions } from './options.ts';
 import type { ReplicaOptions } from './replica.ts';
 import { SkippingClock } from './skipping-clock.ts';
 import { healthOf, metricsOf, type Tier, withWarnings } from './tier.ts';
+
+const DRAIN_CUT_OFF =
+  'the process exits before the drain has finished, so running work will start again: await app.close() ' +
+  'before process.exit(), or set NEXT_MANUAL_SIG_HANDLE=true for "next start"';
 
 export type StartTier = (options: ReplicaOptions) => Promise<Tier>;
 
@@ -114,6 +118,7 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
     return closed;
   };
   const terminating = sharedAbortController();
+  let isDrained = false;
   const terminate = async (isExiting: boolean) => {
     terminating.abort();
     // The program finishes its requests before it closes the app, and only this tier can answer them.
@@ -121,8 +126,13 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
     await (isExiting ? close() : tier.stop()).catch((error) =>
       trace.log('error', 'the handover failed', { error }),
     );
+    isDrained = true;
   };
-  const ignoreSignals = isDurable(options) ? onTermination(terminate) : undefined;
+  const onExit = () => {
+    if (!isDrained && drainMsOf(options.drain)) trace.log('warn', DRAIN_CUT_OFF);
+  };
+  const isClosing = () => closed !== undefined;
+  const ignoreSignals = isDurable(options) ? onTermination({ terminate, isClosing, onExit }) : undefined;
   const durability = monitorOf(options, ports);
   const retire = () => {
     durability?.stop();
@@ -133,7 +143,7 @@ function appOf(options: ServeOptions, started: Started, slot: Slot): App {
   const own = { connection, tier, durability, retire, close };
   slot.newest = own;
   const current = () => slot.newest?.tier ?? tier;
-  const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
+  const check = () => healthOf(current(), ports, terminating.signal.aborted || isClosing());
   const records = { source: () => current().source, opened: () => current().opened() };
   const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
   const ofServers = () => slot.newest?.durability?.warnings() ?? connection.warnings?.();
