@@ -33,7 +33,7 @@ const PARTS = {
   ),
   package: named(
     'system',
-    'install global package released readme tutorial actor-guides operating-guides serve-package completion',
+    'install global package released readme tutorial actor-guides operating-guides serve-package completion frameworks',
   ),
   actors: /^specs\/system\//,
   // specs/machine is not part of the suite.

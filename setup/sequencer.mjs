@@ -26,6 +26,7 @@ const FIRST = [
   'volume-snapshots',
   'hosts',
   'sim-command',
+  'frameworks',
   'lab-network',
   'local-store-commands',
   'up',

@@ -44,8 +44,7 @@ function carts() {
 const programs = () => ({
   ...carts(),
   service: production('createServer'),
-  route: `${production('connectApp')} declare function userOf(request: Request): string;`,
-  reload: production('hotReload'),
+  web: production('connectApp'),
   orders: failures('CARRIER'),
   repairs: ['CARRIER', 'app.failures', 'onError', 'onProgress'].map(failures).join(''),
   changes: history('app.history'),

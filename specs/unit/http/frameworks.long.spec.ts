@@ -1,4 +1,4 @@
-// The handler behind real sockets, under `node:http`, Express and Hono, mounted as docs/guides/http.md shows.
+// The handler behind real sockets, under `node:http`, Express and Hono, mounted as docs/guides/frameworks.md shows.
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import * as http2 from 'node:http2';
