@@ -117,7 +117,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
   row(
     'inspect',
     "The actor's statechart, state, timers, waits, supervision and recent messages. Hosts record for two minutes.",
-    'nothing',
+    'nothing, or the option `calls`',
     'an Inspection',
   ),
   row(

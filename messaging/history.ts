@@ -1,5 +1,6 @@
 // The wire format of an object's history, and of the point in time that a request refers to.
 import { TroupeError } from '../schemas/errors.ts';
+import type { CommittedCall } from './recorded-call.ts';
 
 /** A revision, or a time as a Date or in RFC 3339. */
 export type PointInTime = string | number | Date;
@@ -41,7 +42,7 @@ export interface ChangeCause {
   readonly from?: string;
   /** The event or operation on a user's actor, the timer that fired, or the event that led to a quarantine. */
   readonly name?: string;
-  /** If the message is the result of a handler or an invocation: your name of it. */
+  /** If the message is the result of a handler or an invocation, or a timer with a number: your name of it. */
   readonly work?: string;
   /** The number of further events that a user's actor handled in the same commit. */
   readonly others?: number;
@@ -63,6 +64,8 @@ export interface ObjectChange {
   readonly diff?: readonly FieldChange[];
   /** Values or operations were left out of `diff` to fit the reply into one message. */
   readonly truncated?: true;
+  /** @internal For the dashboard, if the actor has handlers. */
+  readonly call?: CommittedCall;
 }
 
 export interface ObjectHistory {

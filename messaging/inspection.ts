@@ -1,5 +1,7 @@
 // The reply of the `inspect` verb: an actor's statechart, state, timers, supervision state and recent messages. It
-// holds neither the actor's context nor message bodies, because both can quote a Secret.
+// holds neither the actor's context nor message bodies, because both can quote a Secret. Only `calls` has values.
+
+import type { MethodSort, RecordedCalls } from './recorded-call.ts';
 
 /** Hosts record messages for this long after an `inspect` request. */
 export const RECORDING_MS = 120_000;
@@ -82,6 +84,20 @@ export interface InspectedWait {
   readonly detail?: string;
 }
 
+export interface TimerPurpose {
+  /** The user's name of the timer, or of its event. */
+  readonly label: string;
+  readonly method?: string;
+  /** The key of the receiver of a delayed send. */
+  readonly to?: string;
+}
+
+export interface InspectedMethod {
+  readonly name: string;
+  readonly sort: MethodSort;
+  readonly isInternal?: true;
+}
+
 export interface ActorInspection {
   readonly apiVersion: 'troupe.dev/v1';
   readonly kind: 'Inspection';
@@ -105,16 +121,22 @@ export interface ActorInspection {
     /** Oldest first, and complete since `recordedSinceMs`. */
     readonly messages: readonly LoggedMessage[];
     readonly recordedSinceMs: number;
+    /** For a kind from `defineHandlers`. */
+    readonly methods?: readonly InspectedMethod[];
+    /** For such a kind, with the option `calls`. */
+    readonly calls?: RecordedCalls;
   };
   /** Absent if the object does not exist. */
   readonly actor?: {
     readonly revision: number;
     readonly state: unknown;
     readonly settled: boolean;
-    readonly timers: readonly { readonly name: string; readonly dueMs: number }[];
+    readonly timers: readonly ({ readonly name: string; readonly dueMs: number } & Partial<TimerPurpose>)[];
     readonly quarantine?: { readonly since: string; readonly event: string; readonly message: string };
     /** An operator has given up the work of its machine, which has stopped. */
     readonly isCancelled?: true;
+    /** An attempt of its running work has failed. */
+    readonly isRetrying?: true;
     /** The oldest cause of the `Stuck` condition. */
     readonly stuck?: {
       readonly since: string;

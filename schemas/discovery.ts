@@ -21,6 +21,7 @@ const FIELDS = [
   'status',
   'scale',
   'printerColumns',
+  'selectableFields',
   'revision',
   'storageVersion',
   'isSelectableByState',

@@ -27,6 +27,7 @@ import {
 import { DURABLE_RULES, eventsDueBefore, isUserEvent } from './decisions/decide-durable.ts';
 import { failureEvent } from './decisions/decide-outbox.ts';
 import { REPEAT, RETRY, type Repeat } from './decisions/decide-repair.ts';
+import { withReplyReport } from './decisions/observed-calls.ts';
 import { completeDecision, decideStep } from './decisions/pipeline.ts';
 import { isReadOnly, replyTo, wantsObject } from './decisions/replies.ts';
 import type {
@@ -482,7 +483,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 /** An activation of a kind from `defineHandlers`. The commit that stores one call's result also starts the next. */
 class HandlersActor extends DurableActor {
   override readonly callers: Callers = new Callers(this);
-  readonly receive = (message: ActorMessage): ActorMessage => this.callers.receive(message);
+  readonly receive = (message: ActorMessage): ActorMessage =>
+    this.callers.receive(this.host.callObserver ? withReplyReport(message, this) : message);
   readonly joins = (message: ActorMessage): boolean => awaitsHandler(this.definition, message);
   readonly pending = (): PendingRequest[] => {
     const request = runningCallOf(this.actor.current?.record)?.request;

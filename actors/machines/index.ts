@@ -12,6 +12,7 @@ export {
 } from './decisions/decide.ts';
 export { isUserEvent } from './decisions/decide-durable.ts';
 export { RETRY, repairableWork } from './decisions/decide-repair.ts';
+export { sortOfMethod } from './decisions/observed-calls.ts';
 export { isQuery, replyToWait } from './decisions/replies.ts';
 export {
   type MachineDecider,
@@ -20,6 +21,7 @@ export {
   type Stage,
   type Turn,
 } from './decisions/turn.ts';
+export type { CallObserver, ObservedEnd, ObservedStart } from './definition/call-observer.ts';
 export {
   asDurable,
   type DurableDefinition,
@@ -48,6 +50,7 @@ export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';
 export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
+export { purposeOfTimer } from './handlers/timer-names.ts';
 export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { finishedWorkName } from './invocations/work.ts';
@@ -106,6 +109,7 @@ export {
   resultOf,
   type State,
   stateOf,
+  timerEventType,
   wantedInvocations,
   withFields,
 } from './record/stored-machine.ts';

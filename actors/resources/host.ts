@@ -13,6 +13,7 @@ import { bucketEventSink, EventRecorder } from './events/event-recorder.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
 import type { HostOptions } from './host-options.ts';
 import { indexRules } from './index-rules.ts';
+import type { CallLog } from './inspect/call-log.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { forgetErasedActors } from './operations/erased-actors.ts';
@@ -28,6 +29,8 @@ export class Host extends Runtime implements MachineHost {
   readonly recorder: EventRecorder;
   readonly sharedRule: SharedRule | undefined;
   readonly inspector: Inspector;
+  /** @internal */
+  callObserver: CallLog | undefined = undefined;
   declare readonly api: ApiService | undefined;
   /** @internal For the host of a user's kind. */
   readonly upgrade: KindUpgrade | undefined;
@@ -118,7 +121,10 @@ export class Host extends Runtime implements MachineHost {
     this.options.prepare?.(this);
     this.dispatcher.start();
     this.inspector.start();
-    forgetErasedActors(this, (key) => this.api?.forget(key));
+    forgetErasedActors(this, (key) => {
+      this.api?.forget(key);
+      this.callObserver?.forget(key);
+    });
   }
 
   /** The shard's previous owner may have had changes queued for the actor. */

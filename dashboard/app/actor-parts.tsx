@@ -1,11 +1,14 @@
 // The components that the Actor view and the map's side panel share.
 import type { ComponentChildren, VNode } from 'preact';
+import { humanDuration } from '../../schemas/columns/age.ts';
+import { OVERDUE_MS } from '../../schemas/custom/failures.ts';
 import type { Line } from '../model/conversation.ts';
 import { stateLabel, toneOfState } from '../model/states.ts';
 import { StatechartView } from '../statechart/statechart.tsx';
+import { timeLabel } from '../timeline/axis.ts';
 import type { Actor } from './actor.ts';
 import { Empty, Loaded } from './notices.tsx';
-import { partyIn, shownName, timeText, usePage } from './page.ts';
+import { isUsersActor, partyIn, shownName, tableRoute, timeText, usePage } from './page.ts';
 
 export function ActorTitle({
   actor,
@@ -21,7 +24,16 @@ export function ActorTitle({
   return (
     <header class="title" data-health={item?.health ?? 'idle'}>
       <div>
-        <small class="muted">{namespace ? `${kind} in ${namespace}` : kind}</small>
+        <small class="muted">
+          {isUsersActor(page, actor.key) && !page.session.run ? (
+            <a class="link" href={page.href(tableRoute(actor.key.split('.')[0]!))}>
+              {kind}
+            </a>
+          ) : (
+            kind
+          )}
+          {namespace && ` in ${namespace}`}
+        </small>
         <h1>
           {shownName(page, actor.key, name)}{' '}
           {(item?.status || isMissing) && (
@@ -39,6 +51,28 @@ export function ActorTitle({
       </div>
       {children}
     </header>
+  );
+}
+
+export function dueText(inMs: number): string {
+  if (inMs <= -OVERDUE_MS) return `Was due ${humanDuration(-inMs)} ago`;
+  return `Due in ${inMs > 600_000 ? humanDuration(inMs) : timeLabel(Math.max(0, Math.round(inMs / 1_000) * 1_000))}`;
+}
+
+/** `object` can be any sender. Only an actor that the user may get is a link. */
+export function ActorLink({ object }: { readonly object: string }): VNode {
+  const page = usePage();
+  const party = partyIn(page, object);
+  const text = (
+    <>
+      {party.kind} <bdi>{shownName(page, object, party.name)}</bdi>
+    </>
+  );
+  if (!party.object) return text;
+  return (
+    <a class="link" href={page.href({ view: 'actor', object, tab: undefined })}>
+      {text}
+    </a>
   );
 }
 

@@ -8,6 +8,7 @@ import type { EventRow } from '../model/protocol.ts';
 import { type Actor, POLL_MS } from './actor.ts';
 import { MessageList } from './actor-parts.tsx';
 import { apiUrl } from './api.ts';
+import { CallList } from './call-list.tsx';
 import { Empty, Loaded } from './notices.tsx';
 import { canSendTo, isUsersActor, timeText, usePage } from './page.ts';
 import { useQuery } from './query.ts';
@@ -22,6 +23,7 @@ const MAX_NODES = 100;
 const MAX_ENTRY_LENGTH = 2_000;
 
 const TABS = [
+  { id: 'calls', title: 'Calls', Content: CallList, isForHandlers: true },
   { id: 'messages', title: 'Messages', Content: Messages },
   { id: 'yaml', title: 'YAML', Content: Yaml },
   { id: 'log', title: 'Log', Content: Log, isPresentOnly: true },
@@ -37,12 +39,13 @@ export function ActorTabs({ actor }: TabProps): VNode {
   const isPod = actor.key.startsWith('pods.');
   const isPresent = route.at === undefined && !session.run;
   const tabs = TABS.filter(
-    ({ isForPods, isPresentOnly }) => (isPod || !isForPods) && (isPresent || !isPresentOnly),
+    ({ isForPods, isForHandlers, isPresentOnly }) =>
+      (actor.hasHandlers || !isForHandlers) && (isPod || !isForPods) && (isPresent || !isPresentOnly),
   ).filter(({ id }) =>
     id === 'send' ? canSendTo(page, actor.key) : id !== 'log' || isUsersActor(page, actor.key),
   );
   const item = actor.details.data?.item;
-  const first = isPod && item?.health === 'bad' && !item.node ? 'why' : 'messages';
+  const first = isPod && item?.health === 'bad' && !item.node ? 'why' : undefined;
   const current = tabs.find(({ id }) => id === (route.tab ?? first)) ?? tabs[0]!;
   return (
     <section class="card details">
@@ -61,7 +64,9 @@ export function ActorTabs({ actor }: TabProps): VNode {
 function Messages({ actor }: TabProps): VNode {
   // Each row shows the state that it led to, so Troupe's facts about that would only repeat it.
   const repeats = isUsersActor(usePage(), actor.key) ? ['created', 'transitioned'] : [];
-  const lines = actor.lines.filter(({ type, name }) => type !== 'fact' || !repeats.includes(name));
+  const lines = actor.lines.filter(({ type, name }) =>
+    type === 'fact' ? !repeats.includes(name) : !actor.hasHandlers || name !== 'record.loaded',
+  );
   return <MessageList actor={actor} lines={lines.slice(-MAX_LINES)} />;
 }
 

@@ -1,20 +1,25 @@
-// The Actor view: the statechart with the current state, timers and supervision, and tabs with the details. An
+// The Actor view: the statechart or the state of handlers, timers and health, and tabs with the details. An
 // inspection's `owner` is the host that runs the actor, and `intensity` is its failure limit per `periodMs`, as in OTP.
 import type { ComponentChildren, VNode } from 'preact';
 import type { ActorInspection } from '../../messaging/inspection.ts';
-import { humanDuration } from '../../schemas/columns/age.ts';
-import { type FailureCause, OVERDUE_MS } from '../../schemas/custom/failures.ts';
+import type { FailureCause } from '../../schemas/custom/failures.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
+import { healthOf } from '../model/actor-health.ts';
+import { isBookkeeping } from '../model/names.ts';
 import { stateLabel, timerLabel } from '../model/states.ts';
 import { timeLabel } from '../timeline/axis.ts';
 import { type Actor, POLL_MS, useActor } from './actor.ts';
-import { ActorChart, ActorTitle, NoSelection, Stack } from './actor-parts.tsx';
+import { ActorChart, ActorLink, ActorTitle, dueText, NoSelection, Stack } from './actor-parts.tsx';
 import { ActorTabs } from './actor-tabs.tsx';
 import { apiUrl } from './api.ts';
+import { HandlerCards } from './handler-cards.tsx';
 import { ProblemNotice } from './notices.tsx';
 import { canRepair, isUsersActor, partyIn, usePage } from './page.ts';
 import { useQuery } from './query.ts';
 import { RepairBar } from './repairs.tsx';
+
+/** Undefined while they are unknown. */
+type DeadLetters = { readonly cause?: FailureCause } | undefined;
 
 export function ActorView(): VNode {
   const { object } = usePage().route;
@@ -26,33 +31,50 @@ function SelectedActor({ object }: { readonly object: string }): VNode {
   const { route, session } = page;
   const actor = useActor(object);
   const { data, problem } = actor.inspection;
+  const isPresent = route.at === undefined && !session.run;
+  const isUsers = isUsersActor(page, object) || data?.waits !== undefined;
+  const found = useQuery<DeadLetters>(
+    isUsers && isPresent ? apiUrl('deadletter', { key: object }) : undefined,
+    {
+      reloadKey: data?.actor?.revision,
+      pollIntervalMs: 4 * POLL_MS,
+    },
+  );
+  const letters = isUsers ? found.data : {};
   if (problem && !data) return <ProblemNotice problem={problem} />;
   return (
-    <div class="actor">
+    <div class={actor.hasHandlers ? 'actor of-handlers' : 'actor'}>
       <ActorTitle actor={actor}>
         <References actor={actor} />
         {canRepair(page, object) && <RepairBar actor={actor} />}
       </ActorTitle>
-      <section class="card chart" aria-label="Statechart">
-        <ActorChart actor={actor} />
-      </section>
+      {!actor.hasHandlers && (
+        <section class="card chart" aria-label="Statechart">
+          <ActorChart actor={actor} />
+        </section>
+      )}
       <div class="stack">
-        {data && route.at === undefined && !session.run && <ActorSummary inspection={data} />}
-        {isUsersActor(page, object) && route.at === undefined && <FailedWork actor={actor} />}
+        {data && isPresent && (
+          <ActorSummary inspection={data} letters={letters} hasHandlers={actor.hasHandlers} />
+        )}
+        {isUsers && route.at === undefined && <FailedWork actor={actor} letter={letters?.cause} />}
         <ActorTabs actor={actor} />
       </div>
+      {actor.hasHandlers && <HandlerCards actor={actor} />}
     </div>
   );
 }
 
 /** What the summary has no room for: the stack of a stuck actor, and its dead letters. */
-function FailedWork({ actor }: { readonly actor: Actor }): VNode | null {
-  const { href, session } = usePage();
-  const stored = actor.inspection.data?.actor;
-  const url = session.run ? undefined : apiUrl('deadletter', { key: actor.key });
-  const options = { reloadKey: stored?.revision, pollIntervalMs: 4 * POLL_MS };
-  const letter = useQuery<{ cause?: FailureCause }>(url, options).data?.cause;
-  const stack = stored?.stuck?.stack;
+function FailedWork({
+  actor,
+  letter,
+}: {
+  readonly actor: Actor;
+  readonly letter?: FailureCause;
+}): VNode | null {
+  const { href } = usePage();
+  const stack = actor.inspection.data?.actor?.stuck?.stack;
   if (!stack && !letter) return null;
   return (
     <section class="card cause" aria-label="Failed work" data-health="bad">
@@ -97,49 +119,77 @@ function SummaryField({
   );
 }
 
-function dueText(inMs: number): string {
-  if (inMs <= -OVERDUE_MS) return `Was due ${humanDuration(-inMs)} ago`;
-  return `Due in ${inMs > 600_000 ? humanDuration(inMs) : timeLabel(Math.max(0, Math.round(inMs / 1_000) * 1_000))}`;
-}
-
-function ActorSummary({
-  inspection: { actor, owner },
-}: {
-  readonly inspection: ActorInspection;
-}): VNode | null {
+function MachineFields({ actor }: { readonly actor: NonNullable<ActorInspection['actor']> }): VNode {
   const { nowMs } = usePage().live;
-  if (!actor) return null;
-  const { quarantine, stuck, timers, settled } = actor;
-  const activation = owner?.activation;
+  const timers = actor.timers.filter(({ name }) => !isBookkeeping(name));
   return (
-    <dl class="card vitals">
+    <>
       <SummaryField name="State">
         <strong>{stateLabel(actor.state)}</strong>
-        <small>{`${settled ? 'Settled' : 'Working'}, revision ${actor.revision}`}</small>
+        <small>{`${actor.settled ? 'Settled' : 'Working'}, revision ${actor.revision}`}</small>
       </SummaryField>
       <SummaryField name="Timers">
         {timers.length === 0 && <strong>None</strong>}
-        {timers.map(({ name, dueMs }) => (
+        {timers.map(({ name, label, method, dueMs }) => (
           <div key={name}>
-            <strong>{timerLabel(name)}</strong>
+            <strong>{method ?? label ?? timerLabel(name)}</strong>
             <small>{dueText(dueMs - nowMs)}</small>
           </div>
         ))}
       </SummaryField>
-      <SummaryField name="Supervision">
-        <strong
-          class="status"
-          data-health={quarantine || stuck ? 'bad' : activation?.failures ? 'warn' : 'good'}
-        >
-          {quarantine ? 'Quarantined' : stuck ? 'Stuck' : activation?.failures ? 'Retrying' : 'Healthy'}
+    </>
+  );
+}
+
+/** What an actor of handlers does or waits for. Its timers have their own card. */
+function Activity({ inspection: { actor, waits = [] } }: { readonly inspection: ActorInspection }): VNode {
+  const { nowMs } = usePage().live;
+  const shown = waits.filter(({ reason }) => reason !== 'Timer');
+  return (
+    <SummaryField name="Activity">
+      <strong>{actor?.state === 'running' ? 'Running a handler' : 'Idle'}</strong>
+      {shown.length === 0 && <small>Revision {actor?.revision}</small>}
+      {shown.map(({ text, actors, dueMs }, index) => (
+        <small key={index}>
+          {text}
+          {actors?.map((key) => (
+            <span key={key}>
+              {' '}
+              <ActorLink object={key} />
+            </span>
+          ))}
+          {dueMs !== undefined &&
+            ` ${dueText(dueMs - nowMs)
+              .replace(/^Due/, 'is due')
+              .toLowerCase()}`}
+        </small>
+      ))}
+    </SummaryField>
+  );
+}
+
+interface SummaryProps {
+  readonly inspection: ActorInspection;
+  readonly letters: DeadLetters;
+  readonly hasHandlers: boolean;
+}
+
+function ActorSummary({ inspection, letters, hasHandlers }: SummaryProps): VNode | null {
+  const { tone, title, detail } = healthOf(inspection, letters, usePage().live.nowMs);
+  const { actor, owner } = inspection;
+  if (!actor) return null;
+  const activation = owner?.activation;
+  const supervision =
+    owner && `${activation?.failures ?? 0} of ${owner.intensity} failures in ${timeLabel(owner.periodMs)}`;
+  return (
+    <dl class="card vitals">
+      {hasHandlers ? <Activity inspection={inspection} /> : <MachineFields actor={actor} />}
+      <SummaryField name="Health">
+        <strong class="status" data-health={tone}>
+          {title}
         </strong>
         <small>
-          {quarantine
-            ? `Since ${quarantine.since}, on ${quarantine.event}: ${quarantine.message}`
-            : stuck
-              ? `Since ${stuck.since}, ${stuck.reason}: ${readableError(stuck.message)}`
-              : owner &&
-                `${activation?.failures ?? 0} of ${owner.intensity} failures in ${timeLabel(owner.periodMs)}`}
+          {detail ?? (hasHandlers && tone === 'good' ? 'No failed work is waiting' : supervision)}
         </small>
       </SummaryField>
       <SummaryField name="Host">

@@ -1,9 +1,10 @@
 // A hook that loads one actor's current state, or its state at the selected time. A query reloads when its `reloadKey`
 // changes, and keeps showing its last result while its `cacheKey` stays the same.
 import type { ActorInspection } from '../../messaging/inspection.ts';
+import type { RecordedCalls } from '../../messaging/recorded-call.ts';
 import { conversationLines, type Line } from '../model/conversation.ts';
 import { stateAt } from '../model/lanes.ts';
-import type { ActorHistory, ObjectDetails } from '../model/protocol.ts';
+import type { ActorHistory, Commit, ObjectDetails } from '../model/protocol.ts';
 import { stateLabel } from '../model/states.ts';
 import { apiUrl } from './api.ts';
 import { usePage } from './page.ts';
@@ -18,6 +19,11 @@ export interface Actor {
   /** The actor's earlier states, oldest first. */
   readonly visited: readonly unknown[];
   readonly lines: readonly Line[];
+  /** Its kind is from `defineHandlers`, so its statechart is Troupe's own. */
+  readonly hasHandlers: boolean;
+  readonly calls: Result<RecordedCalls>;
+  /** Oldest first. */
+  readonly commits: readonly Commit[];
 }
 
 export const POLL_MS = 1_500;
@@ -44,5 +50,11 @@ export function useActor(key: string): Actor {
   const lines = conversationLines(owner ? [{ key, ...owner }] : [], histories).filter(
     ({ atMs }) => Math.floor(atMs) <= untilMs,
   );
-  return { key, inspection, details, state, visited, lines };
+  const hasHandlers = owner && !session.run ? owner.methods !== undefined : details.data?.state !== undefined;
+  const calls = useQuery<RecordedCalls>(hasHandlers && !session.run ? apiUrl('calls', { key }) : undefined, {
+    reloadKey: stored,
+    pollIntervalMs: POLL_MS,
+    pollsWhenHidden: true,
+  });
+  return { key, inspection, details, state, visited, lines, hasHandlers, calls, commits: history.commits };
 }

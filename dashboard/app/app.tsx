@@ -1,9 +1,10 @@
 // The frame of the page: it loads the objects for the route, and shows one of the views.
 import type { VNode } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import { CALL_RECORDING_MS } from '../../messaging/recorded-call.ts';
 import { parseSelector } from '../../schemas/selector.ts';
 import type { SessionInfo, Snapshot } from '../model/protocol.ts';
-import { ALL_NAMESPACES } from '../model/route.ts';
+import { ALL_NAMESPACES, isPresentOnly } from '../model/route.ts';
 import { ActorView } from './actor-view.tsx';
 import { apiUrl, isOutage } from './api.ts';
 import { ConversationView } from './conversation-view.tsx';
@@ -15,6 +16,7 @@ import { MapView } from './map-view.tsx';
 import { Notice, ProblemNotice } from './notices.tsx';
 import { type Page, PageContext, useNavigation } from './page.ts';
 import { useQuery } from './query.ts';
+import { TableView } from './table-view.tsx';
 import { TimeCard } from './time-card.tsx';
 
 const VIEWS = {
@@ -23,6 +25,7 @@ const VIEWS = {
   conversation: ConversationView,
   timeline: MapView,
   failures: FailuresView,
+  kinds: TableView,
 };
 
 export function App(): VNode {
@@ -31,11 +34,18 @@ export function App(): VNode {
   return <main>{problem && <ProblemNotice problem={problem} />}</main>;
 }
 
+/** It goes on in a hidden tab, since the calls often come from the tab beside it. */
+function useCallRecording(namespace: string | undefined): void {
+  const url = namespace === undefined ? undefined : apiUrl('record', { namespace });
+  useQuery(url, { pollIntervalMs: CALL_RECORDING_MS / 3, pollsWhenHidden: true });
+}
+
 function Frame({ session }: { readonly session: SessionInfo }): VNode {
   const navigation = useNavigation();
   const { view, at, selector = '', search, object, namespace: chosen = session.namespace } = navigation.route;
   const namespace = chosen === ALL_NAMESPACES ? '' : chosen;
   const live = useLive(namespace);
+  useCallRecording(live.actorKinds?.length && !session.run ? namespace : undefined);
   const past = useQuery<Snapshot>(at === undefined ? undefined : apiUrl('snapshot', { namespace, at }), {
     cacheKey: namespace,
   });
@@ -79,7 +89,7 @@ function Frame({ session }: { readonly session: SessionInfo }): VNode {
           {parsed.left.message}
         </Notice>
       )}
-      {!fatal && (view === 'timeline' || (at !== undefined && view !== 'failures')) && <TimeCard />}
+      {!fatal && (view === 'timeline' || (at !== undefined && !isPresentOnly(view))) && <TimeCard />}
       <main
         class={outage || (at !== undefined && past.isStale) ? 'stale' : ''}
         aria-busy={past.isStale && at !== undefined}

@@ -13,7 +13,7 @@ import { apiUrl } from './api.ts';
 import { OperationProgress, RetryCause } from './bulk-retry.tsx';
 import { OpenById, stateCounts, totalText } from './kinds-view.tsx';
 import { Empty, Loaded, Notice } from './notices.tsx';
-import { usePage } from './page.ts';
+import { tableRoute, usePage } from './page.ts';
 import { useQuery } from './query.ts';
 
 const POLL_MS = 2_000;
@@ -129,7 +129,9 @@ function Cause({
             </a>
           ))}
           {actors > samples.length && (
-            <span class="muted">and {(actors - samples.length).toLocaleString('en')} more</span>
+            <a class="link" href={href(tableRoute(plural, cause === 'other' ? undefined : cause))}>
+              and {(actors - samples.length).toLocaleString('en')} more
+            </a>
           )}
         </nav>
       )}
@@ -157,7 +159,9 @@ function States({ kind }: { readonly kind: ActorKind }): VNode {
   return (
     <article class="card" aria-label={kind.kind}>
       <h3>
-        {kind.kind}{' '}
+        <a class="link" href={href(tableRoute(kind.plural))}>
+          {kind.kind}
+        </a>{' '}
         <span class="muted">{problem || !live.isLoaded ? '' : totalText(states, isCounting)}</span>
       </h3>
       {problem && <p class="muted">{problem.message}</p>}

@@ -1,6 +1,6 @@
 // The bar at the top: the views, the filters, the connection and the theme.
 import type { VNode } from 'preact';
-import { ALL_NAMESPACES, type Route, VIEWS } from '../model/route.ts';
+import { ALL_NAMESPACES, isPresentOnly, type Route, VIEWS } from '../model/route.ts';
 import { ShortcutHelp } from './keyboard.tsx';
 import { usePage } from './page.ts';
 
@@ -33,10 +33,10 @@ export function Header(): VNode {
         <span class="muted">{session.title}</span>
       </a>
       <nav class="tabs" aria-label="Views">
-        {VIEWS.filter((view) => view !== 'failures' || !session.run).map((view) => (
+        {VIEWS.filter((view) => !isPresentOnly(view) || !session.run).map((view) => (
           <a
             key={view}
-            href={href(view === 'failures' ? { view, at: undefined } : { view })}
+            href={href(isPresentOnly(view) ? { view, at: undefined } : { view })}
             aria-current={view === route.view ? 'page' : undefined}
           >
             {view[0]!.toUpperCase() + view.slice(1)}
@@ -58,9 +58,13 @@ export function Header(): VNode {
 
 function Filters(): VNode {
   const { route, update: change, namespace, live } = usePage();
-  // Filters apply to the map, which the timeline contains. The namespace also applies to the failures.
+  // Filters apply to the map, which the timeline contains. The namespace also applies to the failures,
+  // and with the labels to the table of a kind.
   const update = (filter: Partial<Route>): void => {
-    const stays = route.view === 'timeline' || (route.view === 'failures' && 'namespace' in filter);
+    const stays =
+      route.view === 'timeline' ||
+      (route.view === 'failures' && 'namespace' in filter) ||
+      (route.view === 'kinds' && !('search' in filter));
     change({ ...filter, view: stays ? route.view : 'map' });
   };
   const listed = [...live.items.values()].map(({ key, name, namespace }) =>

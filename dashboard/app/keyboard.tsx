@@ -5,7 +5,7 @@ import { VIEWS } from '../model/route.ts';
 import type { Page } from './page.ts';
 
 const HELP = [
-  ['1 2 3 4 5', 'Map, Actor, Conversation, Timeline, Failures'],
+  ['1 2 3 4 5 6', 'Map, Actor, Conversation, Timeline, Failures, Kinds'],
   ['/', 'Search'],
   ['j k', 'Next or previous row of the map'],
   ['← →', 'Previous or next object in a row'],

@@ -8,7 +8,7 @@ import { groupBy, groupByEach } from '../../schemas/group-by.ts';
 import type { ActorKind, Item, StateCount } from '../model/protocol.ts';
 import { Leaves } from './map-row.tsx';
 import { Empty } from './notices.tsx';
-import { usePage } from './page.ts';
+import { tableRoute, usePage } from './page.ts';
 
 const STATES_PER_PAGE = 20;
 
@@ -34,17 +34,19 @@ function KindSection({
   readonly kind: ActorKind;
   readonly actors: readonly Item[];
 }): VNode {
-  const { session, route } = usePage();
+  const { session, route, href } = usePage();
   const [limit, setLimit] = useState(STATES_PER_PAGE);
   const { states, isCounting } = stateCounts(kind, actors, route.at !== undefined);
   const members = groupBy(actors, ({ status }) => status);
   return (
     <section class="kind" aria-label={kind.kind}>
       <h2>
-        {kind.kind}{' '}
+        <a class="link" href={href(tableRoute(kind.plural))}>
+          {kind.kind}
+        </a>{' '}
         <span>
           {totalText(states, isCounting)}
-          {kind.census && '. Filters search only the few that are shown.'}
+          {kind.census && '. Filters search only the few that are shown, and its table has all.'}
         </span>
       </h2>
       {states.length > 0 && (

@@ -71,6 +71,11 @@ export function useNavigation(): Navigation {
   };
 }
 
+/** The table of a kind, without the filters of the current view. */
+export function tableRoute(kind: string, cause?: string): Partial<Route> {
+  return { view: 'kinds', kind, cause, filter: undefined, selector: undefined, at: undefined };
+}
+
 export function isUsersActor({ live }: Page, key: string): boolean {
   return live.actorKinds?.some(({ plural }) => key.startsWith(`${plural}.`)) === true;
 }

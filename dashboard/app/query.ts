@@ -16,6 +16,9 @@ export interface QueryOptions {
   /** Loads again when this changes. */
   readonly reloadKey?: unknown;
   readonly pollIntervalMs?: number;
+  readonly pollsWhenHidden?: boolean;
+  /** A user waits for each request, so there is no pause between them. */
+  readonly isEager?: boolean;
 }
 
 const RETRY_MS = 2_000;
@@ -24,10 +27,12 @@ class Loader<T> {
   readonly stop = new AbortController();
   result: Result<T> & { readonly url?: string } = {};
   readonly #onResult: () => void;
+  readonly #isEager: boolean;
   #nextUrl: string | undefined;
   #isBusy = false;
 
-  constructor(onResult: () => void) {
+  constructor(onResult: () => void, isEager = false) {
+    this.#isEager = isEager;
     this.#onResult = onResult;
   }
 
@@ -47,6 +52,7 @@ class Loader<T> {
         if (isOutage(problem)) this.#nextUrl ??= url;
       }
       this.#onResult();
+      if (this.#isEager && !this.result.problem) continue;
       // Waiting as long as the request took halves the load on a busy cluster.
       const { problem } = this.result;
       await pause(
@@ -60,15 +66,20 @@ class Loader<T> {
 /** Loads nothing without a URL. */
 export function useQuery<T>(
   url: string | undefined,
-  { cacheKey = url, reloadKey, pollIntervalMs }: QueryOptions = {},
+  { cacheKey = url, reloadKey, pollIntervalMs, pollsWhenHidden, isEager }: QueryOptions = {},
 ): Result<T> {
   const [, setVersion] = useState(0);
-  const loader = useMemo(() => new Loader<T>(() => setVersion((version) => version + 1)), [cacheKey, !url]);
+  const loader = useMemo(
+    () => new Loader<T>(() => setVersion((version) => version + 1), isEager),
+    [cacheKey, !url],
+  );
   useEffect(() => () => loader.stop.abort(), [loader]);
   useEffect(() => {
     if (!url) return;
     void loader.load(url);
-    const timer = pollIntervalMs && setInterval(() => document.hidden || loader.load(url), pollIntervalMs);
+    const timer =
+      pollIntervalMs &&
+      setInterval(() => (document.hidden && !pollsWhenHidden) || loader.load(url), pollIntervalMs);
     return () => clearInterval(timer);
   }, [loader, url, reloadKey, pollIntervalMs]);
   return { ...loader.result, isStale: loader.result.url !== url };

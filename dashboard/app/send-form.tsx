@@ -18,8 +18,10 @@ async function send(key: string, body: string): Promise<Outcome> {
   }
 }
 
-/** The events that lead out of the current state. The statechart does not have those without a target. */
+/** The methods, or the events that lead out of the current state. The statechart lacks those without a target. */
 function suggestions({ inspection, state }: Actor): string[] {
+  const methods = inspection.data?.owner?.methods;
+  if (methods) return methods.flatMap(({ name, sort }) => (sort === 'query' ? [] : name));
   const { transitions = [] } = inspection.data?.owner?.statechart ?? {};
   const types = transitions.flatMap(({ from, events }) =>
     from === '' || isActive(from, state) ? events : [],
@@ -32,6 +34,7 @@ function suggestions({ inspection, state }: Actor): string[] {
 export function SendForm({ actor }: { readonly actor: Actor }): VNode {
   const [text, setText] = useState('{ "type": "" }');
   const [outcome, setOutcome] = useState<Outcome | 'sending'>();
+  const input = actor.hasHandlers ? ', "input": null' : '';
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     setOutcome('sending');
@@ -41,7 +44,11 @@ export function SendForm({ actor }: { readonly actor: Actor }): VNode {
     <form class="send" onSubmit={submit}>
       <div class="controls">
         {suggestions(actor).map((type) => (
-          <button key={type} type="button" onClick={() => setText(`{ "type": ${JSON.stringify(type)} }`)}>
+          <button
+            key={type}
+            type="button"
+            onClick={() => setText(`{ "type": ${JSON.stringify(type)}${input} }`)}
+          >
             {type}
           </button>
         ))}

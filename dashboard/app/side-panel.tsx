@@ -1,8 +1,9 @@
-// The selected actor beside the map: its statechart and its latest messages.
+// The selected actor beside the map: its statechart or its state, and its latest messages.
 import type { VNode } from 'preact';
 import { isRoutine } from '../model/conversation.ts';
 import { useActor } from './actor.ts';
 import { ActorChart, ActorTitle, MessageList } from './actor-parts.tsx';
+import { HandlerState } from './handler-cards.tsx';
 import { canSendTo, usePage } from './page.ts';
 
 /** The number of messages shown. The Timeline view has less room. */
@@ -20,7 +21,7 @@ export function SidePanel({ object }: { readonly object: string }): VNode {
           ×
         </a>
       </ActorTitle>
-      <ActorChart actor={actor} isCompact />
+      {actor.hasHandlers ? <HandlerState actor={actor} /> : <ActorChart actor={actor} isCompact />}
       <MessageList actor={actor} lines={actor.lines.filter((line) => !isRoutine(line)).slice(-count)} />
       <footer>
         <a class="button" href={href({ view: 'actor' })}>

@@ -2,7 +2,7 @@
 // from the causes of their commits.
 import { failureTitle } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
-import { messageLabel, OPERATION } from '../../schemas/custom/work-names.ts';
+import { messageLabel, NUMBERED_TIMER, OPERATION } from '../../schemas/custom/work-names.ts';
 import { isBookkeeping } from './names.ts';
 import type { ActorHistory, ActorLog, Commit } from './protocol.ts';
 import { stateLabel, timerLabel } from './states.ts';
@@ -39,7 +39,7 @@ function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: rea
       return [revision, { committedMs: atMs, entered: isNew ? label : undefined, ...failed }];
     }),
   );
-  const works = new Map(commits.map(({ revision, cause }) => [revision, cause.work]));
+  const causes = new Map(commits.map(({ revision, cause }) => [revision, cause]));
   const recorded = new Set(messages.map(({ revision }) => revision));
   // A deletion or a repair can be stored without a message to the actor.
   const isUnrecorded = ({ revision, atMs, state, cause }: Commit): boolean =>
@@ -53,10 +53,16 @@ function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: rea
     type === 'fact' || !isBookkeeping(name) || !!error || !!outcomes.get(revision)?.entered;
   return lines.filter(isShown).map((line) => ({
     ...line,
-    name:
-      line.type === 'timer' ? timerLabel(line.name) : messageLabel(line.name, works.get(line.revision ?? 0)),
+    name: labelOf(line, causes.get(line.revision ?? 0)),
     ...outcomes.get(line.revision ?? 0),
   }));
+}
+
+function labelOf({ type, name }: Line, cause: Commit['cause'] | undefined): string {
+  if (type !== 'timer') return messageLabel(name, cause?.work);
+  // Only its commit tells what such a timer was for.
+  const isUnnamed = NUMBERED_TIMER.test(name) || isBookkeeping(name);
+  return isUnnamed && cause?.name ? messageLabel(cause.name, cause.work) : timerLabel(name);
 }
 
 function lineFromCommit(key: string, { atMs, revision, state, cause }: Commit): Line {

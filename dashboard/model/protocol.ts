@@ -5,6 +5,7 @@ import type { BulkProgress } from '../../client/bulk-operations.ts';
 import type { Failure } from '../../client/failures.ts';
 import type { ChangeCause } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
+import type { CommittedCall, StateChange } from '../../messaging/recorded-call.ts';
 import type { LaneGroup } from './lanes.ts';
 
 /** The maximum number of actors in one request for messages or history. */
@@ -71,6 +72,36 @@ export interface StateCount extends Pick<Item, 'status' | 'health'> {
   readonly count: number;
 }
 
+export interface TableQuery {
+  /** The `plural` of an {@link ActorKind}. */
+  readonly kind: string;
+  readonly namespace: string;
+  /** A field selector, or words that the ID or the cells must contain. */
+  readonly filter: string;
+  /** A label selector. */
+  readonly selector?: string;
+  /** Only the actors whose work has failed with this cause. */
+  readonly cause?: string;
+  /** The `next` of the previous page. */
+  readonly after?: string;
+}
+
+export interface TableRow extends Pick<Item, 'key' | 'namespace' | 'health' | 'status' | 'reason'> {
+  readonly id: string;
+  readonly cells: readonly string[];
+}
+
+export interface TablePage {
+  readonly columns: readonly string[];
+  /** It can be empty although more follow. */
+  readonly rows: readonly TableRow[];
+  /** What a field selector can name. */
+  readonly fields: readonly string[];
+  /** The number of actors that the dashboard has read for this page. */
+  readonly examined: number;
+  readonly next?: string;
+}
+
 export interface FailureReport {
   readonly failures: readonly Failure[];
   /** The error for each kind that the user may not list. */
@@ -123,6 +154,8 @@ export interface ObjectDetails {
   readonly item: Item;
   readonly yaml: string;
   readonly isPaused?: boolean;
+  /** For an actor of handlers. */
+  readonly state?: object;
   readonly containers: readonly string[];
   /** The keys of the objects that it references. */
   readonly references: readonly string[];
@@ -143,6 +176,10 @@ export interface Commit {
   /** For a pod whose containers are not all ready, such as `ImagePullBackOff`. */
   readonly containers?: { readonly health: Health; readonly status: string };
   readonly cause: ChangeCause;
+  /** For an actor of handlers: the first changes of its state, and the number of the others. */
+  readonly changes?: readonly StateChange[];
+  readonly moreChanges?: number;
+  readonly call?: CommittedCall;
 }
 
 export interface ActorHistory {

@@ -1,8 +1,19 @@
 // The state of the page as a URL fragment, so that every view has a link.
 
-export const VIEWS = ['map', 'actor', 'conversation', 'timeline', 'failures'] as const;
+export const VIEWS = ['map', 'actor', 'conversation', 'timeline', 'failures', 'kinds'] as const;
 
-const FIELDS = ['namespace', 'selector', 'search', 'object', 'tab', 'show', 'range'] as const;
+const FIELDS = [
+  'namespace',
+  'selector',
+  'search',
+  'object',
+  'tab',
+  'show',
+  'range',
+  'kind',
+  'filter',
+  'cause',
+] as const;
 
 export type Route = Readonly<Partial<Record<(typeof FIELDS)[number], string>>> & {
   readonly view: (typeof VIEWS)[number];
@@ -12,6 +23,11 @@ export type Route = Readonly<Partial<Record<(typeof FIELDS)[number], string>>> &
 
 /** The value of `namespace` for all namespaces. Without one, the server chooses. */
 export const ALL_NAMESPACES = '_';
+
+/** True for a view that has no past, and that a replay lacks. */
+export function isPresentOnly(view: Route['view']): boolean {
+  return view === 'failures' || view === 'kinds';
+}
 
 export function parseRoute(fragment: string): Route {
   const [, path, query] = /^#?\/?([^?]*)\??(.*)$/s.exec(fragment)!;

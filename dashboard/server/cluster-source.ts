@@ -7,6 +7,7 @@ import type { LogRange } from '../../messaging/actor-log.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
+import type { RecordedCalls } from '../../messaging/recorded-call.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
 import { type FailureCause, failureOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -17,6 +18,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
+import { stateChanges } from '../model/calls.ts';
 import { withRootCauses } from '../model/diagnosis.ts';
 import { familyOf } from '../model/map.ts';
 import { containerStates } from '../model/pod-history.ts';
@@ -29,9 +31,12 @@ import type {
   Problem,
   SessionInfo,
   Snapshot,
+  TablePage,
+  TableQuery,
   Update,
 } from '../model/protocol.ts';
 import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { tablePage } from './actor-table.ts';
 import { isLargeKind } from './census.ts';
 import { Feed, problemOf } from './feed.ts';
 import { keyIn, namespaceIn } from './queries.ts';
@@ -56,6 +61,7 @@ export interface DashboardOptions {
   readonly allowRepair?: boolean;
 }
 
+const WITH_CALLS = { options: { calls: true } };
 const MAX_EVENTS = 100;
 const LOG_ENTRIES = 50;
 const LOG_LIMITS = { tailLines: 500, limitBytes: 512 * 1024 };
@@ -139,6 +145,33 @@ class ClusterSource implements Source {
   async log(key: string, before: number | undefined): Promise<LogRange> {
     const body = { last: LOG_ENTRIES, before };
     return (await this.#client.raw.ask('readlog', idOfKey(key), { body })).value as LogRange;
+  }
+
+  async recordCalls(namespace: string): Promise<object> {
+    const kinds = actorKinds(await this.#client.kinds.refresh());
+    // A user may be allowed to get only some kinds.
+    await Promise.allSettled(
+      kinds.map((kind) => this.#client.raw.ask('inspect', collectionOf(kind, namespace), WITH_CALLS)),
+    );
+    return {};
+  }
+
+  async calls(key: string): Promise<RecordedCalls> {
+    const reply = await this.#client.raw.ask('inspect', idOfKey(key), WITH_CALLS).catch((cause: unknown) => {
+      // COMPAT(0.6.0): it refuses the option. The page keeps its calls, and asks again.
+      if (!hasCode(cause, 'BAD_REQUEST')) throw cause;
+      throw new TroupeError('UNAVAILABLE', 'a host of an earlier release has answered', { cause });
+    });
+    return (reply.value as ActorInspection).owner?.calls ?? { items: [] };
+  }
+
+  async table(query: TableQuery): Promise<TablePage> {
+    const find = (table: KindTable) => actorKinds(table).find((kind) => storedPlural(kind) === query.kind);
+    const kinds = await this.#client.kinds.tableWith(find);
+    const kind = find(kinds);
+    if (!kind)
+      throw new TroupeError('NOT_FOUND', `"${query.kind}" is not a kind from defineKind or defineHandlers`);
+    return tablePage({ client: this.#client, kind, kinds }, query);
   }
 
   /** The kind for requests that need any one. */
@@ -265,12 +298,14 @@ class ClusterSource implements Source {
     const { kind, path } = await this.#kindOf(key);
     const { changes } = await this.#client.history(qualifiedKindName(kind), path);
     const containers = kind.plural === 'pods' ? containerStates(changes) : [];
-    const commits = changes.map(({ time, revision, state, cause }, index) => ({
+    const commits = changes.map(({ time, revision, state, cause, call, diff = [] }, index) => ({
       atMs: Date.parse(time),
       revision: Number(revision),
       state: state.to,
       containers: containers[index],
       cause,
+      call,
+      ...(kind.isSelectableByState && stateChanges(diff)),
     }));
     return { key, commits };
   }

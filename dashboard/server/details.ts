@@ -2,6 +2,7 @@
 import { conditionOf } from '../../schemas/diagnosis/cause.ts';
 import { LAST_APPLIED } from '../../schemas/object.ts';
 import { toYaml } from '../../schemas/yaml/print.ts';
+import { stateOfHandlers } from '../model/calls.ts';
 import type { ObjectDetails } from '../model/protocol.ts';
 import { mapItemOf, referencesOf } from '../model/summary.ts';
 import type { FoundObject } from './source.ts';
@@ -32,5 +33,12 @@ export function objectDetailsOf({ object, kind, kinds }: FoundObject): ObjectDet
     list.map(({ name }) => name),
   );
   const isPaused = conditionOf(object, 'Paused') && true;
-  return { item, isPaused, yaml: toYaml(shown), containers, references: referencesOf(object, item, kinds) };
+  return {
+    item,
+    isPaused,
+    state: stateOfHandlers(object, kind),
+    yaml: toYaml(shown),
+    containers,
+    references: referencesOf(object, item, kinds),
+  };
 }

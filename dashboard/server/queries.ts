@@ -1,7 +1,7 @@
 // The JSON endpoints below /api, by name.
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type ActorLog, MAX_KEYS } from '../model/protocol.ts';
+import { type ActorLog, MAX_KEYS, type TableQuery } from '../model/protocol.ts';
 import { objectDetailsOf } from './details.ts';
 import type { Source } from './source.ts';
 
@@ -34,6 +34,17 @@ function timeIn(params: URLSearchParams): number | undefined {
   if (!params.has('at')) return undefined;
   const atMs = Number(params.get('at') || Number.NaN);
   return Math.abs(atMs) < 8e15 ? atMs : refuse('at must be a time in milliseconds');
+}
+
+function tableQueryIn(params: URLSearchParams): TableQuery {
+  return {
+    kind: params.get('kind') || refuse('kind is required'),
+    namespace: namespaceIn(params),
+    filter: params.get('filter')?.trim() ?? '',
+    selector: params.get('selector')?.trim() || undefined,
+    cause: params.get('cause') || undefined,
+    after: params.get('after') || undefined,
+  };
 }
 
 /** Skips the actors that no longer exist or that the user may not get. */
@@ -80,5 +91,8 @@ export const QUERIES: ReadonlyMap<string, Query> = new Map<string, Query>([
   ],
   ['deadletter', async (source, params) => (await source.deadLetter?.(keyIn(params))) ?? notRecorded()],
   ['operations', async (source, params) => (await source.operations?.(namespaceIn(params))) ?? notRecorded()],
+  ['record', async (source, params) => (await source.recordCalls?.(namespaceIn(params))) ?? notRecorded()],
+  ['calls', async (source, params) => (await source.calls?.(keyIn(params))) ?? notRecorded()],
+  ['table', async (source, params) => (await source.table?.(tableQueryIn(params))) ?? notRecorded()],
   ['why', (source, params) => source.why(keyIn(params))],
 ]);

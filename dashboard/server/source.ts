@@ -1,6 +1,7 @@
 // The dashboard's data source: a cluster, or the recording of a simulation.
 import type { LogRange } from '../../messaging/actor-log.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
+import type { RecordedCalls } from '../../messaging/recorded-call.ts';
 import type { FailureCause } from '../../schemas/custom/failures.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
@@ -13,6 +14,8 @@ import type {
   OperationRow,
   SessionInfo,
   Snapshot,
+  TablePage,
+  TableQuery,
   Update,
 } from '../model/protocol.ts';
 
@@ -40,13 +43,17 @@ export interface Source {
   events(key: string): Promise<EventRow[]>;
   logs(key: string, container: string | undefined, isPrevious: boolean): Promise<string>;
   why(key: string): Promise<PlacementReport>;
-  /** Absent in a replay, as are the next three. */
+  /** Absent in a replay, as are the other optional methods. */
   failures?(namespace: string): Promise<FailureReport>;
   operations?(namespace: string): Promise<OperationRow[]>;
   /** The cause of a dead letter that is addressed to a user's actor, if there is one. */
   deadLetter?(key: string): Promise<{ readonly cause?: FailureCause }>;
   /** The newest entries of the log of a user's actor, or those before a position. */
   log?(key: string, before: number | undefined): Promise<LogRange>;
+  /** Makes the hosts record the calls of handlers for a while. An open page repeats it. */
+  recordCalls?(namespace: string): Promise<object>;
+  calls?(key: string): Promise<RecordedCalls>;
+  table?(query: TableQuery): Promise<TablePage>;
   /** By name, the allowed requests that change something. */
   readonly writes?: ReadonlyMap<string, Write>;
 }

@@ -7,10 +7,14 @@ const OWN_TIMERS: Readonly<Record<string, string>> = {
   'xstate.after.timeout.troupe.retry.running': 'timeout of the attempt',
 };
 
+/** The ID of a deadline whose event is stored beside it. */
+export const NUMBERED_TIMER = /^xstate\.timer\./;
+
 /** `after 5 s in open.unpaid` for `xstate.after.5000.order.open.unpaid`. Any other name is kept. */
 export function workName(name: string): string {
   const own = Object.keys(OWN_TIMERS).find((one) => name.includes(one));
   if (own) return OWN_TIMERS[own]!;
+  if (NUMBERED_TIMER.test(name)) return 'timer';
   if (name.startsWith('troupe.schedule.')) return `schedule ${name.slice('troupe.schedule.'.length)}`;
   // xstate's ID for an `invoke` without one is `0.machine.state`.
   const [, result, id] = /^xstate\.(done|error)\.actor\.(?:\d+\.[^.]*\.)?(.*)$/.exec(name) ?? [];
@@ -46,6 +50,7 @@ const OWN_EVENTS = new Map([
 export function messageLabel(type: string, work?: string): string {
   if (work && /^xstate\.(done|error)\./.test(type))
     return `${work} ${type.includes('.done.') ? 'done' : 'failed'}`;
+  if (work && NUMBERED_TIMER.test(type)) return work;
   const [, report, id] = /^xstate\.(snapshot|restart)\.(?:\d+\.[^.]*\.)?(.*)/.exec(type) ?? [];
   if (report) return `${report} of ${id}`;
   const own = OPERATION.exec(type)?.[1];

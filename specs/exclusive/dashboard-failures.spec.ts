@@ -122,6 +122,7 @@ test("an actor's page has its state, timers and log, and its rows have the user'
   expect(await order.locator('.vitals').textContent()).toMatch(/shipped.*after 86400 sDue in 2[34]h/);
   const { page, click, faults } = await openActor('wallets', 'ann');
   await Wallet.of(app, 'ann').balance();
+  await page.getByRole('link', { name: 'Messages' }).click();
   await page.locator('.messages').getByText('credit done').first().waitFor();
   await page.getByText('It has dead letters').waitFor();
   await save(page, 'wallet');

@@ -3,6 +3,7 @@
 import { GATEWAY_SENDER, USER_SENDER } from '../../../messaging/access.ts';
 import { asTroupeError, decode, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
+import type { ActorInspection } from '../../../messaging/inspection.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';
 import { parseApi } from '../../../messaging/subjects.ts';
 import { userOf as userInHeader } from '../../../messaging/user-header.ts';
@@ -72,7 +73,15 @@ function recordResponse(
 ): void {
   const data = request.isLongRunning ? Buffer.from(headers[HEADER.end] ?? '') : body;
   if (data.length === 0 || (request.isLongRunning && code < 300)) audit.responded(code);
-  else audit.responded(code, { bytes: data.length, read: () => orUndefined(() => decode(data)) });
+  else
+    audit.responded(code, { bytes: data.length, read: () => orUndefined(() => withoutCalls(decode(data))) });
+}
+
+/** The inputs and results in an inspection are never stored. */
+function withoutCalls(body: unknown): unknown {
+  const inspection = body as ActorInspection | undefined;
+  if (inspection?.kind !== 'Inspection' || !inspection.owner?.calls) return body;
+  return { ...inspection, owner: { ...inspection.owner, calls: undefined } };
 }
 
 function nodeAccess(subject: string): AccessDecision {

@@ -251,7 +251,7 @@ function failedRunOf(record: ActorRecord): string {
 }
 
 /** With `retry`, the input is in the context of the retry machine. */
-function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
+export function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
   const child = machine!.actors![machine!.children![HANDLER]!]!;
   const { input } = (child.context ?? child) as { readonly input: { readonly event: AnyEventObject } };
   return readStored(input.event);

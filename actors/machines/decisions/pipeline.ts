@@ -67,6 +67,7 @@ import { isKnownMemberChange, withMembers } from './decide-members.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
 import { CANCEL, decideCancel, decideRetry, RETRY } from './decide-repair.ts';
 import { withFailure, withTraces } from './decide-work.ts';
+import { withCallReport } from './observed-calls.ts';
 import { isQuery, withReply } from './replies.ts';
 import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts';
 
@@ -152,7 +153,8 @@ function stepMachine(given: DurableTurn): Decision {
   if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))
     decision = { ...decision, record: recommitted(before, nowMs) };
   if (!decision.record || decision.record.actor.quarantine) return decision;
-  return runStages(STEP_STAGES, decision as Commit, turn);
+  const staged = runStages(STEP_STAGES, decision as Commit, turn);
+  return turn.host.callObserver ? withCallReport(staged, decision as Commit, turn) : staged;
 }
 
 /** Applies the moves of a rollback, and selects among timers with the same time. */

@@ -23,6 +23,7 @@ import type { PresenceEvents } from '../record/stored-members.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
+import type { CallObserver } from './call-observer.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
 import type { DataUse } from './kind-functions.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
@@ -185,6 +186,8 @@ export interface MachineHost extends Runtime {
   recordEvent(object: KubeObject, details: EventDetails): void;
   /** The epoch that requests to the node carry. */
   nodeEpoch(node: string): number | undefined;
+  /** @internal Set only while a dashboard's page is open. */
+  callObserver?: CallObserver;
 }
 
 /** What each part of the activation of a user's actor is given. */

@@ -1,7 +1,7 @@
 // What one attempt of a handler sends to other actors. Its calls leave at once, and its sends with its result.
 
 import type { AnyActorRef } from 'xstate';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import { logFieldsOf } from '../effects/user-code.ts';
@@ -11,6 +11,7 @@ import { CallSends } from './call-sends.ts';
 import { HandlerCalls } from './handler-calls.ts';
 import type { Outbox } from './outbox.ts';
 import { runOfInvocation } from './runs.ts';
+import { eventMessage } from './targets.ts';
 
 /** `self` and `signal` are those of the invocation that runs the handler. */
 export function messagesOfInvocation(
@@ -41,7 +42,14 @@ export function handlerMessages(
     get sendLimit() {
       return sends.sendLimit;
     },
-    call: (to, event, key) => calls.call(to, event, key),
+    call(to, event, key) {
+      const { host, actor } = owner;
+      const reply = calls.call(to, event, key);
+      if (!host.callObserver) return reply;
+      const receiver = orElse(undefined, () => eventMessage(to, { type: event.type }, actor.id).to);
+      host.callObserver.called(actor.key, { type: 'call', to: receiver, method: event.type }, reply);
+      return reply;
+    },
     send: (send) => sends.send(send),
     checkTimers: (changes) => sends.checkTimers(owner.actor.current?.record, changes),
     async end(isMutation) {

@@ -235,7 +235,7 @@ export class ApiService {
         return { value: await this.pastReads.history(kind, address, options, shown) };
       }
       case 'inspect':
-        return { value: await this.options.inspector.inspect(address, user) };
+        return { value: await this.options.inspector.inspect(address, user, options.calls === true) };
       case 'failures':
         return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':

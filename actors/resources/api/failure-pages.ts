@@ -21,7 +21,7 @@ import { type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { needsActivation } from '../../machines/index.ts';
+import { needsActivation, timerEventType } from '../../machines/index.ts';
 import {
   type ActorRecord,
   hasHost,
@@ -214,7 +214,7 @@ function refusalFailure(refusal: RefusedChange): Found {
 function overdueIn({ actor }: ActorRecord, nowMs: number) {
   const [first] = Object.entries(actor.deadlines).sort(([, left], [, right]) => left - right);
   if (!first || actor.isPaused || first[1] > nowMs - OVERDUE_MS) return undefined;
-  return overdueFailure(workName(first[0]), timestamp(first[1]));
+  return overdueFailure(workName(timerEventType(actor.machine, first[0])), timestamp(first[1]));
 }
 
 function hasUnfinishedWork(record: ActorRecord): boolean {

@@ -11,6 +11,7 @@ import { type ActorRecord, isErasure, recordIn, throwNoLeader } from '../../runt
 import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesOf, isOutcomeOnly } from '../history/changes.ts';
+import { withVisibleParties } from '../history/committed-calls.ts';
 import { indexAt, type PastIndex } from '../history/past-index.ts';
 import { scan, tooOldError } from '../history/window.ts';
 import { ITEM_BYTES } from './list-items.ts';
@@ -118,6 +119,7 @@ export class PastReads {
     const visible = changes.map(({ cause, ...change }) => ({
       ...change,
       cause: { ...cause, from: cause.from && shown(cause.from) },
+      ...(change.call && { call: withVisibleParties(change.call, shown) }),
     }));
     return { apiVersion: 'troupe.dev/v1', kind: 'History', complete, changes: visible };
   }

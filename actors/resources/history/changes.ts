@@ -3,9 +3,10 @@
 // `createdBy` that of the message that created the object.
 
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import { finishedWorkName } from '../../machines/index.ts';
+import { finishedWorkName, purposeOfTimer, runningCallOf } from '../../machines/index.ts';
 import {
   type ActorRecord,
   decodeTombstone,
@@ -14,6 +15,7 @@ import {
   upgradable,
 } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
+import { committedCall } from './committed-calls.ts';
 import { boundedDiff, diffOf } from './diff.ts';
 
 /** True for a version that only stores the outcome of a request which changed nothing. */
@@ -39,7 +41,9 @@ export async function changesOf(
     const stored = await upgradable(bucket, entry.key, recordIn(entry), definition);
     const after = stored && inNewestVersion(stored, definition, entry.key);
     const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
-    const cause: ChangeCause = after ? causeOf(before, after, entry.createdAt) : deletionCause(entry);
+    const cause: ChangeCause = after ? causeOf(before, after, entry) : deletionCause(entry);
+    const isKnown = after && (before || isCreation(after));
+    const call = isKnown && committedCall(idOfKey(entry.key), before, after, diffBytes / entries.length / 4);
     changes.push({
       type: after ? (isCreation(after) ? 'ADDED' : 'MODIFIED') : 'DELETED',
       revision: String(entry.revision),
@@ -48,6 +52,7 @@ export async function changesOf(
       cause: { ...cause, user: after ? after.actor.user : entry.deletedBy, ...(after && failureIn(after)) },
       state: { from: before?.actor.value, to: after?.actor.value },
       ...(diff && boundedDiff(diff, diffBytes / entries.length)),
+      ...(call && { call }),
     });
     before = after;
   }
@@ -64,7 +69,11 @@ function deletionCause({ value }: Entry): ChangeCause {
   return decodeTombstone(value).isForced ? { type: 'delete', name: 'force' } : { type: 'delete' };
 }
 
-function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {
+function causeOf(
+  before: ActorRecord | undefined,
+  after: ActorRecord,
+  { key, createdAt }: Entry,
+): ChangeCause {
   const {
     applied: id,
     outcomes,
@@ -72,11 +81,13 @@ function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: numb
     fences = {},
     deadlines,
     quarantine,
-    storedAt = atMs,
+    storedAt = createdAt,
   } = after.actor;
   const from = Object.keys(fences).find((sender) => fences[sender] !== before?.actor.fences?.[sender]);
   const name = after.actor.event?.id === id ? after.actor.event.type : undefined;
   if (isCreation(after)) return { type: 'create', id, from, name };
+  // The outcome of the commit's own call is also among the others.
+  const own = ['', id, name?.startsWith('xstate.') && runningCallOf(before)?.request?.id];
   if (name !== undefined)
     return {
       type: 'message',
@@ -84,7 +95,7 @@ function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: numb
       from,
       name,
       work: before && finishedWorkName(before, after, name),
-      others: outcomes?.current?.others?.filter((other) => other.id !== '').length || undefined,
+      others: outcomes?.current?.others?.filter((other) => !own.includes(other.id)).length || undefined,
     };
   if (!before) return { type: 'unknown', id };
   if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
@@ -95,6 +106,7 @@ function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: numb
   const fired = Object.entries(before.actor.deadlines).find(
     ([name, at]) => at <= storedAt && deadlines[name] !== at,
   );
-  if (fired && !from) return { type: 'timer', id, name: fired[0].replace(/^xstate\.after\./, '') };
-  return { type: 'message', id, from };
+  if (!fired || from) return { type: 'message', id, from };
+  const work = purposeOfTimer(before, fired[0], idOfKey(key))?.label;
+  return { type: 'timer', id, name: fired[0].replace(/^xstate\.after\./, ''), work };
 }
