@@ -96,7 +96,7 @@ export class Client {
 
   /** Spares the client the wait for its timeout. */
   expectNoReply(): void {
-    for (const request of this.requests) request.isLost = !request.reply;
+    for (const request of this.requests) if (request.message) request.isLost = !request.reply;
   }
 
   noteArrival({ subject, reply }: Message, address: AckAddress | undefined, queue: string | undefined): void {
