@@ -3,9 +3,8 @@
 import { Client } from '../client/index.ts';
 import type { DashboardOptions } from '../dashboard/server/cluster-source.ts';
 import type { Dashboard } from '../dashboard/server/server.ts';
-import { serveNotice } from '../messaging/system/notice-server.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { checkArgument, fields, must, ofType, text, warnOnce } from '../schemas/options.ts';
+import { checkArgument, fields, must, ofType, text } from '../schemas/options.ts';
 
 export type { Dashboard, DashboardOptions };
 
@@ -18,14 +17,6 @@ export const DASHBOARD_OPTIONS = fields<DashboardOptions>({
   allowSend: ofType('boolean'),
   allowRepair: ofType('boolean'),
 });
-
-/** A user's bundle of `troupe/actors` lacks the dashboard. A program that opens it at its start must still run. */
-function serveMissingDashboard(_reader: Client, { port }: DashboardOptions = {}): Promise<Dashboard> {
-  const advice =
-    'the dashboard needs the installed package; leave that out of the bundle, as with --packages=external in esbuild';
-  warnOnce(advice);
-  return serveNotice(advice, port);
-}
 
 export class DashboardClient extends Client {
   readonly #dashboards = new Set<Dashboard>();
@@ -40,7 +31,7 @@ export class DashboardClient extends Client {
   async dashboard(options: DashboardOptions = {}): Promise<Dashboard> {
     checkArgument(DASHBOARD_OPTIONS, options, 'options');
     const { signal } = this.raw.requester;
-    const { openDashboard = serveMissingDashboard } = await import('../dashboard/server/cluster-source.ts');
+    const { openDashboard } = await import('../dashboard/server/cluster-source.ts');
     const dashboard = signal.aborted ? undefined : await openDashboard(await this.dashboardReader(), options);
     if (dashboard && !signal.aborted) {
       this.#dashboards.add(dashboard);

@@ -21,20 +21,6 @@ const CORE = './core.cjs';
 const ON_DEMAND = './on-demand.cjs';
 const REST = './bundle.cjs';
 
-/** The core loads it on demand too, but it needs the schemas of a cluster, so it is in the rest. */
-const DASHBOARD = 'dashboard/server/cluster-source.ts';
-
-/**
- * The core loads the rest through this file, which a user's bundler cannot follow. In a bundle, a module has no file
- * name, and the rest is present only if the program imports it. A module that is not present has no exports.
- */
-const IF_PRESENT = './if-present.cjs';
-const IF_PRESENT_CODE = `exports.load = (key) => {
-  if (!exports.rest && module.filename) require('node:module').createRequire(module.filename)('${REST}');
-  return exports.rest?.[key]() ?? {};
-};
-`;
-
 /** esbuild keeps the comments of members. Node would hold them in memory, and users' bundles would have them too. */
 const INDENTED_COMMENT = /^ +(\/\*\*(?:(?!\*\/)[\s\S])*\*\/|\/\/ .*)\n/gm;
 
@@ -74,29 +60,33 @@ export async function bundleLibrary(root, build) {
   const { fileOf, exported, crossing, packages } = partition(metafile, entries);
   const vendor = await bundleVendor(root, build, packages);
 
-  const buildFile = async (file, stdin, footer = '') => {
+  const buildFile = async (file, stdin) => {
     const otherFile = links('link', /^\./, ({ path, resolveDir, kind }) => {
       const name = relative(root, join(resolveDir, path)).replaceAll('\\', '/');
       if (fileOf(name) === file) return undefined;
-      const load =
- fileOf(name) === REST ? `require('${IF_PRESENT}').load('${name}')` : loadFrom(fileOf(name), name);
+      const load = loadFrom(fileOf(name), name);
       return kind === 'dynamic-import'
         ? { name: `${name}?dynamic`, code: wholeLink(load) }
         : { name, code: namedLink(load, namesOf(name)) };
     });
     const outfile = join(outdir, file);
-    await buildModules(stdin, { outfile, footer: { js: footer } }, otherFile, packageLinks(vendor));
+    await buildModules(stdin, { outfile }, otherFile, packageLinks(vendor));
     await removeComments(outfile);
   };
   const namesOf = (path) => Object.keys({ ...require(fileOf(path))[path]() });
   const exportsOf = (file) => exported.filter((path) => fileOf(path) === file);
-  const usedNames = (path) => entries.includes(path) ? undefined : importedNames(root, crossing.filter((one) => one.path === path));
+  const usedNames = (path) =>
+    entries.includes(path)
+      ? undefined
+      : importedNames(
+          root,
+          crossing.filter((one) => one.path === path),
+        );
   const lazyLoaders = (file) => loaders(root, exportsOf(file), fromRoot);
-  writeFileSync(join(outdir, IF_PRESENT), IF_PRESENT_CODE);
   // A file reaches a later one only through `import()`, so it is complete when a named link copies its values.
   await buildFile(CORE, eagerLoaders(root, exportsOf(CORE), fromRoot, usedNames));
   await buildFile(ON_DEMAND, lazyLoaders(ON_DEMAND));
-  await buildFile(REST, lazyLoaders(REST), `require('${IF_PRESENT}').rest = exports;`);
+  await buildFile(REST, lazyLoaders(REST));
   for (const [name, path] of Object.entries(LIBRARY_ENTRIES)) {
     const source = `${path}.ts`;
     writeEntryPoint(join(outdir, name), path, loadFrom(fileOf(source), source), namesOf(source).join(', '));
@@ -113,13 +103,15 @@ function partition({ inputs, outputs }, entries) {
     return reached;
   };
   const core = reachedBy(({ kind }) => kind === 'import-statement');
-  const needed = reachedBy(({ path }) => path !== DASHBOARD);
+  const needed = reachedBy(() => true);
   const fileOf = (path) => {
     if (core.has(path)) return CORE;
     return needed.has(path) ? ON_DEMAND : REST;
   };
   const crossing = Object.entries(inputs).flatMap(([importer, { imports }]) =>
-    imports.filter(({ path, external }) => !external && fileOf(path) !== fileOf(importer)).map((one) => ({ ...one, importer })),
+    imports
+      .filter(({ path, external }) => !external && fileOf(path) !== fileOf(importer))
+      .map((one) => ({ ...one, importer })),
   );
   const external = Object.values(outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
   return {
@@ -147,7 +139,9 @@ async function removeComments(file) {
   const { transform } = await import('esbuild');
   const whole = readFileSync(file, 'utf8');
   const bare = whole.replace(INDENTED_COMMENT, '');
-  const [before, after] = await Promise.all([whole, bare].map((text) => transform(text, { minifyWhitespace: true })));
+  const [before, after] = await Promise.all(
+    [whole, bare].map((text) => transform(text, { minifyWhitespace: true })),
+  );
   if (before.code !== after.code) throw new Error(`a string in ${file} has a line that looks like a comment`);
   writeFileSync(file, bare);
 }

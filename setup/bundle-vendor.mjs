@@ -65,7 +65,15 @@ export async function bundleVendor(root, build, imported) {
   for (const path of specifiers) files[vendorFileOf(path)] = [...(files[vendorFileOf(path)] ?? []), path];
   const results = Object.entries(files).map(([file, keys]) =>
     build({
-      stdin: file in VALIDATORS ? eagerLoaders(root, keys, (key) => moduleOf(root, key), (key) => USED_EXPORTS[key]) : loaders(root, keys),
+      stdin:
+        file in VALIDATORS
+          ? eagerLoaders(
+              root,
+              keys,
+              (key) => moduleOf(root, key),
+              (key) => USED_EXPORTS[key],
+            )
+          : loaders(root, keys),
       outfile: join(root, 'dist/lib/vendor', file),
       format: 'cjs',
       external,

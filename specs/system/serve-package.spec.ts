@@ -79,7 +79,7 @@ test('a replica loads no kind of a cluster, and no package for CEL', async () =>
   const kindsIn = (file: string) =>
     readFileSync(join(dirname(own[1]!), file), 'utf8').match(/\b(deadLetter|pod|service|claim)Kind(?= =)/g);
   expect(kindsIn('core.cjs')).toEqual(['deadLetterKind']);
-  expect(kindsIn('bundle.cjs')).toContain('podKind');
+  expect(kindsIn('on-demand.cjs')).toContain('podKind');
 });
 
 test("a replica uses a cluster's kinds without their schemas, and its dashboard loads them", async () => {
@@ -91,7 +91,7 @@ test("a replica uses a cluster's kinds without their schemas, and its dashboard 
     import { createRequire } from 'node:module';
     import { defineKind, serve } from 'troupe/actors';
     import { createMachine } from 'xstate';
-    const hasSchemas = () => Object.keys(createRequire(import.meta.url).cache).some((file) => file.endsWith('/bundle.cjs'));
+    const hasSchemas = () => Object.keys(createRequire(import.meta.url).cache).some((file) => file.endsWith('/on-demand.cjs'));
     const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [{ name: 'main', image: 'web' }] } };
     const machine = createMachine({
       initial: 'starting',
@@ -186,33 +186,21 @@ test.each([
     "import { createRequire as at } from 'node:module'; const require = at(import.meta.url);",
   ],
   ['cjs', 'bundle.cjs', ''],
-])(
-  'a counter that is bundled as %s has no code of a cluster, and runs alone',
-  async (format, name, banner) => {
-    await write('counter.js', COUNTER);
-    const bundle = join(installed.directory, '../bundled', name);
-    const options = [
-      '--bundle',
-      '--platform=node',
-      `--format=${format}`,
-      `--banner:js=${banner}`,
-      `--outfile=${bundle}`,
-    ];
-    await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'counter.js', ...options);
-    expect(readFileSync(bundle, 'utf8').match(/\b(deadLetter|pod)Kind(?= =)/g)).toEqual(['deadLetterKind']);
-    expect(statSync(bundle).size).toBeLessThan(4.4 * 2 ** 20);
-    expect(await node(bundle)).toMatch(
-      /^1\n.*compilation failed.*\nthe dashboard needs the installed package/s,
-    );
-  },
-);
-
-test('a bundle that imports troupe has the server of the dashboard', async () => {
-  await write('whole.js', `import 'troupe';${COUNTER}`);
-  const options = ['--bundle', '--platform=node', '--outfile=../whole/main.cjs'];
-  await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'whole.js', ...options);
-  await cp(join(ROOT, 'dist/web'), join(installed.directory, '../whole/dist/web'), { recursive: true });
-  expect(await node('../whole/main.cjs')).toContain('<html');
+])('a counter that is bundled as %s has no cluster, and runs alone', async (format, name, banner) => {
+  await write('counter.js', COUNTER);
+  const bundle = join(installed.directory, '../bundled', name);
+  const options = [
+    '--bundle',
+    '--platform=node',
+    `--format=${format}`,
+    `--banner:js=${banner}`,
+    `--outfile=${bundle}`,
+  ];
+  await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'counter.js', ...options);
+  expect(readFileSync(bundle, 'utf8').match(/function (serve|startCluster)\b/g)).toEqual(['function serve']);
+  await cp(join(ROOT, 'dist/web'), join(bundle, '../dist/web'), { recursive: true });
+  expect(statSync(bundle).size).toBeLessThan(5 * 2 ** 20);
+  expect(await node(bundle)).toMatch(/^1\n.*compilation failed.*\n.*<html/s);
 });
 
 test('an uncaught error of a call has the line of the program', async () => {
