@@ -197,7 +197,9 @@ test.each([
     `--outfile=${bundle}`,
   ];
   await installed.run(join(ROOT, 'node_modules/.bin/esbuild'), 'counter.js', ...options);
-  expect(readFileSync(bundle, 'utf8').match(/function (serve|startCluster)\b/g)).toEqual(['function serve']);
+  expect(readFileSync(bundle, 'utf8').match(/function (openApp|startCluster)(?=\d*\()/g)).toEqual([
+    'function openApp',
+  ]);
   await cp(join(ROOT, 'dist/web'), join(bundle, '../dist/web'), { recursive: true });
   expect(statSync(bundle).size).toBeLessThan(5 * 2 ** 20);
   expect(await node(bundle)).toMatch(/^1\n.*compilation failed.*\n.*<html/s);
