@@ -1,7 +1,7 @@
 // `troupe sim nats`: runs the user's NATS program under faults, and prints what ended differently.
 import type { Command } from 'commander';
 import { shellWord } from '../../daemon/printed-command.ts';
-import { NATS_FAULT_TYPES } from '../../lab/nats/faults.ts';
+import { FAULT_TYPES } from '../../lab/nats/faults.ts';
 import { NATS_TEST_CONFIG, type NatsTestConfig } from '../../lab/nats/options.ts';
 import type { NatsReport } from '../../lab/nats/result.ts';
 import { testNats } from '../../lab/nats/test-nats.ts';
@@ -45,9 +45,9 @@ const LINE_WIDTH = 110;
 const HELP = `
 The program gets NATS_URL, HTTP_URL, STATE_DIR, PORT and TROUPE_RUN_NAME, and the same values in place of {nats},
 {http}, {dir}, {port} and {run-name} in its arguments.
-Fault types: ${NATS_FAULT_TYPES.slice(0, 7).join(', ')},
-${NATS_FAULT_TYPES.slice(7, 14).join(', ')},
-${NATS_FAULT_TYPES.slice(14).join(', ')}.
+Fault types: ${FAULT_TYPES.slice(0, 7).join(', ')},
+${FAULT_TYPES.slice(7, 14).join(', ')},
+${FAULT_TYPES.slice(14).join(', ')}.
 
 Exit codes: 0 if every run ends like an undisturbed one, 1 if one differs, 2 for invalid input or no verdict.
 

@@ -19,12 +19,12 @@ export class Dump {
   async read(): Promise<void> {
     const run = this.#run;
     const command = await run.runCommand('dump');
-    this.problems = run.problemsOf(command);
+    const { stdout, hasOverflowed } = command.process!;
+    this.problems = hasOverflowed ? [] : run.problemsOf(command);
     if (this.problems.length > 0) return;
-    const { stdout } = command.process!;
-    const rows = stdout && `${stdout}`.trim() ? recordsOf(stdout) : [];
+    const rows = `${stdout}`.trim() ? recordsOf(stdout) : [];
     const { operations, bytes } = RUN_LIMITS;
-    if (!stdout || rows.length > operations)
+    if (hasOverflowed || rows.length > operations)
       throw run.failure('TIMEOUT', `printed more than ${operations} rows or ${bytes} bytes`, command);
     const steps = new Map(this.entries.map(({ data, step }) => [`${data}`, step]));
     this.entries = rows.map((data) => {

@@ -3,7 +3,7 @@ import { groupBy } from '../../schemas/group-by.ts';
 import { differingPaths, type Fields, textOf, unmatched, varyingPaths } from '../programs/fields.ts';
 import type { Entry } from './journal.ts';
 import { holdsOneValue, labelOf, type Place } from './places.ts';
-import { columnsOf, headerLineOf, recordsOf } from './records.ts';
+import { columnsOf, headerLineOf, isCumulative, recordsOf } from './records.ts';
 import type { NatsDifference } from './result.ts';
 import type { Scope } from './scope.ts';
 
@@ -21,6 +21,13 @@ export interface Results {
 
 export interface Difference extends NatsDifference {
   readonly place?: Place;
+  /** Whether `allowDuplicates` would excuse it, if the acknowledgement had been in doubt. */
+  readonly isReplay?: boolean;
+}
+
+interface Item extends Entry {
+  /** The message or request from which a record was split. */
+  readonly whole?: Entry;
 }
 
 /** What the program's results amount to: the last value of each key, and one message for each idempotency key. */
@@ -51,6 +58,8 @@ export class Expectation {
   readonly #runs: readonly ReadonlyMap<string, Entry[]>[];
   /** The line of column names that starts each batch, by label. */
   readonly #headers: ReadonlyMap<string, string | undefined>;
+  /** The labels whose payloads are states, and are not split into records. */
+  readonly #cumulative: ReadonlySet<string>;
 
   /** With `sortsArrays`, the order of the items of an array does not matter. */
   constructor(runs: readonly Results[], scope: Scope, sortsArrays = false) {
@@ -71,6 +80,7 @@ export class Expectation {
     );
     const batches = groupBy(runs[0]!.entries, ({ place }) => labelOf(place));
     this.#headers = new Map([...batches].map(([label, all]) => [label, headerLineOf(all)]));
+    this.#cumulative = new Set([...batches].flatMap(([label, all]) => (isCumulative(all) ? label : [])));
     this.#runs = runs.map(({ entries }) => this.#grouped(entries));
     for (const label of new Set(this.#runs.flatMap((run) => [...run.keys()]))) this.#learn(label);
   }
@@ -99,7 +109,7 @@ export class Expectation {
     found: Entry[],
     cause: Difference['type'],
     { doubtfulSteps, shutdownLabels }: Results,
-  ): Omit<NatsDifference, 'object'> | undefined {
+  ): Omit<Difference, 'object'> | undefined {
     const { values } = this.#scope;
     const { place } = (expected[0] ?? found[0])!;
     const wanted = expected.map((entry) => this.#stableFields(label, entry));
@@ -111,7 +121,7 @@ export class Expectation {
     const known = new Set(texts);
     const allowed = new Set(texts.filter((_, index) => mayRepeat && isInDoubt(index)));
     const extra = surplus.filter((fields) => !allowed.has(textOf(fields)));
-    if (missing.length === 0 && extra.length === 0) return undefined;
+    if (missing.length === 0 && extra.length === 0) return this.#comparePayloads(label, found);
     // No undisturbed run shuts down, so none has a last report or a checkpoint.
     if (missing.length === 0 && shutdownLabels?.has(label) && !extra.some((one) => known.has(textOf(one)))) {
       this.#scope.notes.add(`${values.mask(label)}: what is written only after SIGTERM`);
@@ -137,9 +147,44 @@ export class Expectation {
       return {
         type: 'repeated-work',
         message: `${value} came again, although its acknowledgement was not in doubt: ${counts}`,
+        isReplay: missing.length === 0 && extra.every((one) => known.has(textOf(one))),
       };
     const key = place.sort === 'http' ? ` with ${entry.key ? 'a new' : 'no'} idempotency key` : '';
     return { type: 'repeated-work', message: `${value} came again${key}: ${counts}` };
+  }
+
+  /**
+   * The records are the expected ones. If they have moved although no border has, the payload is one value, such as a
+   * vector or a ranking, and its order matters.
+   */
+  #comparePayloads(label: string, found: Item[]): Omit<Difference, 'object'> | undefined {
+    if (!found[0]?.whole) return undefined;
+    const { values, notes } = this.#scope;
+    const payloadsOf = (items: Item[] = []): { data: Buffer; records: string[] }[] =>
+      [...groupBy(items, (item) => item.whole ?? item)].map(([{ data }, all]) => ({
+        data: data!,
+        records: all.map((item) => textOf(this.#stableFields(label, item))),
+      }));
+    const seen = payloadsOf(found);
+    const wanted = payloadsOf(this.#runs[0]!.get(label));
+    const known = new Set(wanted.map(({ records }) => `${records}`));
+    const isNew = ({ records }: (typeof seen)[number]): boolean => !known.has(`${records}`);
+    if (!seen.some(isNew)) return undefined;
+    if (!this.#sortsArrays && !this.#runs.some((run) => payloadsOf(run.get(label)).some(isNew))) {
+      const sizesOf = (all: typeof seen): string => `${all.map(({ records }) => records.length)}`;
+      const hasSameBorders = sizesOf(seen) === sizesOf(wanted);
+      const sorted = new Map(wanted.map((one) => [`${one.records.toSorted()}`, one]));
+      for (const [index, one] of seen.entries()) {
+        const original = hasSameBorders ? wanted[index] : sorted.get(`${one.records.toSorted()}`);
+        if (original && isNew(one))
+          return {
+            type: 'different-result',
+            message: `${values.show(one.data)}, but ${values.show(original.data)} without faults`,
+          };
+      }
+    }
+    notes.add(`${values.mask(label)}: the borders and the order of its batches`);
+    return undefined;
   }
 
   #learn(label: string): void {
@@ -179,12 +224,12 @@ export class Expectation {
     );
   }
 
-  #records(entry: Entry): Entry[] {
-    if (!this.#scope.hasBatches(entry.place)) return [entry];
+  #records(entry: Entry): Item[] {
+    if (!this.#scope.hasBatches(entry.place) || this.#cumulative.has(labelOf(entry.place))) return [entry];
     const header = this.#headers.get(labelOf(entry.place));
     return recordsOf(entry.data!)
       .filter((data, index) => index > 0 || `${data}` !== header)
-      .map((data) => ({ ...entry, data }));
+      .map((data) => ({ ...entry, data, whole: entry }));
   }
 
   #generalLabel(place: Place): string {

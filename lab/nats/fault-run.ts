@@ -2,7 +2,7 @@
 import { hasCode } from '../../schemas/errors.ts';
 import type { Baseline } from './baseline.ts';
 import type { Difference } from './expectation.ts';
-import type { NatsFault } from './faults.ts';
+import { type NatsFault, reportedType } from './faults.ts';
 import type { Journal } from './journal.ts';
 import type { Settings } from './options.ts';
 import type { NatsRunResult } from './result.ts';
@@ -20,7 +20,19 @@ const AVOIDABLE: Partial<Record<NatsFault['type'], string>> = {
   'slow-dependency': 'the program reports no progress, or gives the call up',
 };
 
+/** Shutdown code can cause or hide a loss during a downtime, so that fault runs with each signal. */
 export async function runFault(
+  fault: NatsFault,
+  baseline: Baseline,
+  settings: Settings,
+  scope: Scope,
+): Promise<NatsRunResult> {
+  const result = await judge(fault, baseline, settings, scope);
+  if (fault.type !== 'downtime' || result.outcome !== 'passed') return result;
+  return judge({ ...fault, isGraceful: true }, baseline, settings, scope);
+}
+
+async function judge(
   fault: NatsFault,
   baseline: Baseline,
   settings: Settings,
@@ -28,7 +40,8 @@ export async function runFault(
   isRepeat = false,
 ): Promise<NatsRunResult> {
   const { id, type, description } = fault;
-  const run = new NatsRun(settings, scope, { fault, compensatesOverload: true });
+  const watch = scope.tracesFaults ? 'strace' : undefined;
+  const run = new NatsRun(settings, scope, { fault, watch, compensatesOverload: true });
   const ending = await performSteps(run, baseline.references)
     .catch((error: unknown) => {
       if (!hasCode(error, 'TIMEOUT')) throw error;
@@ -36,7 +49,12 @@ export async function runFault(
     })
     .finally(() => run[Symbol.asyncDispose]());
   if (run.firstExit) scope.warnings.add(`under ${type}, the program ${run.firstExit} and was started again`);
-  const result = { fault: { id, type, description }, exits: run.exits, differences: [], events: [] };
+  const result = {
+    fault: { id, type: reportedType(type), description },
+    exits: run.exits,
+    differences: [],
+    events: [],
+  };
   if (!ending) return { ...result, outcome: 'timed-out', ...evidence([], run.journal, scope) };
   if (run.injector.hitStep === undefined) {
     const [first] = [...ending.problems, ...(await baseline.differences(ending, run))];
@@ -56,10 +74,16 @@ export async function runFault(
     return { ...result, outcome: 'passed' };
   }
   if (!isRepeat && run.overload.lastMs !== undefined && run.deliveries.hasExpiredAtWork) {
-    const repeat = await runFault(fault, baseline, settings, scope, true);
+    const repeat = await judge(fault, baseline, settings, scope, true);
     if (repeat.outcome !== 'failed')
       scope.warnings.add(`${id} failed once on an overloaded computer, but not when it was repeated`);
     return repeat;
+  }
+  if (differences.every(({ isReplay }) => isReplay) && (await savesPositionLater(run, baseline))) {
+    scope.warnings.add(
+      `${differences[0]!.object} gets recent work again after a fault, because the program saves its position late`,
+    );
+    return { ...result, outcome: 'passed' };
   }
   // Without shutdown code, SIGTERM is a kill, under which no program can keep such a message.
   if (
@@ -76,6 +100,17 @@ export async function runFault(
     outcome: 'failed',
     ...evidence([...ending.causes, ...differences, ...exhausted], run.journal, scope),
   };
+}
+
+/** Whether a pause before the fault ends a replay. The work was then in doubt until the program saved its position. */
+async function savesPositionLater({ settings, scope, mode }: NatsRun, baseline: Baseline): Promise<boolean> {
+  await using run = new NatsRun(settings, scope, { ...mode, pausesBeforeFault: true });
+  const ending = await performSteps(run, baseline.references).catch((error: unknown) => {
+    if (!hasCode(error, 'TIMEOUT')) throw error;
+  });
+  if (!ending || ending.problems.length > 0 || run.injector.hitStep === undefined) return false;
+  // The undisturbed runs may have ended before they saved the position, so other places can differ.
+  return !(await baseline.differences(ending, run)).some(({ place }) => scope.allowsDuplicates(place!));
 }
 
 /** Names the duplicates that `allowDuplicates` has excused, although the program might have avoided them. */

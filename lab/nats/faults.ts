@@ -2,7 +2,7 @@
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 
-export const NATS_FAULT_TYPES = [
+const NATS_FAULT_TYPES = [
   'ack-lost',
   'puback-lost',
   'publish-failed',
@@ -17,12 +17,19 @@ export const NATS_FAULT_TYPES = [
   'downtime',
   'server-restart',
   'unavailable',
-  'deploy',
-  'rolling-deploy',
-  'slow-dependency',
 ] as const;
+/** Programs switch over `NatsFaultType`, so it cannot grow. A report names a subtype only in the fault's ID. */
+const NATS_FAULT_SUBTYPES = ['deploy', 'rolling-deploy', 'slow-dependency'] as const;
+export const FAULT_TYPES = [...NATS_FAULT_TYPES, ...NATS_FAULT_SUBTYPES];
 
 export type NatsFaultType = (typeof NATS_FAULT_TYPES)[number];
+export type NatsFaultSubtype = (typeof NATS_FAULT_SUBTYPES)[number];
+type FaultType = NatsFaultType | NatsFaultSubtype;
+
+export function reportedType(type: FaultType): NatsFaultType {
+  if (type === 'deploy' || type === 'rolling-deploy') return 'kill';
+  return type === 'slow-dependency' ? 'redelivery' : type;
+}
 
 /**
  * `message`: the test is about to send input. `deliver` and `receive`: the program gets a message from a consumer, or
@@ -73,13 +80,15 @@ export interface StepTraits {
 
 export interface NatsFault {
   readonly id: string;
-  readonly type: NatsFaultType;
+  readonly type: FaultType;
   readonly description: string;
   readonly point: Point;
   /** Whether it comes before the operation takes effect. */
   readonly isBefore?: boolean;
   /** Whether the message of a rolling deploy is sent while both instances run. */
   readonly sharesMessage?: boolean;
+  /** Whether a downtime starts with SIGTERM instead of SIGKILL. */
+  readonly isGraceful?: boolean;
 }
 
 /** Whether several messages arrive together. */
@@ -91,7 +100,7 @@ export const reorders = (fault?: NatsFault): boolean =>
   fault?.type === 'overtaken' || fault?.type === 'second-instance' || isBurst(fault);
 
 /** The other types whose effect a fault can have. A program that skips one of them need not pass the fault. */
-export function includedTypes(fault: NatsFault): NatsFaultType[] {
+export function includedTypes(fault: NatsFault): FaultType[] {
   if (fault.type === 'deploy') return isBurst(fault) ? ['kill', 'burst', 'overtaken'] : ['kill'];
   if (fault.type === 'rolling-deploy') return ['kill', 'second-instance'];
   return fault.type === 'slow-dependency' ? ['redelivery', 'reply-lost'] : [];
@@ -104,7 +113,7 @@ const JETSTREAM_TIMEOUT_MS = 5_000;
 export const DEPENDENCIES: readonly Verb[] = ['request', 'http', 'fetch'];
 const WRITES: readonly Verb[] = ['put', 'store', 'publish', 'http'];
 
-const VERBS: Record<NatsFaultType, readonly Verb[]> = {
+const VERBS: Record<FaultType, readonly Verb[]> = {
   'ack-lost': ['ack'],
   'puback-lost': ['put', 'store'],
   'publish-failed': ['put', 'store', 'publish'],
@@ -139,7 +148,7 @@ export function planFaults(
   const operationOf = ({ id, noun }: Point): string => `${id} ${noun}`.replace(/\d+/g, '');
   const operations = groupBy(points, operationOf);
   const isFirst = (point: Point): boolean => operations.get(operationOf(point))![0] === point;
-  const faultsAt = (type: NatsFaultType, point: Point): NatsFault[] => {
+  const faultsAt = (type: FaultType, point: Point): NatsFault[] => {
     const { verb, step } = point;
     const fault = faultOf(type, point);
     // The last message must show that the new instance works alone.
@@ -152,7 +161,7 @@ export function planFaults(
         : type === 'deploy' && verb === 'http' && !steps[step]!.isAtMostOnce;
     return hasBefore ? [faultOf(type, point, true), fault] : [fault];
   };
-  const applies = (type: NatsFaultType, point: Point): boolean => {
+  const applies = (type: FaultType, point: Point): boolean => {
     const { id, verb, step, consumer, hasStream, ackWaitMs = Infinity } = point;
     const { isStored, isAtMostOnce, isRequest, isDriver } = steps[step]!;
     const hasLater = isDriver || step < steps.length - 1;
@@ -188,14 +197,14 @@ export function planFaults(
       return points.some((one) => one.consumer === consumer && one.step === step + 1);
     return type !== 'server-restart' || !isDriver;
   };
-  return NATS_FAULT_TYPES.flatMap((type) =>
+  return FAULT_TYPES.flatMap((type) =>
     points
       .filter((point) => VERBS[type].includes(point.verb) && applies(type, point))
       .flatMap((point) => faultsAt(type, point)),
   );
 }
 
-function faultOf(type: NatsFaultType, point: Point, isBefore = false): NatsFault {
+function faultOf(type: FaultType, point: Point, isBefore = false): NatsFault {
   const { verb, noun } = point;
   const moment = `${verb === 'message' || isBefore ? 'before' : verb === 'deliver' ? 'during' : 'after'} ${noun}`;
   const description = {

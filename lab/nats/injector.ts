@@ -162,7 +162,8 @@ export class Injector {
         for (const link of links) link.toClient.release();
         if (type === 'deploy') this.#stopAtWork(instances[0]!);
       };
-    } else if (type === 'downtime') this.#begin(Promise.all(instances.map((one) => deploy.stop(one))));
+    } else if (this.fault!.isGraceful) this.#begin(Promise.all(instances.map((one) => deploy.stop(one))));
+    else if (type === 'downtime') for (const instance of instances) this.#interrupt(instance);
     else if (type !== 'rolling-deploy') this.#interrupt(instances[0]!);
   }
 
@@ -209,7 +210,7 @@ export class Injector {
   #interrupt(instance: Instance): void {
     const { type } = this.fault!;
     this.#run.client.expectNoReply();
-    if (type === 'kill') {
+    if (type === 'kill' || type === 'downtime') {
       this.#run.noteFault(instance.name, 'is killed');
       void instance.kill();
       return;
@@ -266,7 +267,11 @@ export class Injector {
     const endMs = (): number =>
       Math.min(Math.max(startMs, run.overload.lastMs ?? 0), startMs + run.settings.settleMs) + waitMs;
     const ended = run
-      .waitFor(() => this.#clock.monotonic() > endMs() || run.deliveries.open.length === 0)
+      .waitFor(
+        () => this.#clock.monotonic() > endMs() || run.deliveries.open.length === 0,
+        Infinity,
+        Infinity,
+      )
       .then(() => this.#run.noteFault(actor, 'replies'));
     this.#delay = { of: call ?? frame!.message!.reply, ended };
     pass();

@@ -17,7 +17,7 @@ import {
   text,
 } from '../../schemas/options.ts';
 import { withDefaults } from '../programs/runs.ts';
-import { NATS_FAULT_TYPES, type NatsFaultType } from './faults.ts';
+import { FAULT_TYPES, type NatsFaultSubtype, type NatsFaultType } from './faults.ts';
 import { payloadOf } from './protocol.ts';
 
 export interface NatsTestMessage {
@@ -73,7 +73,7 @@ export interface NatsTestRoute {
   readonly times?: number;
 }
 
-export interface NatsTestConfig {
+export interface NatsTestConfig<Subtype extends NatsFaultSubtype = never> {
   /**
    * The test creates streams from these configurations of the JetStream API. Each may have `consumers`, a list of
    * consumer configurations. Default: none.
@@ -109,10 +109,11 @@ export interface NatsTestConfig {
   /** If true, a gap fails the test, such as a socket or a file that it does not compare. Default: false. */
   readonly strict?: boolean;
   /** The test does not inject faults of these types. Default: none. */
-  readonly skip?: readonly NatsFaultType[];
+  readonly skip?: readonly (NatsFaultType | Subtype)[];
 }
 
-export interface NatsTestOptions extends NatsTestConfig {
+/** `Subtype` has the subtypes of faults that `skip` may name, such as `'deploy'`. */
+export interface NatsTestOptions<Subtype extends NatsFaultSubtype = never> extends NatsTestConfig<Subtype> {
   /**
    * This is the program with its arguments, and is required. The test replaces `{nats}`, `{http}`, `{dir}`, `{port}`
    * and `{run-name}` in it.
@@ -152,7 +153,7 @@ const DEFAULTS = {
 /** Leaves room for headers within the server's default `max_payload`. */
 const MAX_DATA_BYTES = 1_000_000;
 
-export type Settings = NatsTestOptions & typeof DEFAULTS;
+export type Settings = NatsTestOptions<NatsFaultSubtype> & typeof DEFAULTS;
 
 const matching = (expected: string, pattern: RegExp): Rule =>
   must(expected, (value) => typeof value === 'string' && value.length <= 2_000 && pattern.test(value));
@@ -246,7 +247,7 @@ export const NATS_TEST_CONFIG = fields<NatsTestConfig>({
   ),
   ignore: arrayOf(matching('of the form NAME or NAME:field.path', /^[^\s:]+(:.+)?$/)),
   strict: ofType('boolean'),
-  skip: arrayOf(oneOf(...NATS_FAULT_TYPES)),
+  skip: arrayOf(oneOf(...FAULT_TYPES)),
 });
 
 export const NATS_TEST_OPTIONS = fields<NatsTestOptions>({
@@ -265,10 +266,10 @@ export const NATS_TEST_OPTIONS = fields<NatsTestOptions>({
 });
 
 /** Errors: `BAD_REQUEST`, which names the option. */
-export function settingsOf(options: NatsTestOptions): Settings {
+export function settingsOf(options: NatsTestOptions<NatsFaultSubtype>): Settings {
   checkArgument(NATS_TEST_OPTIONS, options, 'options');
-  if (options.only?.some((one) => !NATS_FAULT_TYPES.some((type) => type === one.split(':')[0])))
-    refuse('options.only', `must be fault IDs or the types ${NATS_FAULT_TYPES.join(', ')}`);
+  if (options.only?.some((one) => !FAULT_TYPES.some((type) => type === one.split(':')[0])))
+    refuse('options.only', `must be fault IDs or the types ${FAULT_TYPES.join(', ')}`);
   return withDefaults(options, DEFAULTS);
 }
 

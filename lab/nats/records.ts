@@ -47,6 +47,14 @@ export function headerLineOf(entries: readonly Entry[]): string | undefined {
   return isShared && /^[\w" -]+([,;\t][\w" -]+)+$/.test(header) ? header : undefined;
 }
 
+/** Whether each payload has the records of the one before it and more. It is then a state, such as a cart. */
+export function isCumulative(entries: readonly Entry[]): boolean {
+  const all = entries.map(({ data }) => new Set(recordsOf(data!).map(String))).filter(({ size }) => size > 0);
+  const grows = (records: Set<string>, index: number): boolean =>
+    records.size > all[index]!.size && [...all[index]!].every((record) => records.has(record));
+  return all.length > 1 && all.slice(1).every(grows);
+}
+
 /** The fields of a row as psql, sqlite3 and mysql print it. Undefined for JSON, and for a single column. */
 export function columnsOf(row: Buffer): string[] | undefined {
   const separator = jsonOf(row) === undefined && ['\t', '|', ','].find((one) => row.includes(one));

@@ -10,8 +10,7 @@ export interface NatsDifference {
     | 'different-result'
     | 'never-acknowledged'
     | 'never-resumed'
-    | 'command-failed'
-    | 'not-verified';
+    | 'command-failed';
   /** Such as `bucket balances ada`, `stream SHIPPED shipped.7` or `http POST /charges`. */
   readonly object: string;
   readonly message: string;
@@ -32,6 +31,7 @@ export interface NatsRunResult {
   /** The type `none` is a run without faults that already fails, or with the ID `strict`, the gaps of the test. */
   readonly fault: {
     readonly id: string;
+    /** It is `kill` for `deploy` and `rolling-deploy`, and `redelivery` for `slow-dependency`. */
     readonly type: NatsFaultType | 'none';
     readonly description: string;
   };

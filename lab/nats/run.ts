@@ -37,6 +37,8 @@ export interface RunMode {
   readonly extendsAckWait?: boolean;
   /** Whether it does so only while the program waits for a CPU. */
   readonly compensatesOverload?: boolean;
+  /** Whether the program gets the settle time before the step of the fault, in which it can save its position. */
+  readonly pausesBeforeFault?: boolean;
 }
 
 export class NatsRun {
@@ -145,11 +147,13 @@ export class NatsRun {
     return command;
   }
 
-  /** Resolves when the command has ended. Errors: `TIMEOUT`. */
+  /** Resolves when the command has ended, or a dump has printed too much. Errors: `TIMEOUT`. */
   async runCommand(option: 'prepare' | 'dump' | 'check'): Promise<Instance> {
     const command = await this.startCommand(option);
     this.isInspected = true;
-    const hasEnded = await this.waitFor(() => !command.isRunning);
+    const hasEnded = await this.waitFor(
+      () => !command.isRunning || (option === 'dump' && command.process!.hasOverflowed),
+    );
     this.isInspected = false;
     await command.close();
     this.throwIfFailed();
@@ -171,9 +175,13 @@ export class NatsRun {
   }
 
   /** Resolves to false once the run has been idle for `idleMs` in all, has timed out or has ended. */
-  async waitFor(isMet: () => boolean, idleMs = Infinity): Promise<boolean> {
+  async waitFor(
+    isMet: () => boolean,
+    idleMs = Infinity,
+    timeoutMs: number = this.settings.timeoutMs,
+  ): Promise<boolean> {
     const clock = systemClock();
-    const deadline = clock.monotonic() + this.settings.timeoutMs;
+    const deadline = clock.monotonic() + timeoutMs;
     for (let waitedMs = 0; !isMet(); ) {
       if (
         waitedMs >= idleMs ||

@@ -3,6 +3,7 @@ import { systemClock } from '../../messaging/system/clock.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { Settings } from './options.ts';
 import { globMatches, holdsOneValue, isNamedBy, labelOf, type Place } from './places.ts';
+import type { Target } from './real/descriptors.ts';
 import { Values } from './values.ts';
 
 const MAX_LISTED = 5;
@@ -20,6 +21,10 @@ export class Scope {
   readonly warnings = new Set<string>();
   /** The warnings that fail a strict test. */
   readonly gaps = new Set<string>();
+  /** Whether runs with a fault are traced. They are not if the test has a dump, or has that gap already. */
+  tracesFaults = false;
+  /** The sockets and files that the program has used in runs with a fault, by name. */
+  readonly targetsAfterFaults = new Map<string, Target>();
   /** The address with NATS' default port to which the program has tried to connect. */
   fixedAddress: string | undefined;
   readonly #settings: Settings;

@@ -200,7 +200,8 @@ export class Settler {
     const isLooping = run.deliveries.open.some(({ deliveries }) => deliveries > 2);
     if (!isLooping && !results.entries.every(isKnown)) this.#stuckMs = 0;
     this.#entries = results.entries;
-    this.#differences = reference?.expectation.differences(results) ?? [];
+    // Whether an allowed duplicate was in doubt is judged at the end, because no wait changes that.
+    this.#differences = reference?.expectation.differences({ ...results, doubtfulSteps: undefined }) ?? [];
   }
 
   /** Reads the dump when the step could end, and again while it does not. */

@@ -37,6 +37,8 @@ export async function performSteps(
   const checkpoints = [checkpointOf(run, settler)];
   for (const input of inputs) {
     if (settler.isStuck || (settler.hasDiverged && injector.hitStep === undefined)) break;
+    if (run.mode.pausesBeforeFault && injector.fault!.point.step === journal.step + 1)
+      await run.waitFor(() => false, settings.settleMs);
     const step = ++journal.step;
     const id = `message:${step}`;
     traffic.points.push({

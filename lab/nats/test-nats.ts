@@ -5,13 +5,16 @@ import { canSeeThreads } from '../programs/process.ts';
 import { runAll, verdictOf } from '../programs/runs.ts';
 import { Baseline } from './baseline.ts';
 import { evidence, runFault } from './fault-run.ts';
-import { includedTypes, type NatsFault, sampleFaults } from './faults.ts';
+import { includedTypes, type NatsFault, type NatsFaultSubtype, sampleFaults } from './faults.ts';
 import { hasInput, type NatsTestOptions, type Settings, settingsOf } from './options.ts';
+import { summaryOf, unseenText } from './outside.ts';
 import type { NatsReport, NatsRunResult } from './result.ts';
 import { NatsRun } from './run.ts';
 import { Scope } from './scope.ts';
 import { runWithoutFaults } from './undisturbed.ts';
 
+/** A test waits for a longer `ack_wait` only on request, because its caller may have a timeout. */
+const SHORT_ACK_WAIT_MS = 10_000;
 const NO_FAULT = { id: 'none', type: 'none', description: 'no fault is injected' } as const;
 const STRICT = { id: 'strict', type: 'none', description: 'the test is strict, and has gaps' } as const;
 
@@ -29,7 +32,7 @@ const STRICT = { id: 'strict', type: 'none', description: 'the test is strict, a
  * expect(report.verdict).toBe('passed');
  * ```
  */
-export async function testNats(options: NatsTestOptions): Promise<NatsReport> {
+export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Promise<NatsReport> {
   const settings = settingsOf(options);
   const { seed, onProgress } = settings;
   const scope = new Scope(settings);
@@ -74,6 +77,8 @@ export async function testNats(options: NatsTestOptions): Promise<NatsReport> {
   );
   if (settings.dump && varying.some((text) => /^dump(:|, the value)/.test(text)))
     scope.gaps.add('the rows of the dump vary without faults; give each run its own data with {run-name}');
+  if (scope.targetsAfterFaults.size > 0)
+    scope.gaps.add(`after a fault, ${unseenText(summaryOf(scope.targetsAfterFaults))}`);
   const gaps = [...scope.gaps].sort().map((text) => scope.values.withoutSecrets(text));
   if (settings.strict && gaps.length > 0) runs.push(strictFailure(gaps));
   const warnings = [
@@ -97,14 +102,14 @@ export async function testNats(options: NatsTestOptions): Promise<NatsReport> {
 
 function strictFailure(gaps: readonly string[]): NatsRunResult {
   const differences = gaps.map(
-    (message) => ({ type: 'not-verified', object: 'the program', message }) as const,
+    (message) => ({ type: 'command-failed', object: 'the strict check', message }) as const,
   );
   return { fault: STRICT, outcome: 'failed', exits: 0, differences, events: [] };
 }
 
 function selectFaults(
   planned: readonly NatsFault[],
-  { only = [], skip = [] }: Settings,
+  { only = [], skip = [], strict }: Settings,
   scope: Scope,
 ): NatsFault[] {
   const unknown = only.find((one) => one.includes(':') && !planned.some(({ id }) => id === one));
@@ -123,6 +128,13 @@ function selectFaults(
       scope.warnings.add(
         `skipping ${skipped} also left out faults of the type ${fault.type}; run them with --only`,
       );
-    return !skipped;
+    if (skipped) return false;
+    if (strict || fault.type !== 'slow-dependency' || fault.point.ackWaitMs! <= SHORT_ACK_WAIT_MS)
+      return true;
+    scope.warnings.add(
+      `slow-dependency was not tested, because it takes the ack_wait of ${fault.point.ackWaitMs! / 1_000} s; ` +
+        'run it with --strict or --only slow-dependency',
+    );
+    return false;
   });
 }

@@ -8,6 +8,7 @@ import type { Point, StepTraits } from './faults.ts';
 import type { History, MessageHistory } from './history.ts';
 import type { Journal } from './journal.ts';
 import { hasInput, type Settings } from './options.ts';
+import { summaryOf, unseenText } from './outside.ts';
 import { canTrace } from './real/trace.ts';
 import { NatsRun, type RunMode } from './run.ts';
 import type { Scope } from './scope.ts';
@@ -28,6 +29,7 @@ export interface Undisturbed extends Ending {
   readonly getsAdvisories: boolean;
   /** The other sockets and files of the program, if the run has looked for them. */
   readonly outside?: string;
+  readonly wasTraced: boolean;
 }
 
 /** Errors: `SETUP` if the program does nothing that a fault could change; those of `performSteps`. */
@@ -74,7 +76,8 @@ export async function runUndisturbed(
     getsAdvisories: run.history.exhausted
       .map(({ consumer }) => `$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.${consumer.replace('/', '.')}`)
       .every((subject) => store.streamOf(subject) || matchesAny([...run.interests], subject)),
-    outside: run.outside?.summary,
+    outside: run.outside && summaryOf(run.outside.targets),
+    wasTraced: mode.watch === 'strace',
   };
 }
 
@@ -88,6 +91,8 @@ export async function runWithoutFaults(settings: Settings, scope: Scope): Promis
   const runs = await runAll(RUNS, settings, (number, own) =>
     (number === 1 ? runWatched : runUndisturbed)(own, scope),
   );
+  if (runs.every((run) => hasProblems(run) === run.wasTraced) && runs[0]!.wasTraced)
+    runs[0] = await runSampled(settings, scope);
   if (runs.some(hasProblems)) return runs;
   noteOutside(runs[0]!, settings, scope);
   const unanswered = runs.map((run) => ({ ...run, problems: neverAnswered(run.history) }));
@@ -104,6 +109,10 @@ async function runWatched(settings: Settings, scope: Scope): Promise<Undisturbed
     });
     if (run) return run;
   }
+  return runSampled(settings, scope);
+}
+
+async function runSampled(settings: Settings, scope: Scope): Promise<Undisturbed> {
   const run = await runUndisturbed(settings, scope, { watch: 'proc' });
   (settings.dump ? scope.warnings : scope.gaps).add(
     canSeeThreads()
@@ -113,13 +122,14 @@ async function runWatched(settings: Settings, scope: Scope): Promise<Undisturbed
   return run;
 }
 
-function noteOutside({ outside, checkpoints }: Undisturbed, settings: Settings, scope: Scope): void {
+function noteOutside(
+  { outside, wasTraced, checkpoints }: Undisturbed,
+  settings: Settings,
+  scope: Scope,
+): void {
   if (!settings.dump) {
-    if (outside)
-      scope.gaps.add(
-        `the test did not see what the program does with ${outside}; compare that with a dump command, ` +
-          'or name it in ignore',
-      );
+    scope.tracesFaults = wasTraced && !outside;
+    if (outside) scope.gaps.add(unseenText(outside));
     return;
   }
   const rowsAt = ({ results }: Checkpoint): string =>

@@ -22,6 +22,7 @@ const SECRET_FIELD = new RegExp(
   `((?:${SECRET_NAME.source})\\w*"?\\s*[:=]\\s*)("(?:[^"\\\\]|\\\\.)*"?|(?:Bearer )?[^\\s&,}]+)`,
   'gi',
 );
+const URL_PASSWORD = /(:\/\/[^\s:/@"]*:)[^\s/@"]+(?=@)/g;
 /** Shorter values of variables would match unrelated text. */
 const MIN_SECRET_LENGTH = 8;
 
@@ -76,9 +77,11 @@ export class Values {
     return this.#secrets.reduce((rest, secret) => rest.replaceAll(secret, '<redacted>'), text);
   }
 
-  /** Also removes the values of fields that are named like credentials. */
+  /** Also removes the values of fields that are named like credentials, and the passwords of URLs. */
   redact(text: string): string {
-    return this.withoutSecrets(text).replace(SECRET_FIELD, '$1<redacted>');
+    return this.withoutSecrets(text)
+      .replace(URL_PASSWORD, '$1<redacted>')
+      .replace(SECRET_FIELD, '$1<redacted>');
   }
 
   /** The start of a payload, or of the value of the field at `path`, without credentials. */

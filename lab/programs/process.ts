@@ -81,9 +81,13 @@ export class ProgramProcess {
     return this.#child.pid;
   }
 
-  /** Undefined if it has exceeded `stdoutBytes`. */
-  get stdout(): Buffer | undefined {
-    return this.#stdout && Buffer.concat(this.#stdout);
+  /** Whether its standard output has exceeded `stdoutBytes`. `stdout` is then empty. */
+  get hasOverflowed(): boolean {
+    return !this.#stdout;
+  }
+
+  get stdout(): Buffer {
+    return Buffer.concat(this.#stdout ?? []);
   }
 
   /** The PIDs of the process group. Empty where there is no /proc. */

@@ -121,7 +121,7 @@ function Faults({ runs }: { runs: readonly NatsRunResult[] }) {
     <section class="card">
       <h2>Faults</h2>
       <table>
-        {[...groupBy(runs, ({ fault }) => fault.type)].map(([type, group]) => (
+        {[...groupBy(runs, ({ fault }) => fault.id.split(':')[0]!)].map(([type, group]) => (
           <tr key={type}>
             <td>{type}</td>
             <td>

@@ -20,7 +20,8 @@ export function failureGroups({ runs }: NatsReport): NatsRunResult[][] {
   return [...groupBy(failed, ({ differences: [first] }) => first && keyOf(first)).values()];
 }
 
-export function differenceLines({ differences }: NatsRunResult): string[] {
+export function differenceLines({ fault, differences }: NatsRunResult): string[] {
+  if (fault.id === 'strict') return differences.map(({ message }) => `not verified: ${message}`);
   const omitted = differences.length - MAX_DIFFERENCES;
   return [
     ...differences.slice(0, MAX_DIFFERENCES).map(differenceLine),

@@ -67,6 +67,7 @@ test.concurrent.each<[string, string, Options]>([
 
 test.concurrent.each<[string, string, Options, RegExp]>([
   ['pull mail drains deletes', 'downtime:message:2', repeats, /"id":1.* not in doubt/],
+  ['resume charge exits saves-at-exit', 'downtime:message:2', {}, /^lost-work/],
   ['ephemeral mail', 'kill:http:POST:2', repeats, /"id":1.* not in doubt/],
   ['push charge drains deletes', 'rolling-deploy:message:2', {}, /^lost-work/],
   ['pull charge drains aborts acks-errors', 'deploy:before-http:POST:1', {}, /^lost-work/],
@@ -95,6 +96,7 @@ test.concurrent.each<[string, string, Options, string]>([
     { http: [{ path: '/*', status: 500, times: 2 }] },
     'ORDERS 1 used up max_deliver',
   ],
+  ['pull charge spills', 'unavailable:http:POST:1', {}, 'with file {dir}/failed;'],
   ['pull file', 'burst', { dump: 'true' }, 'the dump never changed'],
 ])('has a gap with %s under %s', async (words, faults, options, gap) => {
   const report = await run(words, faults, { ...options, strict: true });
@@ -104,6 +106,26 @@ test.concurrent.each<[string, string, Options, string]>([
     'failed',
   ]);
   expect(findings(report)).toContain(gap);
+});
+
+test.concurrent.each<[string, string, Options, string]>([
+  ['resume mail saves-late', 'kill:message:2', { ...repeats, settleMs: 8_000 }, 'saves its position late'],
+  ['pull charge stays', 'deploy:http:POST:1', {}, 'still ran 3 s after SIGTERM'],
+  ['pull charge', 'a sample', { only: [], runs: 1 }, 'takes the ack_wait of 30 s'],
+])('warns of %s under %s', async (words, faults, options, warning) => {
+  const report = await run(words, faults, options);
+  expectPassed(report);
+  expect(report.warnings).toContainEqual(expect.stringContaining(warning));
+  expect(report.runs[0]!.fault.type).not.toBe('deploy');
+});
+
+test.concurrent('a command that never ends is stopped', async () => {
+  await expect(run('pull file', 'kill', { dump: 'yes', parallel: 1 })).rejects.toThrow(
+    'the dump printed more than',
+  );
+  await expect(run('pull file', 'kill', { prepare: 'sleep 600', timeoutMs: 3_100 })).rejects.toThrow(
+    'the prepare command did not finish',
+  );
 });
 
 test.concurrent.each(

@@ -1,9 +1,10 @@
 // Follows a program and its subprocesses with strace, which also shows sockets and files that are open only briefly.
 import { execFile } from 'node:child_process';
-import { createReadStream, existsSync } from 'node:fs';
+import { createReadStream, statSync, truncateSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Target } from './descriptors.ts';
 
+const MAX_FILE_BYTES = 16 * 2 ** 20;
 const SOCKET_CALLS = 'connect sendto sendmsg sendmmsg'.split(' ');
 const OPEN_CALLS = 'open openat openat2'.split(' ');
 const CHANGE_CALLS =
@@ -72,14 +73,22 @@ export class Trace {
     this.prefix = ['strace', ...FLAGS, '-o', file, '--'];
   }
 
+  get #isRead(): boolean {
+    return (statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0) === this.#position;
+  }
+
   /** The targets since the last call. */
   async *read(): AsyncGenerator<Target> {
-    if (!existsSync(this.#file)) return;
+    if (this.#isRead) return;
     for await (const chunk of createReadStream(this.#file, { start: this.#position, encoding: 'latin1' })) {
       this.#position += chunk.length;
       const lines = `${this.#rest}${chunk}`.split('\n');
       this.#rest = lines.pop()!;
       yield* lines.flatMap((line) => targetOf(line, this.#cwd) ?? []);
     }
+    if (this.#position < MAX_FILE_BYTES || !this.#isRead) return;
+    // strace appends, so it continues at the start of the emptied file.
+    truncateSync(this.#file);
+    this.#position = 0;
   }
 }

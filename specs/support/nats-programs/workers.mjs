@@ -1,7 +1,7 @@
 // `node workers.mjs SOURCE EFFECT [TRAIT...]` takes orders from a source, and has one effect for each.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
@@ -17,6 +17,9 @@ const manager = await jetstreamManager(nats);
 const shutdown = new AbortController();
 const seen = new Set();
 const running = new Set();
+const POSITION = `${STATE_DIR}/position`;
+let position = existsSync(POSITION) ? Number(readFileSync(POSITION)) : 0;
+const save = () => writeFileSync(POSITION, `${position}`);
 let batch;
 
 async function post(url, data, headers) {
@@ -62,7 +65,10 @@ async function handle(message) {
     await effects[effect](message.json());
     if (!has('no-ack')) message.ack?.();
     message.respond?.('done');
+    position = message.seq;
+    if (has('saves-late')) setTimeout(save, 7_000);
   } catch {
+    if (has('spills')) appendFileSync(`${STATE_DIR}/failed`, message.data);
     if (has('acks-errors')) message.ack();
     else message.nak?.(100);
   }
@@ -95,6 +101,12 @@ const sources = {
   pull: () => consume({ durable_name: 'worker' }),
   push: () => consume({ durable_name: 'worker', deliver_subject: 'deliver', deliver_group: 'workers' }),
   ephemeral: () => consume({}),
+  resume: () =>
+    consume(
+      position
+        ? { deliver_policy: 'by_start_sequence', opt_start_seq: position + 1 }
+        : { deliver_policy: has('saves-at-exit') ? 'new' : 'all' },
+    ),
   queue() {
     const subscription = nats.subscribe('orders.*', { queue: 'workers', callback: (_, one) => take(one) });
     return () => subscription.drain();
@@ -108,6 +120,8 @@ const sources = {
   },
 };
 
+if (has('saves-at-exit')) process.once('exit', save);
+if (has('stays')) process.on('SIGTERM', () => {});
 if (has('exits')) process.once('SIGTERM', () => nats.close().then(() => process.exit()));
 if (has('drains'))
   process.once('SIGTERM', async () => {

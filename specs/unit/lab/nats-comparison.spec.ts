@@ -71,6 +71,24 @@ test.each<[string, (records: object[]) => unknown]>([
   fc.assert(property, { seed: 1, numRuns: 30 });
 });
 
+test.each([
+  ['a vector', '[1,0]', '[0,1]'],
+  ['vectors that swap items', '[1,2] [3,4]', '[1,4] [3,2]'],
+  ['a ranking', '{"top":[{"id":1},{"id":2}]}', '{"top":[{"id":2},{"id":1}]}'],
+  ['a ranking that comes again', '["a","b"]', '["a","b"] ["b","a"]'],
+  ['a text', 'ada\npays\nbob', 'bob\npays\nada'],
+  ['a cart that gets an item twice', '["a"] ["a","b"]', '["a"] ["a","b"] ["a","b","b"]'],
+])('%s is one value, and no batch', (_, expected, found) => {
+  const run = (payloads: string) => payloads.split(' ').map((one) => entry('a', one));
+  expect(types([run(expected)], run(found), { allowDuplicates: true })).toHaveLength(1);
+  expect(types([run(expected)], run(`${expected} ${expected}`), { allowDuplicates: true })).toEqual([]);
+});
+
+test('hides the password of a URL', () => {
+  const [first] = compare([[]], [entry('a', 'postgres://ada:hunter2@db/shop')]);
+  expect(first!.message).toContain('postgres://ada:<redacted>@db/shop');
+});
+
 test.each(['a:tries', 'a:[*].tries', 'a:[1].tries'])('%s ignores a field of a batch', (pattern) => {
   const run = (tries: number) => [entry('a', [{ id: 1 }, { id: 2, tries }])];
   expect(types([run(1)], run(2), { ignore: [pattern] })).toEqual([]);
@@ -188,7 +206,7 @@ test('HTML and JUnit show the gaps of a strict test, which count as no fault', (
     fault: { id: 'strict', type: 'none', description: '' },
     outcome: 'failed',
     exits: 0,
-    differences: [{ type: 'not-verified', object: 'the program', message: 'a socket' }],
+    differences: [{ type: 'command-failed', object: 'the strict check', message: 'a socket' }],
     events: [],
   } as const;
   const report: NatsReport = {
@@ -200,6 +218,6 @@ test('HTML and JUnit show the gaps of a strict test, which count as no fault', (
     warnings: ['a file'],
   };
   for (const render of [natsHtml, natsJunit])
-    expect(render(report, () => '')).toMatch(/not verified: the program: a socket.*a file.*a field/s);
+    expect(render(report, () => '')).toMatch(/not verified: a socket.*a file.*a field/s);
   expect(natsHtml(report, () => '')).toContain('0 failed, and the strict test has gaps');
 });
