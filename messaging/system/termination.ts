@@ -6,10 +6,14 @@
 //   signal, because their clean-up can break running work: execa's kills its child processes.
 // - Any other listener may belong to the program, which then decides. If it sends the signal again to get the default
 //   action, that signal is held until the work has finished.
+// - signal-exit also acts if the program's listeners have removed themselves before its turn, as those of `once` do.
+//   The program may rely on that, so it only gets some time to end by itself.
 import { constants } from 'node:os';
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 const DELIVERY_MS = 1_000;
+/** Half of the time after which `docker stop` kills a process. */
+const GRACE_MS = 5_000;
 /** Global, because copies of this module in several bundles would take each other's listeners for the program's. */
 const FIRST_COPY = Symbol.for('troupe.onTermination');
 const SIGNAL_EXIT = Symbol.for('signal-exit emitter');
@@ -67,6 +71,7 @@ function onSignal(signal: NodeJS.Signals): void {
   else stopListening();
   if (isExiting) return void finishAndExit(signal);
   holdOwnSignal();
+  exitIfSignalExitWould(signal);
   for (const handler of signalled) void handler.terminate(false);
 }
 
@@ -78,6 +83,15 @@ function hasProgramListener(signal: NodeJS.Signals): boolean {
 function signalExitListeners(): number {
   const emitters = [Reflect.get(process, '__signal_exit_emitter__'), Reflect.get(globalThis, SIGNAL_EXIT)];
   return emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
+}
+
+/** Call it before the other listeners run. signal-exit cannot end the first process of a container. */
+function exitIfSignalExitWould(signal: NodeJS.Signals): void {
+  const last = process.listeners(signal).at(-1)!;
+  process.nextTick(() => {
+    const hasRunAlone = !hasProgramListener(signal) && process.listeners(signal).includes(last);
+    if (hasRunAlone && process.pid !== 1) setTimeout(() => void finishAndExit(signal), GRACE_MS).unref();
+  });
 }
 
 /** Wraps `process.kill`, because a listener could not tell the process's own signal from an operator's second one. */

@@ -179,7 +179,8 @@ describe('other listeners leave running work to finish', () => {
 
   test.each([
     ['alone', HOOKS, 'SIGTERM'],
-    ["beside the program's", `$&\n${HOOKS}`, 0],
+    ["beside the program's", `${HOOKS}\n$&`, 0],
+    ['after one that closes nothing', `process.once('SIGTERM', () => {});\n${HOOKS}`, 'SIGTERM'],
   ])('signal-exit %s', async (_, code, end) => {
     await using project = await projectOf('Hono');
     project.edit('src/server.ts', OWN_LISTENER, code);

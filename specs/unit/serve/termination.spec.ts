@@ -14,6 +14,7 @@ const PROGRAM = `
   const say = (word) => fs.writeSync(1, word + ' ');
   const raise = () => process.kill(process.pid, 'SIGTERM');
   const { kill } = process;
+  const setTimeout = (then, ms = 0) => globalThis.setTimeout(then, ms / 10);
   const signalFromOutside = () => kill(process.pid, 'SIGTERM');
   function open(work = () => require('node:timers/promises').setTimeout(20)) {
     const exports = {};
@@ -42,6 +43,26 @@ test.each([
   ['two copies of the module', 'open(); open()', 'drained drained SIGTERM'],
   ['signal-exit', 'signalExit(); open()', 'drained hook SIGTERM'],
   ["signal-exit and the program's listener", "process.once('SIGTERM', open()); signalExit()", 'drained 0'],
+  [
+    'signal-exit after a once listener that leaves the app open',
+    "open(); process.once('SIGTERM', () => {}); signalExit()",
+    'drained hook SIGTERM',
+  ],
+  [
+    'signal-exit after a once listener that leaves a server open',
+    "setInterval(() => {}, 1000); process.once('SIGTERM', open()); signalExit()",
+    'drained hook SIGTERM',
+  ],
+  [
+    'signal-exit before a slow once listener',
+    "const close = open(); signalExit(); process.once('SIGTERM', () => setTimeout(close, 7000))",
+    'drained 0',
+  ],
+  [
+    'signal-exit after a slow listener that stays',
+    "const close = open(); process.on('SIGTERM', () => setTimeout(close, 7000)); signalExit()",
+    'drained 0',
+  ],
   ['a hook that acts if it is alone', "process.on('SIGTERM', hook); open()", 'hook drained SIGTERM'],
   [
     "that hook and the program's listener",
