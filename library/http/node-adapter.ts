@@ -101,7 +101,7 @@ function readerOf(incoming: IncomingMessage): BodyReader {
       if (value) return { value };
       if (incoming.readableEnded) return { done: true };
       if (incoming.destroyed) throw new Error('aborted');
-      if (!wake) for (const event of ['readable', 'end', 'close']) incoming.on(event, () => wake!());
+      if (!wake) for (const event of ['readable', 'end', 'close', 'error']) incoming.on(event, () => wake!());
       await new Promise<void>((resolve) => (wake = resolve));
     }
   };
