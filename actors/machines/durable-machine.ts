@@ -42,7 +42,7 @@ import type { DurableDefinition, MachineHost } from './definition/definition.ts'
 import type { CallActor, HandlerMessages, HandlerRun, HeldCalls } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
-import { callErrorHook, reportError } from './effects/user-code.ts';
+import { callErrorHook, logFieldsOf, reportError } from './effects/user-code.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import {
   CALL_FAILED,
@@ -396,6 +396,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   private openOutbox(): Outbox {
     this.outbox = new Outbox(this.actor, this.host, {
+      logFields: () => logFieldsOf(this),
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
       blockedKinds: () => this.invocations?.blockedKinds ?? [],

@@ -96,8 +96,8 @@ function placeOf(message: string, { reason, stack }: Fields): string {
   return [message, reason, String(stack).match(/^ +at .*/gm)].join().slice(0, MAX_CHARACTERS);
 }
 
-/** Undefined if the fields cannot be serialized. */
-function keyOf(message: string, fields: Fields): string | undefined {
+/** Omits the summary, since an outage fails requests to all actors. Undefined if the fields cannot be serialized. */
+function keyOf(message: string, { summary: _summary, ...fields }: Fields): string | undefined {
   const comparable = (_name: string, value: unknown) =>
     value instanceof Error ? String(value) : typeof value === 'number' ? 0 : value;
   try {

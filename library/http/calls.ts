@@ -7,6 +7,7 @@ import { combineSignals } from '../../client/signals.ts';
 import { HEADER, isReply } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
+import { summaryOf } from '../../messaging/telemetry/summary.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { publicException, publicResult, wantsExceptionAsReply } from './exceptions.ts';
@@ -46,7 +47,7 @@ export async function outcomeOf(
       (call.verb === 'ask' ? ask : send)(services, target, named, signal, isAwaited),
     );
   } catch (error) {
-    services.logFailure(error);
+    services.logFailure(error, summaryOf(target.definition.kind.kind, target.id, call.event.type));
     return errorResponse(error, {}, wasFinal(error) && call.options.requestId !== undefined);
   }
 }

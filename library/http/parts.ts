@@ -35,7 +35,7 @@ export interface Services extends HandlerParts {
   readonly closed: AbortSignal;
   readonly records: () => Records;
   /** Logs the causes that a response does not show. A wait that ends without its state is not a failure. */
-  readonly logFailure: (error: unknown) => void;
+  readonly logFailure: (error: unknown, summary?: string) => void;
   /** The read with which a stream starts. Streams of one actor with the same `query` may share it. */
   readonly firstRead: <T>(target: Target, query: unknown, read: () => Promise<T>) => Promise<T>;
   /** Counts `work` as a request in progress. Errors: `TOO_MANY_REQUESTS`, `UNAVAILABLE`. */
@@ -57,10 +57,11 @@ export function servicesOf(parts: HandlerParts, settings: Settings): Services {
       if (!recordsByView.has(source.view)) recordsByView.set(source.view, new Records(source));
       return recordsByView.get(source.view)!;
     },
-    logFailure(error) {
+    logFailure(error, summary) {
       const isKnown = error instanceof TroupeError;
       if (isKnown && (!isPrivate(error.code) || error.details.applied || closed.aborted)) return;
-      parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', { message: String(error) });
+      const fields = { ...(summary && { summary }), message: String(error) };
+      parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', fields);
     },
     firstRead: ({ definition, id }, query, read) =>
       definition.presence ? parts.inTime(reads.read(JSON.stringify([keyOf(id), query]), read)) : read(),

@@ -6,6 +6,8 @@
 // The crashes may have had another cause, so if that would stop its machine, it starts again after a back-off instead.
 
 import type { AnyEventObject } from 'xstate';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { summaryOf } from '../../../messaging/telemetry/summary.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
 import type { DurableOwner, MachineHost } from '../definition/definition.ts';
@@ -199,7 +201,8 @@ export class Starts {
     const { actor, host, definition, stored, report } = this.options;
     const { invocations, stepper } = definition;
     if (invocations.total === undefined && invocations.actors.size === 0) return undefined;
-    const permits = permitsByHost.get(host) ?? new Permits(invocations, limitHostOf(host));
+    const permits =
+      permitsByHost.get(host) ?? new Permits(invocations, limitHostOf(host, definition.kind.kind));
     permitsByHost.set(host, permits);
     const limits = permits.limitsOf(logic);
     if (limits.length === 0) return undefined;
@@ -266,7 +269,11 @@ export class Starts {
   }
 }
 
-function limitHostOf({ world: { clock, trace } }: MachineHost): LimitHost {
+function limitHostOf({ world: { clock, trace } }: MachineHost, kind: string): LimitHost {
   const text = 'work continues above "concurrency", since the running work may be waiting for it';
-  return { clock, onExceeded: ({ key, name }) => trace.log('warn', text, { key, work: name }) };
+  return {
+    clock,
+    onExceeded: ({ key, name }) =>
+      trace.log('warn', text, { summary: summaryOf(kind, idOfKey(key), name), key, work: name }),
+  };
 }

@@ -50,6 +50,7 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 
 /** What the outbox needs of its actor's machine. */
 export interface OutboxHooks {
+  logFields(): object;
   onBlocked(sequence: number, text: string): void;
   blockedKinds(): readonly string[];
   storeFailedCall(message: EventMessage, uid: string): Promise<void>;
@@ -229,7 +230,7 @@ export class Outbox {
     if (lane.failures === CHECK_AFTER_FAILURES && clock.monotonic() - this.warnedAt >= WARNING_INTERVAL_MS) {
       this.warnedAt = clock.monotonic();
       trace.log('warn', 'cannot deliver from the outbox; retrying', {
-        key: this.actor.key,
+        ...this.hooks.logFields(),
         to: lane.name,
         message,
       });

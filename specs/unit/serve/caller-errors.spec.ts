@@ -128,3 +128,42 @@ test('a timeout names its call, and the timeouts of different actors have one ca
   const signal = AbortSignal.abort(error);
   await expect(Order.of(app, 'o1').place(undefined, { signal })).rejects.toBe(error);
 });
+
+test('warnings name the actor, and equal failures of HTTP requests are still logged once', async () => {
+  const Shop = defineHandlers({
+    kind: 'Shop',
+    state: {},
+    retry: { attempts: 1, timeoutMs: 5_000 },
+    mutations: { order: ({ send }) => void send(Order, 'unserved').add() },
+    handlers: { hang: () => new Promise<void>(() => {}) },
+  });
+  const Chain = defineHandlers({
+    kind: 'Chain',
+    state: {},
+    concurrency: { total: 1, releaseWhileWaiting: true },
+    handlers: {
+      async pull({ id, call }): Promise<void> {
+        await (id === 'first' ? call(Shop, 'c').hang().catch(String) : new Promise(() => {}));
+      },
+    },
+  });
+  const warn = jest.fn();
+  await using app = await serve({ kinds: [Shop, Chain], time: 'virtual', logger: { ...logger, warn } });
+  const summariesOf = (text: string) =>
+    warn.mock.calls
+      .filter((args) => `${args}`.includes(text))
+      .map((args) => Object.assign({}, ...args).summary);
+  const handler = app.handler({ authorize: () => true });
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"type":"hang"}' };
+  for (const id of ['a', 'b']) await handler(new Request(`http://localhost/actors/shops/${id}/ask`, init));
+  expect(summariesOf('hang failed')).toEqual(['Shop a hang', 'Shop b hang']);
+  expect(summariesOf('an HTTP request failed')).toEqual(['Shop a hang']);
+
+  await Shop.of(app, 'a').order();
+  for (const id of ['first', 'last']) await app.actor(Chain, id).send({ type: 'pull' });
+  await app.advance('1m');
+  expect([summariesOf('from the outbox')[0], summariesOf('"concurrency"')[0]]).toEqual([
+    'Shop a',
+    'Chain first pull',
+  ]);
+});
