@@ -16,22 +16,23 @@ const PROGRAM = `
   const { kill } = process;
   const setTimeout = (then, ms = 0) => globalThis.setTimeout(then, ms / 10);
   const signalFromOutside = () => kill(process.pid, 'SIGTERM');
-  function open(work = () => require('node:timers/promises').setTimeout(20)) {
+  function open(work = () => require('node:timers/promises').setTimeout(20), drains = true) {
     const exports = {};
     ${MODULE}
     const alive = setInterval(() => {}, 1000);
     let closed;
     const close = () => (closed ??= work().then(() => (say('drained'), clearInterval(alive), remove())));
     const terminate = async (isExiting) => isExiting && close();
-    const remove = exports.onTermination({ terminate, isClosing: () => !!closed, onExit: () => say('warned') });
+    const remove = exports.onTermination({ terminate, drains, isClosing: () => !!closed, onExit: () => say('warned') });
     return close;
   }
   const endless = (then) => () => new Promise(() => setTimeout(then));
+  let afterHook = raise;
   function hook() {
     if (process.listenerCount('SIGTERM') > 1) return;
     process.off('SIGTERM', hook);
     say('hook');
-    raise();
+    afterHook();
   }
   function signalExit() {
     globalThis[Symbol.for('signal-exit emitter')] = { count: 1 };
@@ -42,6 +43,12 @@ test.each([
   ['no other listener', 'open()', 'drained SIGTERM'],
   ['two copies of the module', 'open(); open()', 'drained drained SIGTERM'],
   ['signal-exit', 'signalExit(); open()', 'drained hook SIGTERM'],
+  ['signal-exit, without drain', 'signalExit(); open(undefined, false)', 'hook drained SIGTERM'],
+  [
+    'a hook of signal-exit that closes the app itself, without drain',
+    'signalExit(); afterHook = open(undefined, false)',
+    'hook drained 0',
+  ],
   ["signal-exit and the program's listener", "process.once('SIGTERM', open()); signalExit()", 'drained 0'],
   [
     'signal-exit after a once listener that leaves the app open',
