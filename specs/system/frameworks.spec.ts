@@ -251,7 +251,8 @@ describe('Next.js', () => {
     await expectReload(project, server, 3);
     await server.serves(`${project.url}/actors/carts/ada`, '"items":3');
     expect(await localReplicas(project)).toHaveLength(1);
-    expect(warningsOf(server)).toEqual([]);
+    // It loads each route on the replica's thread, which can take seconds on a busy computer.
+    expect(warningsOf(server).filter((line) => !line.includes('heartbeats were late'))).toEqual([]);
   });
 
   test('build connects to no store, and start runs one replica that drains', async () => {
