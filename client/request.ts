@@ -24,6 +24,7 @@ import { type DirectRoutes, isRoutable } from './direct-routes.ts';
 import { type HedgeOptions, hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { NEWER_VERBS, refusingOlderHosts } from './older-hosts.ts';
+import { awaitingReload } from './reloads.ts';
 import { adjustWidth, inSendOrder, isHeldBack, type Turn } from './send-order.ts';
 import { combineSignals } from './signals.ts';
 import { WriteAttempts } from './write-attempts.ts';
@@ -145,7 +146,7 @@ async function sendRequest(
   if (!isMutation(verb, body, options)) {
     const read: Send = (timeoutMs, waitMs) => {
       const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
-      return bus.request(subject, data, { timeoutMs: waitMs, headers: timed });
+      return awaitingReload(bus).request(subject, data, { timeoutMs: waitMs, headers: timed });
     };
     return sendWithRetries(
       requester,
@@ -161,7 +162,13 @@ async function sendRequest(
   const send: Send = (timeoutMs, waitMs) => {
     const via = next;
     next = bus;
-    return attempts.send(via, subject, data, withTimeoutHeader(headers, timeoutMs), waitMs);
+    return attempts.send(
+      awaitingReload(bus, via),
+      subject,
+      data,
+      withTimeoutHeader(headers, timeoutMs),
+      waitMs,
+    );
   };
   try {
     return await sendWithRetries(

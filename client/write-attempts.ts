@@ -126,7 +126,7 @@ export class WriteAttempts {
   }
 }
 
-function errorIn(reply: Message): TroupeError | undefined {
+export function errorIn(reply: Message): TroupeError | undefined {
   if (reply.headers[HEADER.serviceErrorCode] === undefined) return undefined;
   try {
     decodeReply(reply);

@@ -1,6 +1,7 @@
 // Finds the app that a reloaded module replaces. A development server can evaluate a module once for each route and
 // keep using all results, so the earlier apps stay usable: they share one connection and the newest tier.
 import { resolve } from 'node:path';
+import { reloadChecks } from '../../client/reloads.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { App } from './app.ts';
@@ -17,6 +18,7 @@ interface Loaded {
 interface Registry {
   loaded: Loaded[];
   last: Promise<unknown>;
+  reloading?: Slot;
 }
 
 /** Global, because a bundler evaluates this module again too. */
@@ -33,7 +35,14 @@ export function reloadApp(caller: string, options: ServeOptions, start: StartTie
     const slot = replaced.find((one) => isSameTarget(one.options, options))?.slot ?? {};
     for (const one of replaced) if (one.slot !== slot) await one.slot.newest?.close();
     registry.loaded = [...open.filter((one) => !replaced.includes(one)), { caller, options, slot }];
-    return openApp(options, start, slot);
+    registry.reloading = slot;
+    try {
+      const app = await openApp(options, start, slot);
+      reloadChecks.set(slot.newest!.connection.bus, () => registry.reloading === slot);
+      return app;
+    } finally {
+      registry.reloading = undefined;
+    }
   });
   registry.last = reloaded.catch(() => {});
   return reloaded;

@@ -153,6 +153,23 @@ describe('hotReload', () => {
     expect([(await first.health()).live, (await unrelated.health()).ready]).toEqual([false, true]);
   });
 
+  test('calls that are made during a reload wait for the new replica', async () => {
+    const first = await load(1);
+    const calls: Promise<unknown>[] = [];
+    let isLoading = true;
+    const loading = Promise.all([load(1), load(1)]).finally(() => (isLoading = false));
+    while (isLoading && calls.length < 50) {
+      calls.push(
+        Counter.of(first, `c${calls.length}`)
+          .add()
+          .catch(({ code }) => code),
+      );
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+    await using _newest = (await loading)[1];
+    expect(new Set(await Promise.all(calls))).toEqual(new Set([1]));
+  });
+
   test("applies an upgrade, such as the reference's", async () => {
     const [example] = /^const scale.*?to cents/ms.exec(readFileSync('docs/reference/deploys.md', 'utf8'))!;
     const machine = createMachine({ context: { price: 3 }, on: { look: { actions: () => {} } } });
