@@ -92,6 +92,17 @@ function Call({ call }: CallProps): VNode {
   const shownWork = isOpen ? caused : caused.slice(0, BRIEF.caused);
   const moreChanges = changes.length - shownChanges.length + (call.moreChanges ?? 0);
   const moreWork = caused.length - shownWork.length + (call.moreCaused ?? 0);
+  const more = (text: string): VNode => (
+    <li class="muted">
+      {isOpen ? (
+        text
+      ) : (
+        <button type="button" class="more" onClick={() => setIsOpen(true)}>
+          {text}
+        </button>
+      )}
+    </li>
+  );
   return (
     <article class="call" aria-label={method} data-health={tone}>
       <time title={new Date(call.atMs).toString()}>{timeText(page, call.atMs, true)}</time>
@@ -120,13 +131,13 @@ function Call({ call }: CallProps): VNode {
           {shownChanges.map((change) => (
             <Change key={change.path} change={change} />
           ))}
-          {moreChanges > 0 && <li class="muted">{counted(moreChanges, 'more change')}</li>}
+          {moreChanges > 0 && more(counted(moreChanges, 'more change'))}
         </ul>
         <ul aria-label="Caused">
           {shownWork.map((work, index) => (
             <Caused key={index} work={work} endMs={call.atMs + (tookMs ?? 0)} />
           ))}
-          {moreWork > 0 && <li class="muted">{moreWork.toLocaleString('en')} more</li>}
+          {moreWork > 0 && more(`${moreWork.toLocaleString('en')} more`)}
         </ul>
         {isOpen && <Values call={call} />}
       </div>
@@ -172,11 +183,15 @@ function Caused({ work, endMs }: { readonly work: CausedWork; readonly endMs: nu
   const { type, to, name, method, dueMs, outcome = 'returned' } = work;
   const verb = { call: 'called', send: 'sent', timer: 'set timer', cancel: 'cancelled timer' }[type];
   const [tone, title] = OUTCOMES[outcome];
+  const page = usePage();
+  // A delay starts before the commit, and the call ends after it, so a short delay would look too short.
+  const when = (atMs: number): string =>
+    atMs - endMs < 60_000 ? `due at ${timeText(page, atMs, true)}` : `after ${durationText(atMs - endMs)}`;
   return (
     <li class="caused">
       <span class="muted">{verb}</span> {to ? <ActorLink object={to} /> : <bdi>{name}</bdi>}{' '}
       {method && <code>{method}()</code>}
-      {dueMs !== undefined && <span class="muted"> after {durationText(dueMs - endMs)}</span>}
+      {dueMs !== undefined && <span class="muted"> {when(dueMs)}</span>}
       {outcome !== 'returned' && (
         <span class="status" data-health={tone}>
           {' '}

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { counted } from '../../schemas/custom/failure-text.ts';
-import type { ActorKind, TablePage } from '../model/protocol.ts';
+import { type ActorKind, FIELD_SELECTOR, type TablePage } from '../model/protocol.ts';
 import { apiUrl } from './api.ts';
 import { OpenById, stateCounts, totalText } from './kinds-view.tsx';
 import { Empty, Notice } from './notices.tsx';
@@ -111,6 +111,7 @@ function Pages({ url }: { readonly url: string }): VNode {
   useEffect(() => {
     if (next && data?.rows.length === 0) setPositions([...positions.slice(0, -1), next]);
   }, [data]);
+  const hasUnknownField = route.filter?.includes('=') && !route.cause && !FIELD_SELECTOR.test(route.filter);
   const isSearching = data?.rows.length === 0 && data.next;
   return (
     <>
@@ -132,7 +133,9 @@ function Pages({ url }: { readonly url: string }): VNode {
           (data.rows.length > 0 ? (
             <Rows page={data} />
           ) : (
-            <Empty title={positions.length > 1 ? 'No more actors' : 'No actors found'} />
+            <Empty title={positions.length > 1 ? 'No more actors' : 'No actors found'}>
+              {hasUnknownField && `To select by a field, write its whole name: ${data.fields.join(', ')}.`}
+            </Empty>
           ))}
       </div>
       <footer class="controls">

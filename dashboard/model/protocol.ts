@@ -195,3 +195,6 @@ export interface EventRow {
   readonly message: string;
   readonly count: number;
 }
+
+/** The filter of a table is a field selector if it matches this, and otherwise a list of words. */
+export const FIELD_SELECTOR = /^(state|recordVersion|(metadata|spec|status)\.[^\s=!]+)\s*!?=/;

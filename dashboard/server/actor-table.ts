@@ -14,7 +14,7 @@ import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { shortText, stateOfHandlers } from '../model/calls.ts';
-import type { TablePage, TableQuery, TableRow } from '../model/protocol.ts';
+import { FIELD_SELECTOR, type TablePage, type TableQuery, type TableRow } from '../model/protocol.ts';
 import { mapItemOf } from '../model/summary.ts';
 
 /** A search for words reads up to `batch` actors with one request. A page with rows ends after `ms`. */
@@ -23,7 +23,6 @@ export const TABLE_LIMITS = { rows: 50, batch: 500, requests: 4, ms: 500 };
 const MAX_STATE_COLUMNS = 6;
 /** Starts a position among the dead letters, which follow the failed actors. */
 const LETTERS = 'letters:';
-const FIELD_SELECTOR = /^(state|recordVersion|(metadata|spec|status)\.[^\s=!]+)\s*!?=/;
 
 interface TableSource {
   readonly client: Client;
@@ -47,14 +46,20 @@ export async function tablePage(source: TableSource, query: TableQuery): Promise
       'the actors of a cause can be filtered by words, but not by a selector',
     );
   const words = fieldSelector ? [] : filter.toLowerCase().split(/\s+/).filter(Boolean);
-  const rows = new Map<string, TableRow>();
-  let columns: readonly Column[] | undefined;
+  const declared = declaredColumns(kind);
+  const stateFields = (object: KubeObject): string[] =>
+    declared.length > 1 ? [] : Object.keys(stateOfHandlers(object, kind) ?? {});
+  const columnsWith = (names: readonly string[]): Column[] => [
+    ...names.map((name) => stateColumn(kind, name)),
+    ...declared,
+  ];
+  const rows = new Map<string, KubeObject>();
   const add = (object: KubeObject, wanted: readonly string[]): void => {
-    if (object.metadata.uid) columns ??= columnsOf(kind, object);
-    const row = rowOf(source, object, columns ?? [], cause !== undefined);
-    const text = [row.id, row.status, ...row.cells.slice(0, -1)].join(' ').toLowerCase();
-    if (wanted.every((word) => text.includes(word)))
-      rows.set(row.key, { ...row, cells: row.cells.map(shortText) });
+    // Actors can have different fields, so each is searched in its own.
+    const searched = wanted.length > 0 ? columnsWith(stateFields(object)).slice(0, -1) : [];
+    const { key, id, status, cells } = rowOf(source, object, searched, cause !== undefined);
+    const text = [id, status, ...cells].join(' ').toLowerCase();
+    if (wanted.every((word) => text.includes(word))) rows.set(key, object);
   };
   const untilMs = performance.now() + TABLE_LIMITS.ms;
   const exact = words.length > 0 && !cause && !selector ? await actorWithId(source, query) : undefined;
@@ -81,9 +86,14 @@ export async function tablePage(source: TableSource, query: TableQuery): Promise
   const fields = [...new Set([...(kind.selectableFields ?? []), 'state'])].filter(
     (field) => field !== 'status.phase',
   );
+  const objects = [...rows.values()];
+  const columns = columnsWith([...new Set(objects.flatMap(stateFields))].slice(0, MAX_STATE_COLUMNS));
   return {
-    columns: columns?.map(({ header }) => header) ?? [],
-    rows: [...rows.values()],
+    columns: columns.map(({ header }) => header),
+    rows: objects.map((object) => {
+      const row = rowOf(source, object, object.metadata.uid ? columns : [], cause !== undefined);
+      return { ...row, cells: row.cells.map(shortText) };
+    }),
     fields,
     examined,
     next,
@@ -144,19 +154,18 @@ async function find(
 }
 
 /** The last one is the age. Every row has the ID and the phase anyway. */
-function columnsOf(kind: Kind, sample: KubeObject): readonly Column[] {
-  const declared = columnsFor(
-    kind.printerColumns?.filter(({ jsonPath }) => jsonPath !== '.status.phase'),
-  ).slice(1);
-  const fields = declared.length > 1 ? [] : Object.keys(stateOfHandlers(sample, kind) ?? {});
-  const ofState = fields.slice(0, MAX_STATE_COLUMNS).map((header) => ({
+function declaredColumns(kind: Kind): readonly Column[] {
+  return columnsFor(kind.printerColumns?.filter(({ jsonPath }) => jsonPath !== '.status.phase')).slice(1);
+}
+
+function stateColumn(kind: Kind, header: string): Column {
+  return {
     header,
     cell(object: KubeObject) {
       const value = stateOfHandlers(object, kind)?.[header] ?? '';
       return typeof value === 'string' ? value : JSON.stringify(value);
     },
-  }));
-  return [...ofState, ...declared];
+  };
 }
 
 function rowOf(

@@ -96,6 +96,8 @@ test('a kind has a table with its columns, pages and a filter, and earlier calls
   await see('footer', 'Page 2, 20 actors');
   await page.getByLabel('Filter').fill('status.state.stage=open');
   await see('.notice', 'status.state.stage');
+  await page.getByLabel('Filter').fill('customer=ada');
+  await see('.empty', /its whole name:.*status\.state\.customer/);
   await page.getByLabel('Filter').fill('status.state.customer=ada');
   await see('footer', 'Page 1, 14 actors');
   await page.getByLabel('Filter').fill('');
@@ -142,7 +144,9 @@ test.each([
     await see('[aria-label=Timers]', /dispatch.*ship\(\).*delayed send Mailer/);
     await see('[aria-label=Methods]', /remind internal.*Handlersplace.*Queriestotal/);
     await see('.vitals', 'Healthy');
-    await page.getByRole('button', { name: /place/ }).click();
+    await see('.caused', /reminder remind\(\) due at \d\d:/);
+    await page.getByRole('button', { name: source === 'embedded' ? /place/ : '1 more' }).click();
+    await see('.caused', 'cancelled timer reminder');
     await see('[aria-label=Result]', '"balance": 7600');
     expect(await page.locator('.signature strong').allTextContents()).toEqual([
       'add',

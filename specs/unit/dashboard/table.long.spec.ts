@@ -1,11 +1,16 @@
 // The table of a kind: its pages, its filters, and what a page reads.
-import { serve } from 'troupe/actors';
+import { defineHandlers, serve } from 'troupe/actors';
 import { Client } from '../../../client/index.ts';
 import { TABLE_LIMITS } from '../../../dashboard/server/actor-table.ts';
 import { Order, SHOP, Wallet } from '../../support/handler-shop.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const ids = (length: number) => Array.from({ length }, (_, at) => `o${at}`);
+const Note = defineHandlers({
+  kind: 'Note',
+  state: {},
+  mutations: { set: ({ state }, fields: object) => void Object.assign(state, fields) },
+});
 
 describe.each([
   ['a small kind', 60, {}],
@@ -24,7 +29,7 @@ describe.each([
   };
 
   beforeAll(async () => {
-    app = await serve({ ...SHOP, limits });
+    app = await serve({ ...SHOP, kinds: [...SHOP.kinds, Note], limits });
     url = (await app.dashboard()).url;
     for (const [at, id] of ids(count).entries())
       await Order.of(app, id).open({ customer: at % 20 === 7 ? 'Ann Lee' : 'bob' });
@@ -57,6 +62,17 @@ describe.each([
       message: expect.stringContaining('status.state.stage'),
     });
     expect(await read({ kind: 'secrets' })).toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  test('a field that the first actor lacks has a column, and words find any field of the state', async () => {
+    const kind = 'notes_actors_troupe_dev';
+    await Note.of(app, 'n1').set({ title: 'tea' });
+    await Note.of(app, 'n2').set({ title: 'cups', holder: 'grace', c: 1, d: 1, e: 1, f: 1, g: 'seventh' });
+    expect(await all({ kind, filter: 'grace' })).toEqual(['n2']);
+    expect(await all({ kind, filter: 'seventh' })).toEqual(['n2']);
+    const { columns, rows } = await read({ kind });
+    expect(columns).toEqual(['title', 'holder', 'c', 'd', 'e', 'f', 'Age']);
+    expect(rows.map(({ cells }: any) => cells[1])).toEqual(['', 'grace']);
   });
 
   test('what a page reads does not depend on the number of actors', async () => {
