@@ -172,7 +172,7 @@ describe('a mistake gets an error that says what to write', () => {
 });
 
 describe('other listeners leave running work to finish', () => {
-  const OWN_LISTENER = /^process.once.*/m;
+  const OWN_LISTENER = /^process\.on\(.*/m;
   const HOOKS = `import { onExit } from 'signal-exit';
     import onExit3 from 'signal-exit-3';
     for (const register of [onExit, onExit3]) register(() => console.log('cleaned up'));`;
@@ -180,6 +180,11 @@ describe('other listeners leave running work to finish', () => {
   test.each([
     ['alone', HOOKS, 'SIGTERM'],
     ["beside the program's", `${HOOKS}\n$&`, 0],
+    [
+      "before the program's, which listens once",
+      `${HOOKS}\nprocess.once('SIGTERM', () => server.close(() => app.close()));`,
+      0,
+    ],
     ['after one that closes nothing', `process.once('SIGTERM', () => {});\n${HOOKS}`, 'SIGTERM'],
   ])('signal-exit %s', async (_, code, end) => {
     await using project = await projectOf('Hono');
