@@ -12,7 +12,9 @@ import {
   failureLines,
   idsOf,
   natsTotals,
+  passLimits,
   type ReplayLine,
+  sampleWords,
 } from '../../lab/reports/nats-text.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
@@ -118,6 +120,7 @@ export async function runNats(session: Session, command: string[], flags: NatsFl
   const junit = (): string => natsJunit(report, replay);
   if (flags.output) io.stdout.write(flags.output === 'json' ? documentText(report, 'json') : junit());
   else io.stdout.write(terminalReport(report, replay));
+  for (const line of passLimits(report)) session.warn(line);
   await writeReportFiles(session, flags, report, { html: () => natsHtml(report, replay), junit });
   return VERDICTS[report.verdict].code;
 }
@@ -167,14 +170,14 @@ function wrapped(title: string, words: readonly string[]): string[] {
 }
 
 function terminalReport(report: NatsReport, replay: ReplayLine): string {
-  const { runs, notSampled, notCompared, warnings, verdict } = report;
+  const { runs, notCompared, warnings, verdict } = report;
   return paragraphsText([
     ...failureGroups(report).map(([run, ...others]) => [
       ...failureLines(run!, replay),
       ...wrapped('Also with:', idsOf(others)),
     ]),
     [
-      ...wrapped('Sampled:', notSampled.length > 0 ? idsOf(runs) : []),
+      ...wrapped('Sampled:', sampleWords(report)),
       ...wrapped('Not reached:', idsOf(runs.filter(({ outcome }) => outcome === 'not-reached'))),
       ...notCompared.map((text) => `Not compared: ${text}`),
       ...warnings.map((warning) => `Warning: ${warning}`),

@@ -1,9 +1,12 @@
 // What the undisturbed runs show: the expected results of each step, and the faults that apply.
 import { hasCode } from '../../schemas/errors.ts';
+import { noteBacklog } from './backlog.ts';
 import { type Difference, Expectation, type Results } from './expectation.ts';
 import {
   DEPENDENCIES,
+  FIRST_CONNECTION,
   isBurst,
+  isCoreMessage,
   MAX_ACK_WAIT_MS,
   type NatsFault,
   planFaults,
@@ -12,6 +15,7 @@ import {
 } from './faults.ts';
 import type { Injector } from './injector.ts';
 import type { Settings } from './options.ts';
+import { noteOrder } from './order.ts';
 import type { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
 import type { Reference } from './settler.ts';
@@ -37,7 +41,7 @@ export class Baseline {
   constructor(
     runs: readonly Undisturbed[],
     scope: Scope,
-    { driver, dump, messages = [], skip = [] }: Settings,
+    { driver, dump, messages = [], only = [], skip = [] }: Settings,
   ) {
     const { checkpoints, points, steps, acknowledging, memoryStreams, readsMemoryStream } = runs[0]!;
     this.#runs = runs;
@@ -60,7 +64,7 @@ export class Baseline {
     });
     const shared = new Set(common(runs.map((run) => run.points.map(({ id }) => id))));
     this.faults = planFaults(
-      points.filter(({ id }) => shared.has(id)),
+      [FIRST_CONNECTION, ...points.filter(({ id }) => shared.has(id))],
       steps,
       acknowledging,
       dump !== undefined,
@@ -76,16 +80,19 @@ export class Baseline {
         `the server was not restarted${readsMemoryStream ? ' after the first message' : ''}, ` +
           `because that deletes the memory streams ${memoryStreams.join(', ')}`,
       );
+    // A type that the user has asked for is a gap if it cannot be tested.
+    const untested = (type: NatsFault['type']): Set<string> =>
+      (only.length > 0 ? only.includes(type) : !skip.includes(type)) ? scope.gaps : scope.warnings;
     const isTooLong = points.some(
       ({ verb, ackWaitMs = 0 }) => DEPENDENCIES.includes(verb) && ackWaitMs > MAX_ACK_WAIT_MS,
     );
     if (isTooLong && !skip.includes('slow-dependency'))
-      scope.warnings.add(
+      untested('slow-dependency').add(
         `slow-dependency was not tested with an ack_wait above ${MAX_ACK_WAIT_MS / 1_000} s`,
       );
     const unshared = unsharedWrite(points, steps);
     if (unshared && unshared.step > 0 && !skip.includes('second-instance'))
-      scope.warnings.add(
+      untested('second-instance').add(
         'second-instance was not tested: without a queue group or a durable pull consumer, ' +
           `each instance may repeat ${unshared.noun}`,
       );
@@ -95,9 +102,32 @@ export class Baseline {
     if (unseen.length > 0)
       scope.warnings.add(`these messages did not reach the program: ${unseen.join(', ')}`);
     if (steps.some(({ isAtMostOnce }) => isAtMostOnce))
-      scope.warnings.add(
+      (steps.some(isCoreMessage) ? untested('disconnect') : scope.warnings).add(
         'some input is delivered at most once, so a kill or a cut connection can lose it; that was not tested',
       );
+    if (!driver) for (const run of runs.slice(1)) this.#noteOrder(run, 'between runs without faults', true);
+  }
+
+  /** Warns of what a run shows although it has the expected results. */
+  noteRisks(ending: Ending, run: NatsRun): void {
+    const { id, type } = run.injector.fault!;
+    const { instances, driver } = run.settings;
+    const isInputInOrder = type === 'burst' && instances === 1 && !run.deliveries.wasReordered;
+    // All messages of a driver are one step, and a fault can reorder them.
+    if (!driver) this.#noteOrder(ending, `under ${id}`, isInputInOrder);
+    if (type === 'burst')
+      noteBacklog(
+        run,
+        this.#runs.map(({ history }) => history),
+      );
+  }
+
+  #noteOrder(ending: Ending, when: string, isInputInOrder: boolean): void {
+    const { expectation } = this.references.at(-1)!;
+    const [expected, found] = [this.#runs[0]!, ending].map(({ checkpoints }) =>
+      expectation.outputsOf(checkpoints.at(-1)!.results),
+    );
+    noteOrder(expected!, found!, this.#scope, { when, isInputInOrder });
   }
 
   /** The differences of a fault run, other than those that the order of the messages explains. */

@@ -2,6 +2,7 @@
 import { groupBy } from '../../schemas/group-by.ts';
 import { differingPaths, type Fields, textOf, unmatched, varyingPaths } from '../programs/fields.ts';
 import type { Entry } from './journal.ts';
+import type { Output } from './order.ts';
 import { holdsOneValue, labelOf, type Place } from './places.ts';
 import { columnsOf, headerLineOf, isCumulative, recordsOf } from './records.ts';
 import type { NatsDifference } from './result.ts';
@@ -101,6 +102,16 @@ export class Expectation {
       const difference = this.#compare(object, expected, found, cause, results);
       return difference ? [{ ...difference, object, place }] : [];
     });
+  }
+
+  /** The results that have an order, in that order. */
+  outputsOf({ entries }: Results): Output[] {
+    return entries
+      .filter(({ place }) => !holdsOneValue(place) && place.sort !== 'dump' && !this.#scope.isIgnored(place))
+      .map((entry) => {
+        const label = this.#generalLabel(entry.place);
+        return { ...entry, identity: `${label}\n${textOf(this.#stableFields(label, entry))}` };
+      });
   }
 
   #compare(

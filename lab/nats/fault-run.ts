@@ -66,11 +66,17 @@ async function judge(
   const exhausted = run.history.exhausted.filter(({ name }) => !baseline.exhausted.has(name)).map(exhaustion);
   if (differences.length === 0) {
     noteExcused(run, ending, baseline);
+    baseline.noteRisks(ending, run);
     if (type.endsWith('deploy') && run.client.requests.some(({ attempts }) => attempts > 1))
       scope.warnings.add(
         'a deploy failed a request, which the client repeated; to forbid that, set retry: false',
       );
     if (exhausted[0]) scope.warnings.add(`under ${type}, ${exhausted[0].message}`);
+    return { ...result, outcome: 'passed' };
+  }
+  if (fault.gap) {
+    const { object, message } = differences[0]!;
+    scope.gaps.add(`the program does not recover when ${description} (${object}: ${message}); ${fault.gap}`);
     return { ...result, outcome: 'passed' };
   }
   if (!isRepeat && run.overload.lastMs !== undefined && run.deliveries.hasExpiredAtWork) {

@@ -37,6 +37,7 @@ export function reportedType(type: FaultType): NatsFaultType {
  * `http` is an HTTP request that writes, and `fetch` one that reads.
  */
 export type Verb =
+  | 'connect'
   | 'message'
   | 'deliver'
   | 'receive'
@@ -78,6 +79,10 @@ export interface StepTraits {
   isDriver?: boolean;
 }
 
+/** Whether the input can be lost without its sender's knowledge. */
+export const isCoreMessage = ({ isAtMostOnce = false, isRequest }: StepTraits): boolean =>
+  isAtMostOnce && !isRequest;
+
 export interface NatsFault {
   readonly id: string;
   readonly type: FaultType;
@@ -89,7 +94,16 @@ export interface NatsFault {
   readonly sharesMessage?: boolean;
   /** Whether a downtime starts with SIGTERM instead of SIGKILL. */
   readonly isGraceful?: boolean;
+  /** Present if a correct program can end differently, so that a difference is a gap. It says what closes the gap. */
+  readonly gap?: string;
 }
+
+export const FIRST_CONNECTION: Point = {
+  id: 'connect:1',
+  verb: 'connect',
+  step: 0,
+  noun: 'the first connection',
+};
 
 /** Whether several messages arrive together. */
 export const isBurst = (fault?: NatsFault): boolean =>
@@ -123,7 +137,7 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
   overtaken: ['deliver'],
   'second-instance': WRITES,
   burst: ['message'],
-  disconnect: ['message', 'deliver', 'put', 'store'],
+  disconnect: ['connect', 'message', 'deliver', 'put', 'store'],
   kill: ['message', 'deliver', 'ack', 'request', ...WRITES],
   downtime: ['message'],
   'server-restart': ['message', 'put', 'store'],
@@ -137,6 +151,12 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
 export const unsharedWrite = (points: readonly Point[], steps: readonly StepTraits[]): Point | undefined =>
   points.find(({ verb, step }) => WRITES.includes(verb) && !steps[step]!.isShared);
 
+/** One for each target, because a run that loses work takes the whole settle time. */
+function firstCallsForCoreMessages(points: readonly Point[], steps: readonly StepTraits[]): Set<Point> {
+  const calls = points.filter(({ step }) => isCoreMessage(steps[step]!) && !steps[step]!.isDriver);
+  return new Set([...groupBy(calls, ({ id }) => id.replace(/\d+$/, '')).values()].map(([first]) => first!));
+}
+
 /** `acknowledging` has the consumers that expect acknowledgements. */
 export function planFaults(
   points: readonly Point[],
@@ -148,9 +168,14 @@ export function planFaults(
   const operationOf = ({ id, noun }: Point): string => `${id} ${noun}`.replace(/\d+/g, '');
   const operations = groupBy(points, operationOf);
   const isFirst = (point: Point): boolean => operations.get(operationOf(point))![0] === point;
+  const firstCoreCalls = firstCallsForCoreMessages(points, steps);
   const faultsAt = (type: FaultType, point: Point): NatsFault[] => {
     const { verb, step } = point;
     const fault = faultOf(type, point);
+    // The program may try again after a longer time than the test waits.
+    if (verb === 'connect') return [{ ...fault, gap: 'exit, or connect again within --settle' }];
+    if (type === 'unavailable' && steps[step]!.isAtMostOnce)
+      return [{ ...fault, gap: 'nothing sends a core message again, so retry the call, or use a stream' }];
     // The last message must show that the new instance works alone.
     if (type === 'rolling-deploy')
       return [{ ...fault, sharesMessage: canScale && steps[step]!.isShared && step < steps.length - 1 }];
@@ -186,6 +211,7 @@ export function planFaults(
     if (type === 'ack-lost' || type === 'redelivery') return acknowledging.has(consumer);
     if (type === 'late-redelivery') return hasLater && acknowledging.has(consumer);
     if (isAtMostOnce) {
+      if (type === 'unavailable') return firstCoreCalls.has(point);
       // Giving up after the last write loses nothing.
       const last = points.findLast((one) => one.step === step && WRITES.includes(one.verb));
       return type === 'puback-lost' && !isRequest && last?.id === id;
@@ -221,7 +247,7 @@ function faultOf(type: FaultType, point: Point, isBefore = false): NatsFault {
     overtaken: `${noun} is lost with its connection, and later messages overtake it`,
     'second-instance': `${noun} is delayed, while a second instance takes over`,
     burst: `${noun} and the messages after it arrive together`,
-    disconnect: `the connection is cut ${moment}`,
+    disconnect: verb === 'connect' ? `${noun} fails` : `the connection is cut ${moment}`,
     kill: `the program is killed ${moment}, and started again`,
     downtime: `the program is down while ${noun} is published`,
     'server-restart': `the server restarts ${moment}`,

@@ -1,4 +1,5 @@
 // Remembers how often each JetStream message was delivered in a run, and how the program answered.
+import { systemClock } from '../../messaging/system/clock.ts';
 import { type Journal, RUN_LIMITS } from './journal.ts';
 import type { AckAddress } from './protocol.ts';
 import type { Store } from './store.ts';
@@ -9,6 +10,9 @@ export interface MessageHistory {
   /** `STREAM SEQUENCE`. */
   readonly name: string;
   readonly sequence: number;
+  /** The monotonic times of its first delivery and its first acknowledgement. */
+  readonly deliveredMs: number;
+  acknowledgedMs?: number;
   deliveries: number;
   /** The redeliveries that the program asked for. */
   naks: number;
@@ -69,6 +73,7 @@ export class History {
     }
     const { consumer, sequence, deliveries, naks } = message;
     message.isAcknowledged = true;
+    message.acknowledgedMs ??= systemClock().monotonic();
     message.isOverrun ||= deliveries > Math.max(address.deliveries, naks + 1);
     if (this.#store.consumers.get(consumer)?.config.ack_policy !== 'all') return;
     for (const one of this.#messages.values())
@@ -81,6 +86,7 @@ export class History {
       consumer: `${stream}/${consumer}`,
       name: `${stream} ${sequence}`,
       sequence,
+      deliveredMs: systemClock().monotonic(),
       deliveries: 0,
       naks: 0,
       isAcknowledged: false,

@@ -167,6 +167,14 @@ export class Injector {
     else if (type !== 'rolling-deploy') this.#interrupt(instances[0]!);
   }
 
+  refusesConnection(instance: Instance): boolean {
+    if (this.fault?.point.verb !== 'connect' || this.hitStep !== undefined) return false;
+    this.hitStep = this.#run.journal.step;
+    instance.wasRefused = true;
+    this.#run.noteFault(instance.name, 'cannot connect');
+    return true;
+  }
+
   /** Resolves when the HTTP stand-in may respond. */
   async delayOf(call: HttpCall): Promise<void> {
     if (this.#delay?.of === call) await this.#delay.ended;
@@ -218,7 +226,7 @@ export class Injector {
     this.hasDisconnected = true;
     if (type === 'server-restart') {
       this.#run.noteFault('NATS', 'restarts');
-      this.#run.restartServer();
+      this.#run.restartServer(this.fault!.point.verb === 'message');
     } else {
       this.#run.noteFault(instance.name, 'loses its connection');
       for (const link of instance.links) link.cut();

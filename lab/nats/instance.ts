@@ -14,6 +14,8 @@ export class Instance {
   placeholders: Placeholders | undefined;
   /** Whether it has connected since it was last started. */
   hasConnected = false;
+  /** Whether a fault has failed its first connection since it was last started. */
+  wasRefused = false;
   /** Present from SIGTERM until it is started again. */
   shutdown: { hasUnsubscribed: boolean } | undefined;
   /** Its pull requests and ephemeral consumers since it was last started, as `CALL STREAM`. */
@@ -78,6 +80,7 @@ export class Instance {
       ...env,
     };
     this.hasConnected = false;
+    this.wasRefused = false;
     this.streams.clear();
     this.shutdown = undefined;
     this.process = new ProgramProcess({

@@ -204,7 +204,8 @@ export class NatsRun {
   }
 
   /** A publisher may exit when it is done. */
-  hasFinished({ process }: Instance): boolean {
+  hasFinished({ process, wasRefused, hasConnected }: Instance): boolean {
+    if (wasRefused && !hasConnected) return false;
     return !hasInput(this.settings) && process!.hasSucceeded && !process!.wasKilled;
   }
 
@@ -282,12 +283,15 @@ export class NatsRun {
     return result;
   }
 
-  /** What the configuration declares is not the program's to create, so the test creates it again. */
-  restartServer(): void {
+  /**
+   * With `isAnnounced`, the server closes the connections itself, after it has ended each pull request with status 409.
+   * What the configuration declares is not the program's to create, so the test creates it again.
+   */
+  restartServer(isAnnounced: boolean): void {
     const { memoryStreams, memoryConsumers } = this.store;
     const streams = this.settings.streams?.filter(({ name }) => memoryStreams.includes(`${name}`));
     this.deletedConsumers = memoryConsumers;
-    const links = this.instances.flatMap((instance) => instance.links);
+    const links = isAnnounced ? [] : this.instances.flatMap((instance) => instance.links);
     for (const link of links) link.cut();
     this.server.restart(Promise.allSettled([this.#serverUse, ...links.map(({ closed }) => closed)]), () =>
       createResources(this.server, { streams }, this.fill),

@@ -28,6 +28,7 @@ export class Scope {
   /** The address with NATS' default port to which the program has tried to connect. */
   fixedAddress: string | undefined;
   readonly #settings: Settings;
+  readonly #topics = new Set<string>();
   readonly #usedPatterns = new Set<string>();
   readonly #writtenOnce = new Set<string>();
   readonly #background = new Map<string, Place>();
@@ -42,6 +43,11 @@ export class Scope {
       ...process.env,
       ...env,
     });
+  }
+
+  /** Whether no run has reported on this topic yet. */
+  isFirst(topic: string): boolean {
+    return this.#topics.size < this.#topics.add(topic).size;
   }
 
   /** Learns from a run without input. What it writes, such as a heartbeat, depends on time and on restarts. */

@@ -238,9 +238,10 @@ export class Settler {
       if (run.injector.hitStep === undefined && !(mayRetry && run.exits < 2))
         throw isAstray ? run.notConnected(instance) : run.failure('SETUP', ending, instance);
       // A supervisor takes exit code 0 to mean that the program wants to stay down.
-      if (hasSucceeded && !wasKilled) continue;
+      if (hasSucceeded && !wasKilled && !instance.wasRefused) continue;
       if (this.#quietMs < Math.min(100 * (2 ** run.exits - 1), MAX_RESTART_DELAY_MS)) continue;
-      if (!wasKilled) {
+      // Any exit is a correct answer to a failed first connection.
+      if (!wasKilled && !instance.wasRefused) {
         run.exits += 1;
         run.firstExit ??= ending;
         run.journal.event({ actor: instance.name, text: `${ending}, and is started again` });

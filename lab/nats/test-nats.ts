@@ -15,7 +15,11 @@ import { runWithoutFaults } from './undisturbed.ts';
 
 /** A test waits for a longer `ack_wait` only on request, because its caller may have a timeout. */
 const SHORT_ACK_WAIT_MS = 10_000;
-const NO_FAULT = { id: 'none', type: 'none', description: 'no fault is injected' } as const;
+const NO_FAULT = {
+  id: 'none',
+  type: 'none',
+  description: 'no fault is injected, and the program already fails',
+} as const;
 const STRICT = { id: 'strict', type: 'none', description: 'the test is strict, and has gaps' } as const;
 
 /**
@@ -82,7 +86,7 @@ export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Prom
   const gaps = [...scope.gaps].sort().map((text) => scope.values.withoutSecrets(text));
   if (settings.strict && gaps.length > 0) runs.push(strictFailure(gaps));
   const warnings = [
-    ...gaps,
+    ...gaps.map((gap) => `${gap} [gap: fails --strict]`),
     ...(canSeeThreads() ? [] : ['without /proc, a program that waits for a CPU counts as idle']),
     ...(faults.length > 0 ? [] : ['none of the selected faults applies to this program']),
     ...[...scope.warnings].sort(),

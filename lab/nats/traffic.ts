@@ -27,6 +27,8 @@ export class Traffic {
   readonly points: Point[] = [];
   /** The consumers that the program has read, as `STREAM/CONSUMER`. */
   readonly consumers = new Set<string>();
+  /** The largest batch of a pull request without `max_bytes`, by consumer. */
+  readonly pullBatches = new Map<string, number>();
   /** How long the program's client may take to notice that a pull request or a consumer is gone. */
   recoveryMs = 0;
   /** The instance that got the last message. */
@@ -63,6 +65,7 @@ export class Traffic {
   handlersOf(instance: Instance): InstanceHandlers {
     return {
       serverPort: () => this.#run.server.port,
+      refuses: () => this.#run.injector.refusesConnection(instance),
       fromClient: (link, frame) => this.#fromClient(instance, link, frame),
       fromServer: (link, frame) => this.#fromServer(instance, link, frame),
       onHttp: (call) => this.onHttp(instance, call),
@@ -122,7 +125,7 @@ export class Traffic {
     const [, call, stream, consumer] = CONSUMER_CALL.exec(subject) ?? [];
     if (!stream) return;
     type Timing = { expires?: number; idle_heartbeat?: number; config?: Timing };
-    const body = jsonOf<Timing>(data);
+    const body = jsonOf<Timing & { batch?: number; max_bytes?: number }>(data);
     const { expires = 0, idle_heartbeat = 0 } = body?.config ?? body ?? {};
     this.recoveryMs = Math.max(
       this.recoveryMs,
@@ -131,8 +134,11 @@ export class Traffic {
     if (call === 'MSG.NEXT' || !jsonOf<{ config?: { durable_name?: string } }>(data)?.config?.durable_name)
       instance.streams.add(`${call} ${stream}`);
     if (call !== 'MSG.NEXT') return;
-    this.consumers.add(`${stream}/${consumer}`);
-    this.#lastPulled.set(stream, `${stream}/${consumer}`);
+    const name = `${stream}/${consumer}`;
+    const batch = body?.max_bytes ? 1 : Number(body?.batch ?? `${data}`) || 1;
+    this.consumers.add(name);
+    this.#lastPulled.set(stream, name);
+    remember(this.pullBatches, name, Math.max(batch, this.pullBatches.get(name) ?? 1));
     for (const one of link.subscriptions.values()) one.isPulling ||= subjectMatches(one.subject, reply);
   }
 

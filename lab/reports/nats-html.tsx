@@ -9,6 +9,7 @@ import {
   failureGroups,
   idsOf,
   natsTotals,
+  passLimits,
   type ReplayLine,
 } from './nats-text.ts';
 
@@ -70,6 +71,7 @@ export function natsHtml(report: NatsReport, replay: ReplayLine): string {
       <Faults runs={runs.filter(({ fault }) => fault.id !== 'strict')} />
       <List title="Not compared" items={notCompared} />
       <List title="Not sampled" items={compactIds(notSampled)} />
+      <List title="Limits" items={passLimits(report)} />
     </main>
   );
   return htmlPage(`${WORDS[verdict]} NATS program`, body, CSS);

@@ -1,11 +1,11 @@
 // Formats the test of a NATS program as JUnit XML, with one test case for each fault.
 import type { NatsReport, NatsRunResult } from '../nats/result.ts';
 import { escaped, junitDocument } from './junit.ts';
-import { differenceLine, failureLines, natsTotals, type ReplayLine } from './nats-text.ts';
+import { differenceLine, failureLines, natsTotals, passLimits, type ReplayLine } from './nats-text.ts';
 
 export function natsJunit(report: NatsReport, replay: ReplayLine): string {
   const { runs, verdict, warnings, notCompared } = report;
-  const notes = [...warnings, ...notCompared.map((text) => `Not compared: ${text}`)];
+  const notes = [...warnings, ...notCompared.map((text) => `Not compared: ${text}`), ...passLimits(report)];
   const count = (outcome: string): number => runs.filter((run) => run.outcome === outcome).length;
   // Without this case, a test in which no fault was reached would be shown as passed.
   const noVerdict =

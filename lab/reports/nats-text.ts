@@ -52,6 +52,21 @@ export function compactIds(ids: readonly string[]): string[] {
 export const idsOf = (runs: readonly NatsRunResult[]): string[] =>
   compactIds(runs.flatMap(({ fault }) => (fault.type === 'none' ? [] : fault.id)));
 
+/** The limits of every pass. They say nothing about this program, so they are no warning. */
+export const passLimits = ({ verdict }: NatsReport): string[] =>
+  verdict === 'passed'
+    ? [
+        'A pass does not cover a result that is wrong in every run, unless a check finds it, ' +
+          "or an outage that outlasts the client's reconnect limit.",
+      ]
+    : [];
+
+/** Names the faults that ran, or those that did not if they are fewer. */
+export function sampleWords({ runs, notSampled }: NatsReport): string[] {
+  if (notSampled.length === 0) return [];
+  return notSampled.length < runs.length ? ['all but', ...compactIds(notSampled)] : idsOf(runs);
+}
+
 export function natsTotals({ runs: all, notSampled, seed }: NatsReport): string {
   if (all[0]?.fault.id === 'none') return 'the program fails without faults';
   const runs = all.filter(({ fault }) => fault.type !== 'none');

@@ -24,6 +24,7 @@ const puts = { ...core, messages: orders.map((data) => ({ put: `orders.${data.id
 const memory = { streams: [{ ...ORDERS, storage: 'memory' }] };
 const repeats = { allowDuplicates: true };
 const stock = { responders: [{ subject: 'stock.check' }] };
+const parcels = { streams: [ORDERS, { name: 'PARCELS', subjects: ['parcels.*'] }] };
 const ledger = { prepare: 'touch {dir}/ledger', dump: 'cat {dir}/ledger' };
 
 const run = (words: string, faults: string, options: Options = {}) =>
@@ -60,6 +61,7 @@ test.concurrent.each<[string, string, Options]>([
   ['queue quote drains pauses', 'deploy rolling-deploy:message:1', { ...requests, ...stock }],
   ['pull batch', 'burst redelivery:ORDERS:2 kill:http:POST:2', repeats],
   ['push mail short-wait progress', 'slow-dependency', {}],
+  ['queue charge retries', 'unavailable', core],
   ['pull charge recreates', 'server-restart', memory],
 ])('passes %s under %s, strictly', async (words, faults, options) => {
   expectPassed(await run(words, faults, { ...options, strict: true }));
@@ -75,6 +77,7 @@ test.concurrent.each<[string, string, Options, RegExp]>([
   ['pull quote short-wait', 'slow-dependency', stock, /^repeated-work subject quoted/],
   ['pull mail short-wait slow', 'burst', repeats, /ORDERS 1 was redelivered while the program worked/],
   ['pull mail short-wait two-tries no-ack', 'burst', {}, /ORDERS 1 used up max_deliver/],
+  ['poll charge gives-up', 'server-restart:message:2', {}, /^never-resumed .* 1 of its messages unread/],
   ['pull charge', 'server-restart', memory, /^never-resumed consumer ORDERS\/worker: is missing/],
   [
     'pull file',
@@ -96,6 +99,11 @@ test.concurrent.each<[string, string, Options, string]>([
     { http: [{ path: '/*', status: 500, times: 2 }] },
     'ORDERS 1 used up max_deliver',
   ],
+  ['queue charge', 'unavailable', core, 'does not recover when POST /charges fails'],
+  ['queue charge', 'disconnect', { ...core, runs: 1 }, 'delivered at most once'],
+  ['watch charge', 'second-instance kill:message:1', puts, 'second-instance was not tested'],
+  ['pull charge hangs', 'disconnect:connect:1', {}, 'does not recover when the first connection fails'],
+  ['push mail serial pauses', 'burst', repeats, 'delivers up to 1000 messages at once'],
   ['pull charge spills', 'unavailable:http:POST:1', {}, 'with file {dir}/failed;'],
   ['pull file', 'burst', { dump: 'true' }, 'the dump never changed'],
 ])('has a gap with %s under %s', async (words, faults, options, gap) => {
@@ -106,10 +114,14 @@ test.concurrent.each<[string, string, Options, string]>([
     'failed',
   ]);
   expect(findings(report)).toContain(gap);
+  expect(report.warnings.find((one) => one.includes(gap))).toMatch(/ \[gap: fails --strict]$/);
 });
 
 test.concurrent.each<[string, string, Options, string]>([
   ['resume mail saves-late', 'kill:message:2', { ...repeats, settleMs: 8_000 }, 'saves its position late'],
+  ['pull charge serial pauses short-wait', 'burst', {}, 'delivers up to 100 messages at once'],
+  ['pull track races', 'publish-failed:store:PARCELS:1', parcels, 'packed 1 and parcels.sent 1 changed'],
+  ['pull announce', 'burst', {}, 'announced 1 and announced 2 changed places'],
   ['pull charge stays', 'deploy:http:POST:1', {}, 'still ran 3 s after SIGTERM'],
   ['pull charge', 'a sample', { only: [], runs: 1 }, 'takes the ack_wait of 30 s'],
 ])('warns of %s under %s', async (words, faults, options, warning) => {
@@ -117,6 +129,21 @@ test.concurrent.each<[string, string, Options, string]>([
   expectPassed(report);
   expect(report.warnings).toContainEqual(expect.stringContaining(warning));
   expect(report.runs[0]!.fault.type).not.toBe('deploy');
+});
+
+test.concurrent.each<[string, string, Options]>([
+  ['poll charge', 'server-restart:message:2', {}],
+  [
+    'pull track',
+    'publish-failed:store:PARCELS:1 overtaken burst disconnect:connect:1 server-restart:message:2',
+    parcels,
+  ],
+  ['push mail pauses quits', 'burst disconnect:connect:1', repeats],
+  ['push mail serial pauses few redials', 'burst disconnect:connect:1', repeats],
+])('has no warning for %s under %s', async (words, faults, options) => {
+  const report = await run(words, faults, options);
+  expectPassed(report);
+  expect(report.warnings).toEqual([]);
 });
 
 test.concurrent('a command that never ends is stopped', async () => {

@@ -10,6 +10,8 @@ const MAX_HELD_BYTES = 1024 * 1024;
 export interface ProxyHandlers {
   /** Resolves when the server accepts connections. */
   serverPort(): Promise<number>;
+  /** Whether to reset a new connection before the server's greeting. */
+  refuses?(): boolean;
   /** A frame goes on only if the handler sends it. */
   fromClient(link: Link, frame: Frame): void;
   fromServer(link: Link, frame: Frame): void;
@@ -176,6 +178,10 @@ export class NatsProxy {
 
   async #accept(client: Socket): Promise<void> {
     this.#track(client);
+    if (this.#handlers.refuses?.()) {
+      client.resetAndDestroy();
+      return;
+    }
     const port = await this.#handlers.serverPort();
     if (client.destroyed) return;
     const link = new Link(client, this.#track(connect(port, LOOPBACK)), this.#handlers);

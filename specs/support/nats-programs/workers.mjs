@@ -11,7 +11,12 @@ import { connect } from '@nats-io/transport-node';
 const [source, effect, ...traits] = process.argv.slice(2);
 const has = (trait) => traits.includes(trait);
 const { NATS_URL, HTTP_URL, STATE_DIR, PEER_PORT, PEER_PATH } = process.env;
-const nats = await connect({ servers: NATS_URL });
+const nats = await connect({ servers: NATS_URL }).catch(async (error) => {
+  if (has('quits')) process.exit(0);
+  if (has('hangs')) await sleep(600_000);
+  if (has('redials')) return connect({ servers: NATS_URL });
+  throw error;
+});
 const js = jetstream(nats);
 const manager = await jetstreamManager(nats);
 const shutdown = new AbortController();
@@ -25,6 +30,7 @@ let batch;
 async function post(url, data, headers) {
   const signal = has('aborts') ? shutdown.signal : undefined;
   const { ok } = await fetch(url, { method: 'POST', body: JSON.stringify(data), headers, signal });
+  if (!ok && has('retries')) return sleep(300).then(() => post(url, data, headers));
   if (!ok) throw new Error('the request failed');
 }
 
@@ -34,6 +40,15 @@ const effects = {
   async quote({ id }) {
     await nats.request('stock.check', '', { timeout: 20_000 });
     nats.publish('quoted', `${id}`);
+  },
+  async track({ id }) {
+    const send = (state) => js.publish(`parcels.${state}`, `${id}`, { msgID: `${state}-${id}` });
+    if (has('races')) await Promise.all([send('packed'), send('sent')]);
+    else await send('packed').then(() => send('sent'));
+  },
+  async announce({ id }) {
+    await sleep(id === 1 ? 250 : 0);
+    nats.publish('announced', `${id}`);
   },
   batch(order) {
     batch ??= { orders: [] };
@@ -75,7 +90,8 @@ async function handle(message) {
   clearInterval(timer);
 }
 
-const take = (message) => void running.add(handle(message));
+const take = (message) =>
+  void running.add(has('serial') ? Promise.all(running).then(() => handle(message)) : handle(message));
 
 async function consume(config) {
   const create = () =>
@@ -83,6 +99,7 @@ async function consume(config) {
       ack_policy: 'explicit',
       ...(has('short-wait') && { ack_wait: 1e9 }),
       ...(has('two-tries') && { max_deliver: 2 }),
+      ...(has('few') && { max_ack_pending: 2 }),
       ...config,
     });
   const { name } = await create();
@@ -100,6 +117,18 @@ async function consume(config) {
 const sources = {
   pull: () => consume({ durable_name: 'worker' }),
   push: () => consume({ durable_name: 'worker', deliver_subject: 'deliver', deliver_group: 'workers' }),
+  async poll() {
+    await manager.consumers.add('ORDERS', { durable_name: 'worker', ack_policy: 'explicit' });
+    const inbox = nats.subscribe(`_INBOX.${process.pid}`);
+    const body = JSON.stringify({ batch: 1, expires: 2e9 });
+    const pull = () =>
+      nats.publish('$JS.API.CONSUMER.MSG.NEXT.ORDERS.worker', body, { reply: inbox.getSubject() });
+    const timer = setInterval(pull, 300);
+    for await (const message of inbox) {
+      if (message.reply) await effects[effect](message.json()).then(() => message.respond('+ACK'));
+      else if (message.headers.code === 409 && has('gives-up')) clearInterval(timer);
+    }
+  },
   ephemeral: () => consume({}),
   resume: () =>
     consume(

@@ -11,6 +11,7 @@ import type { NatsReport } from '../../../lab/nats/result.ts';
 import { Scope } from '../../../lab/nats/scope.ts';
 import { natsHtml } from '../../../lab/reports/nats-html.tsx';
 import { natsJunit } from '../../../lab/reports/nats-junit.ts';
+import { sampleWords } from '../../../lab/reports/nats-text.ts';
 
 const entry = (subject: string, value: unknown, key?: string): Entry => ({
   place: placeOf(subject),
@@ -199,6 +200,24 @@ test("the program's text stays text in HTML and JUnit, and no verdict is an erro
   };
   for (const render of [natsHtml, natsJunit]) expect(render(report, () => text)).not.toContain('<script');
   expect(natsJunit({ ...report, verdict: 'inconclusive', runs: [] }, () => '')).toContain('errors="1"');
+});
+
+test('a pass states its limits once, and names the few faults that its sample left out', () => {
+  const fault = { id: 'kill:message:1', type: 'kill', description: '' } as const;
+  const runs = Array(2).fill({ fault, outcome: 'passed', exits: 0, differences: [], events: [] });
+  const report: NatsReport = {
+    verdict: 'passed',
+    seed: 1,
+    runs,
+    notSampled: ['burst:message:1'],
+    notCompared: [],
+    warnings: [],
+  };
+  expect(sampleWords(report)).toEqual(['all but', 'burst:message:1']);
+  for (const render of [natsHtml, natsJunit]) {
+    expect(render(report, () => '').match(/A pass does not cover/g)).toHaveLength(1);
+    expect(render({ ...report, verdict: 'failed' }, () => '')).not.toContain('A pass');
+  }
 });
 
 test('HTML and JUnit show the gaps of a strict test, which count as no fault', () => {
