@@ -83,6 +83,8 @@ export async function runUndisturbed(
 
 const resultsOf = ({ checkpoints }: Undisturbed): Results => checkpoints.at(-1)!.results;
 const hasProblems = ({ problems }: Undisturbed): boolean => problems.length > 0;
+const redeliveryOf = ({ history }: Undisturbed): MessageHistory | undefined =>
+  history.messages.find(({ deliveries, naks }) => deliveries > naks + 1);
 const overrunOf = ({ history }: Undisturbed): MessageHistory | undefined =>
   history.messages.find(({ isOverrun }) => isOverrun);
 
@@ -97,7 +99,12 @@ export async function runWithoutFaults(settings: Settings, scope: Scope): Promis
   noteOutside(runs[0]!, settings, scope);
   const unanswered = runs.map((run) => ({ ...run, problems: neverAnswered(run.history) }));
   if (unanswered.every(hasProblems)) return unanswered;
-  noteDeliveries(runs, scope);
+  // Runs that start together can all wait for a CPU, so a redelivery fails a test only if a run alone has one too.
+  const alone =
+    settings.strict && runs.every(redeliveryOf)
+      ? [await runUndisturbed(settings, scope, { compensatesOverload: true })]
+      : [];
+  noteDeliveries([...runs, ...alone], scope);
   return runs.some(overrunOf) ? withoutOverruns(runs, settings, scope) : runs;
 }
 
@@ -161,9 +168,7 @@ export const exhaustion = ({ consumer, name, deliveries }: MessageHistory): Diff
 
 /** What only some runs show may come from an overloaded computer, so it is no gap. */
 function noteDeliveries(runs: readonly Undisturbed[], scope: Scope): void {
-  const redelivered = runs.flatMap(
-    ({ history }) => history.messages.find((one) => one.deliveries > one.naks + 1) ?? [],
-  );
+  const redelivered = runs.flatMap((run) => redeliveryOf(run) ?? []);
   if (redelivered[0])
     (redelivered.length === runs.length ? scope.gaps : scope.warnings).add(
       `without faults, ${redelivered[0].name} was redelivered, because it had no answer within ack_wait or --settle`,
