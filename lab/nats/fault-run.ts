@@ -74,11 +74,6 @@ async function judge(
     if (exhausted[0]) scope.warnings.add(`under ${type}, ${exhausted[0].message}`);
     return { ...result, outcome: 'passed' };
   }
-  if (fault.gap) {
-    const { object, message } = differences[0]!;
-    scope.gaps.add(`the program does not recover when ${description} (${object}: ${message}); ${fault.gap}`);
-    return { ...result, outcome: 'passed' };
-  }
   if (!isRepeat && run.overload.lastMs !== undefined && run.deliveries.hasExpiredAtWork) {
     const repeat = await judge(fault, baseline, settings, scope, true);
     if (repeat.outcome !== 'failed')
@@ -91,14 +86,9 @@ async function judge(
     );
     return { ...result, outcome: 'passed' };
   }
-  // Without shutdown code, SIGTERM is a kill, under which no program can keep such a message.
-  if (
-    run.deploy.wasAbrupt &&
-    run.client.steps.some((one, step) => one.isAtMostOnce && run.injector.affects(step))
-  ) {
-    scope.gaps.add(
-      'the program ends at once on SIGTERM, so a deploy loses input that is delivered at most once',
-    );
+  const gap = gapOf(run, differences[0]!);
+  if (gap) {
+    scope.gaps.add(gap);
     return { ...result, outcome: 'passed' };
   }
   return {
@@ -106,6 +96,16 @@ async function judge(
     outcome: 'failed',
     ...evidence([...ending.causes, ...differences, ...exhausted], run.journal, scope),
   };
+}
+
+/** The gap to report instead of a failure, if a correct program can have this difference. */
+function gapOf({ injector, deploy, client }: NatsRun, { object, message }: Difference): string | undefined {
+  const { description, gap } = injector.fault!;
+  if (gap) return `the program does not recover when ${description} (${object}: ${message}); ${gap}`;
+  // Without shutdown code, SIGTERM is a kill, under which no program can keep such a message.
+  return deploy.wasAbrupt && client.steps.some((one, step) => one.isAtMostOnce && injector.affects(step))
+    ? 'the program ends at once on SIGTERM, so a deploy loses input that is delivered at most once'
+    : undefined;
 }
 
 /** Whether a pause before the fault ends a replay. The work was then in doubt until the program saved its position. */

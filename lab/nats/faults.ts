@@ -151,6 +151,8 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
 export const unsharedWrite = (points: readonly Point[], steps: readonly StepTraits[]): Point | undefined =>
   points.find(({ verb, step }) => WRITES.includes(verb) && !steps[step]!.isShared);
 
+const operationOf = ({ id, noun }: Point): string => `${id} ${noun}`.replace(/\d+/g, '');
+
 /** One for each target, because a run that loses work takes the whole settle time. */
 function firstCallsForCoreMessages(points: readonly Point[], steps: readonly StepTraits[]): Set<Point> {
   const calls = points.filter(({ step }) => isCoreMessage(steps[step]!) && !steps[step]!.isDriver);
@@ -165,7 +167,6 @@ export function planFaults(
   hasDump = false,
 ): NatsFault[] {
   const canScale = !unsharedWrite(points, steps);
-  const operationOf = ({ id, noun }: Point): string => `${id} ${noun}`.replace(/\d+/g, '');
   const operations = groupBy(points, operationOf);
   const isFirst = (point: Point): boolean => operations.get(operationOf(point))![0] === point;
   const firstCoreCalls = firstCallsForCoreMessages(points, steps);

@@ -18,6 +18,10 @@ export interface Ending {
   readonly causes: readonly Difference[];
 }
 
+/** Such a run stops, because a driver or a check could wait for ever for what the program has lost. */
+const hasGap = ({ injector }: NatsRun, { hasDiverged }: Settler): boolean =>
+  hasDiverged && injector.fault?.gap !== undefined;
+
 /** `order` has the indexes of the messages to send. Errors: those of `Settler.settle`. */
 export async function performSteps(
   run: NatsRun,
@@ -30,15 +34,14 @@ export async function performSteps(
   const isRequest = (step: number): boolean => messages[step - 1]?.request !== undefined;
   const type = injector.fault?.type;
   const settler = new Settler(run);
-  // A driver or a check could wait for ever for what the program has lost.
-  const hasGap = (): boolean => settler.hasDiverged && injector.fault?.gap !== undefined;
   await run.start();
   await settler.settle(references[0], inputs.length === 0);
   const silent = run.instances.find(({ hasConnected }) => !hasConnected);
   if (silent && !type) throw run.notConnected(silent);
   const checkpoints = [checkpointOf(run, settler)];
   for (const input of inputs) {
-    if (settler.isStuck || (settler.hasDiverged && injector.hitStep === undefined) || hasGap()) break;
+    if (settler.isStuck || (settler.hasDiverged && injector.hitStep === undefined) || hasGap(run, settler))
+      break;
     if (run.mode.pausesBeforeFault && injector.fault!.point.step === journal.step + 1)
       await run.waitFor(() => false, settings.settleMs);
     const step = ++journal.step;
@@ -77,7 +80,7 @@ export async function performSteps(
     checkpoints[step] = checkpointOf(run, settler);
   }
   const unfinished = settler.isStuck ? settler.unfinished(references[journal.step]) : [];
-  const isComplete = !settler.isStuck && !hasGap() && journal.step === inputs.length;
+  const isComplete = !settler.isStuck && !hasGap(run, settler) && journal.step === inputs.length;
   const commands = [run.driver, check && isComplete && !order && (await run.runCommand('check'))];
   const failed = commands.flatMap((command) => (command ? run.problemsOf(command) : []));
   if (settings.dump && settler.isStuck) {
