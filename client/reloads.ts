@@ -10,9 +10,7 @@ type Route = Pick<Bus, 'request'>;
 export const reloadChecks = new WeakMap<Bus, () => boolean>();
 
 /** During a reload, turns `NO_HOST` into `UNAVAILABLE`, which a client retries. */
-export function awaitingReload(bus: Bus, route: Route = bus): Route {
-  const isReloading = reloadChecks.get(bus);
-  if (!isReloading) return route;
+export function awaitingReload(route: Route, isReloading: () => boolean): Route {
   return {
     async request(...args) {
       const reply = await route.request(...args);

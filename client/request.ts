@@ -24,7 +24,7 @@ import { type DirectRoutes, isRoutable } from './direct-routes.ts';
 import { type HedgeOptions, hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { NEWER_VERBS, refusingOlderHosts } from './older-hosts.ts';
-import { awaitingReload } from './reloads.ts';
+import { awaitingReload, reloadChecks } from './reloads.ts';
 import { adjustWidth, inSendOrder, isHeldBack, type Turn } from './send-order.ts';
 import { combineSignals } from './signals.ts';
 import { WriteAttempts } from './write-attempts.ts';
@@ -143,10 +143,12 @@ async function sendRequest(
   else if (confirms) headers[HEADER.prefer] = CONFIRMS_ERROR;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
   const isNewer = NEWER_VERBS.has(verb);
+  const isReloading = reloadChecks.get(bus);
   if (!isMutation(verb, body, options)) {
+    const via = isReloading ? awaitingReload(bus, isReloading) : bus;
     const read: Send = (timeoutMs, waitMs) => {
       const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
-      return awaitingReload(bus).request(subject, data, { timeoutMs: waitMs, headers: timed });
+      return via.request(subject, data, { timeoutMs: waitMs, headers: timed });
     };
     return sendWithRetries(
       requester,
@@ -160,15 +162,9 @@ async function sendRequest(
   const attempts = new WriteAttempts(requester, session.begin(name, uniqueId), requestId !== undefined, turn);
   let next = (turn && requester.routes?.busFor(request, confirms)) || bus;
   const send: Send = (timeoutMs, waitMs) => {
-    const via = next;
+    const via = isReloading ? awaitingReload(next, isReloading) : next;
     next = bus;
-    return attempts.send(
-      awaitingReload(bus, via),
-      subject,
-      data,
-      withTimeoutHeader(headers, timeoutMs),
-      waitMs,
-    );
+    return attempts.send(via, subject, data, withTimeoutHeader(headers, timeoutMs), waitMs);
   };
   try {
     return await sendWithRetries(
