@@ -1,5 +1,6 @@
 // Follows each section of the guide to frameworks, with the installed package and the real framework.
 import { existsSync, readFileSync } from 'node:fs';
+import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect } from '@nats-io/transport-node';
@@ -76,11 +77,32 @@ async function expectAnswers(project: Project, server: Job): Promise<void> {
   expect((await fetch(`${project.url}/actors/carts/bob`)).status).toBe(403);
 }
 
+/** Resolves to the status of the call. Like a busy proxy, it then uses the connection until the server is gone. */
+async function checkOutAndStay(url: string): Promise<number | undefined> {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  const send = (path: string, body?: string) =>
+    new Promise<number | undefined>((resolve) => {
+      const options = {
+        agent,
+        method: body ? 'POST' : 'GET',
+        headers: { 'content-type': 'application/json' },
+      };
+      request(url + path, options, (response) =>
+        response.resume().on('close', () => resolve(response.statusCode)),
+      )
+        .on('error', () => resolve(undefined))
+        .end(body);
+    });
+  const status = await send('/actors/carts/ada/ask', '{"type":"checkOut"}');
+  while (await send('/actors/none'));
+  return status;
+}
+
 /** Sends SIGTERM during a call and an event stream. Resolves to the exit code or the signal. */
 async function expectDrain(project: Project, server: Job): Promise<number | string> {
   const cart = `${project.url}/actors/carts/ada`;
   const streamed = (await fetch(`${cart}/watch`)).text().catch(String);
-  const asked = post(`${cart}/ask`, { type: 'checkOut' }).then(({ status }) => status, String);
+  const asked = checkOutAndStay(project.url);
   await server.serves(cart, 'running');
   server.terminate();
   const end = await server.ended();
