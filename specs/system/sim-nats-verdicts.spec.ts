@@ -77,7 +77,6 @@ test.concurrent.each<[string, string, Options, RegExp]>([
   ['pull quote short-wait', 'slow-dependency', stock, /^repeated-work subject quoted/],
   ['pull mail short-wait slow', 'burst', repeats, /ORDERS 1 was redelivered while the program worked/],
   ['pull mail short-wait two-tries no-ack', 'burst', {}, /ORDERS 1 used up max_deliver/],
-  ['poll charge gives-up', 'server-restart:message:2', {}, /^never-resumed .* 1 of its messages unread/],
   ['pull charge', 'server-restart', memory, /^never-resumed consumer ORDERS\/worker: is missing/],
   [
     'pull file',
@@ -119,7 +118,7 @@ test.concurrent.each<[string, string, Options, string]>([
 
 test.concurrent.each<[string, string, Options, string]>([
   ['resume mail saves-late', 'kill:message:2', { ...repeats, settleMs: 8_000 }, 'saves its position late'],
-  ['pull charge serial pauses short-wait', 'burst', {}, 'delivers up to 100 messages at once'],
+  ['pull charge serial pauses medium-wait', 'burst', {}, 'delivers up to 100 messages at once'],
   ['pull track races', 'publish-failed:store:PARCELS:1', parcels, 'packed 1 and parcels.sent 1 changed'],
   ['pull announce', 'burst', {}, 'announced 1 and announced 2 changed places'],
   ['pull charge stays', 'deploy:http:POST:1', {}, 'still ran 3 s after SIGTERM'],
@@ -234,4 +233,10 @@ test("finds the guide's double charge in PostgreSQL, and passes its fix", async 
   expect(block('text')).toContain(`repeated work: ${first!.object}: ${first!.message}`);
   const fixed = block('yaml').replace('order_id int', /`(order_id int .*?)`/.exec(section)![1]!);
   expectPassed(await judge(fixed, 'ack-lost kill:before-ack:ORDERS:2 deploy rolling-deploy:message:1'));
+});
+
+// It runs alone, because nats-server gives the status only 50 ms to leave.
+test('fails a program that gives up at the status of a shutdown', async () => {
+  const report = await run('poll charge gives-up', 'server-restart:message:2');
+  expect(findings(report)).toMatch(/^never-resumed .* 1 of its messages unread/);
 });

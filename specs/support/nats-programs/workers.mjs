@@ -97,6 +97,7 @@ async function consume(config) {
   const create = () =>
     manager.consumers.add('ORDERS', {
       ack_policy: 'explicit',
+      ...(has('medium-wait') && { ack_wait: 10e9 }),
       ...(has('short-wait') && { ack_wait: 1e9 }),
       ...(has('two-tries') && { max_deliver: 2 }),
       ...(has('few') && { max_ack_pending: 2 }),
