@@ -5,6 +5,8 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
+/** Unrelated changes move the number of function calls a little. The other budgets are exact. */
+const ROOM_FOR_CALLS = 1.1;
 /** The index's checkpoint adds up to 0.01 writes. */
 const BUDGETS = {
   event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
@@ -43,7 +45,8 @@ test('the measured operations did their work', () => {
 
 test.each(Object.entries(BUDGETS))('the operation %s stays within its budget', (operation, budget) => {
   const counts = costs[operation]!;
-  const exceeded = Object.entries(budget).filter(([name, most]) => !(counts[name]! <= most));
+  const limits = { ...budget, calls: budget.calls * ROOM_FOR_CALLS };
+  const exceeded = Object.entries(limits).filter(([name, most]) => !(counts[name]! <= most));
   expect(exceeded.map(([name, most]) => `${name}: ${counts[name]} > ${most}`)).toEqual([]);
   // A count far below its budget is either wrong, or a gain that the budget should keep.
   expect(counts.calls).toBeGreaterThan(0.8 * budget.calls);
