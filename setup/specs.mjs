@@ -55,6 +55,8 @@ const TYPE_FLAGS = [
   'node_modules/.cache/types.tsbuildinfo',
 ];
 const TYPE_ENV = { GOGC: '400' };
+/** data-lifecycle.spec.ts otherwise waits ten minutes for real timers. */
+const CORE_ENV = { YOUNG: '1' };
 const PART_FLAG = '--part=';
 const SELECTIONS = 'setup/selections.json';
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
@@ -86,7 +88,7 @@ export async function runNodeSuite(root, args) {
 /** The suites that need a built tree and system packages. They are called like `runNodeSuite`. */
 export const BUILT_SUITES = {
   'test:system': runSystemSuite,
-  'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core')),
+  'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core'), { variables: CORE_ENV }),
   'test:package': (root, args) => runSlowerSpecs(root, args, selection(root, 'package')),
 };
 
@@ -122,7 +124,7 @@ function selection(root, name) {
 }
 
 /** Runs those specs of `files` that `npm test` leaves out, and then `repeated` on another nats-server. */
-async function runSlowerSpecs(root, args, files, { repeated = [] } = {}) {
+async function runSlowerSpecs(root, args, files, { repeated = [], variables } = {}) {
   const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
   const checks = [];
@@ -138,7 +140,7 @@ async function runSlowerSpecs(root, args, files, { repeated = [] } = {}) {
     const folders = [...new Set(kept.map(folderOf))];
     const options = kept.map((path) => `--testMatch=**/${path}`);
     const all = [...(isSerial ? [] : [`--maxWorkers=${workers}`]), ...options];
-    const env = { TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
+    const env = { ...variables, TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
     runs.push(await jest(root, { folders, options: all, args, env, endsAt, side, length }));
   };
   const clusters = async () => {

@@ -20,7 +20,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { command: bash .ci/run, minutes: 40 }
+          - { command: bash .ci/run, minutes: 45 }
+          - { command: "npm run test:released -- --all", minutes: 35 }
           # The parts of setup/parts.mjs. Each has 25 minutes, and 10 to install and build.
           - { command: "npm run test:system -- --part=simulation", minutes: 35 }
           - { command: "npm run test:system -- --part=unit", minutes: 35 }

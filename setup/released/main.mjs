@@ -1,5 +1,6 @@
-// `npm run test:released -- [FILTER…]` checks that the programs of each release in RELEASES work with today's package, and
-// ends with the line `N passed, N failed`. `npm run types:report` writes the report of the public types. See docs/releasing.md.
+// `npm run test:released -- [--all] [FILTER…]` checks that the programs of the last release, or of all in RELEASES, work
+// with today's package, and ends with the line `N passed, N failed`.
+// `npm run types:report` writes the report of the public types. See docs/releasing.md.
 import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -25,14 +26,16 @@ function report({ passed, failures }) {
   process.exitCode = failures.length === 0 ? 0 : 1;
 }
 
-async function main(filters) {
+async function main(args) {
+  const filters = args.filter((word) => word !== '--all');
+  const chosen = args.includes('--all') ? RELEASES : RELEASES.slice(0, 1);
   await ensureModules(root);
   if (!(await ensureBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
   // It imports packages, which a fresh clone has only now.
   const { compareWithReleases, writeReport } = await import('./suite.mjs');
   if (filters[0] === '--write-report') return writeReport(root);
   const releases = await Promise.all(
-    RELEASES.map(async ({ version }) => ({ version, checkout: await builtRelease(root, version) })),
+    chosen.map(async ({ version }) => ({ version, checkout: await builtRelease(root, version) })),
   );
   if (!findNatsServer()) await ensurePackages(join(root, 'setup'));
   const work = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-released-')));
@@ -44,7 +47,8 @@ async function main(filters) {
       natsServer: findNatsServer(),
       filters,
     });
-    report(verdictOf(results, CORRECTED, filters.length > 0));
+    const corrected = CORRECTED.filter(({ name }) => chosen.some(({ version }) => name.startsWith(version)));
+    report(verdictOf(results, corrected, filters.length > 0));
   } finally {
     rmSync(work, { recursive: true, force: true });
   }

@@ -42,10 +42,11 @@ export async function compareProbes(releases, natsServer) {
   return [...results, ...checkProbes(records)];
 }
 
-/** The probes must still find what is known to differ between two releases. */
+/** The probes must still find what is known to differ between two releases, if the run includes them. */
 function checkProbes(records) {
-  const recordOf = (version) => records.find((one) => one.version === version).before;
+  const recordOf = (version) => records.find((one) => one.version === version)?.before;
   const { from, to, names } = KNOWN_BREAKS;
+  if (!recordOf(from)) return [];
   const found = compareObservations(recordOf(from), recordOf(to)).filter(({ difference }) => difference);
   return names.map((name) => ({
     name: `the probes find that ${to} changed ${name}`,
