@@ -1,8 +1,8 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
-export const VERSION = '0.7.0-dev';
+export const VERSION = '0.8.0-dev';
 
-/** The number of this release, by which processes compare each other: 7 for 0.7.x. */
-export const RELEASE = 7;
+/** The number of this release, by which processes compare each other: 8 for 0.8.x. */
+export const RELEASE = 8;
 
 /** A release runs beside the one before it, and refuses older processes. */
 export const OLDEST_PEER = RELEASE - 1;

@@ -8,7 +8,7 @@ const DEFAULT_WAIT = 'probes/defaultTimes: the seconds that ask?until= waits';
  */
 export const CORRECTED = [
   {
-    name: '0.6.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
+    name: '0.7.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
   {

@@ -204,8 +204,7 @@ export class Leases {
     const id = { group: prefix === HOSTS_PREFIX ? undefined : prefix, shard: Number(token) };
     directory?.set(id, lease.host === '' ? undefined : lease);
     if (prefix === this.keyPrefix) this.cacheLease(Number(token), lease);
-    // COMPAT(0.6.0): its leases do not name their release, but no earlier release writes an address.
-    const release = value?.troupe ?? (lease.address ? 6 : 0);
+    const release = value?.troupe ?? 0;
     if (this.since === undefined && release < OLDEST_PEER) this.addUndated(lease.host, prefix);
   }
 
