@@ -112,6 +112,11 @@ export interface ClusterOptions {
   /** Load balancers get their IPs from these comma-separated CIDRs or ranges. Default: no pool. */
   readonly loadBalancerPool?: string;
   /**
+   * If true, the cluster has the StorageClass `troupe-local-path`, as with `troupe up`, so a claim that names no class
+   * gets a volume on its pod's node. Default: false.
+   */
+  readonly defaultStorageClass?: boolean;
+  /**
    * The store keeps past versions of objects up to this age and size. By default, the stored setting stays, which in a
    * new cluster is one hour and 256 MiB.
    */
@@ -213,6 +218,7 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   ),
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
+  defaultStorageClass: ofType('boolean'),
   audit: AUDIT_OPTIONS,
   factRetention: SERVE_OPTIONS.fields.factRetention,
   historyRetention: SERVE_OPTIONS.fields.historyRetention,
@@ -249,6 +255,11 @@ export function checkClusterOptions(options: ClusterOptions): void {
     [options.apiOnly && nats !== 'memory', 'apiOnly', 'requires nats: "memory"'],
     [options.apiOnly && (options.nodes || isReal), 'apiOnly', 'runs no nodes: create Node objects instead'],
     [options.apiOnly && options.api === false, 'apiOnly', 'cannot be combined with api: false'],
+    [
+      options.apiOnly && options.defaultStorageClass,
+      'defaultStorageClass',
+      'cannot be combined with apiOnly',
+    ],
     [time && clock, 'time', 'cannot be combined with clock'],
     [seed !== undefined && options.random, 'seed', 'cannot be combined with random'],
     [

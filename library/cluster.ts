@@ -248,6 +248,7 @@ async function startMembers(
     definitions,
     disabledControllers: options.disabledControllers,
     apiOnly: options.apiOnly,
+    defaultStorageClass: options.defaultStorageClass,
     limits,
     historyRetention,
     factRetention,
