@@ -24,7 +24,7 @@ afterAll(async () => {
 /** Resolves once the new agent is ready. */
 function restartUnit(): Promise<string> {
   const marker = `${cluster.directory}/node.ready`;
-  return machine.run(`rm ${marker}; systemctl restart troupe
+  return machine.run(`rm -f ${marker}; systemctl restart troupe
     until [ -e ${marker} ]; do systemctl is-active troupe > /dev/null; sleep 2; done`);
 }
 
@@ -55,6 +55,20 @@ test('the unit takes over the running containers', async () => {
   await machine.run('troupe up --systemd --wait 10m; systemctl is-active troupe');
   expect(await cluster.exec('client', FETCH)).toBe('kept');
   expect(await cluster.running('web')).toEqual(before);
+});
+
+test('pods resolve names while the unit is stopped, and the next agent ends the standby', async () => {
+  const standbys = () => machine.run("grep -sla 'dns-standb[y]' /proc/[0-9]*/cmdline | wc -l");
+  const { spec } = await cluster.call('GET', 'services/web');
+  const server = await cluster.exec('web', "busybox awk '/^nameserver/ { print $2 }' /etc/resolv.conf");
+  // `exec` needs the agent, so the query is sent from the pod's network namespace.
+  const lookUp = () =>
+    machine.run(`pid=$(grep -sla 'http[d]' /proc/[0-9]*/cmdline | head -n 1 | cut -d / -f 3)
+      nsenter --net --target $pid dig +short +time=20 @${server} web.default.svc.cluster.local`);
+  await machine.run('systemctl stop troupe');
+  expect([await standbys(), await lookUp()]).toEqual(['1', spec.clusterIP]);
+  await restartUnit();
+  expect([await standbys(), await lookUp()]).toEqual(['0', spec.clusterIP]);
 });
 
 test('after a reboot, the unit starts the pods with their volumes', async () => {
