@@ -19,9 +19,11 @@ const REQUIRED = {
 /** A block comment that starts a line, or a run of line comments. */
 const COMMENT = /^[ \t]*\/\*[\s\S]*?\*\/|(^[ \t]*\/\/.*\r?\n)+/gm;
 
+/** The folder of the package that a bundled file belongs to. Undefined for Troupe's own files. */
+export const folderOf = (file) => /^[^:]*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0];
+
 /** The text of LICENSES.txt for a bundle of these files. Each notice stands once, below the packages that have it. */
 export function licenses(root, files) {
-  const folderOf = (file) => /^[^:]*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0];
   const sorted = [...new Set(files)].filter(folderOf).sort();
   const packagesByNotice = new Map();
   for (const folder of new Set(sorted.map(folderOf))) {

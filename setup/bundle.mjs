@@ -6,7 +6,8 @@ import { dirname, join, relative } from 'node:path';
 import { copyDeclarations } from './bundle-declarations.mjs';
 import { bundleLibrary } from './bundle-library.mjs';
 import { licenses } from './bundle-licenses.mjs';
-import { links, wholeLink } from './bundle-links.mjs';
+import { deferredLink, links, wholeLink } from './bundle-links.mjs';
+import { sbom } from './bundle-sbom.mjs';
 import { bundledValidators, loadVendor } from './bundle-vendor.mjs';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
@@ -19,6 +20,9 @@ const COMPACT = { minifyWhitespace: true, lineLimit: 200, legalComments: 'none' 
 
 /** Example programs that import Troupe's internal modules, by their names in dist/bin. */
 const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
+
+/** The command loads these from node_modules on first use, so that a user's update reaches it too. */
+const INSTALLED = /^(yaml|protobufjs|@grpc)(\/|$)/;
 
 /** Bundled CommonJS dependencies of the command call `require`. */
 const REQUIRE =
@@ -68,19 +72,22 @@ export async function bundle(root) {
   for (const folder of ['bin', 'lib']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
   const buildCompact = (options) => build({ ...COMPACT, ...options });
   const vendor = await bundleLibrary(root, buildCompact);
-  const [inCommand] = await Promise.all([
+  const [inCommand, inPage] = await Promise.all([
     bundleCommand(root, buildCompact, vendor),
     bundlePage(root, build),
     bundleBrowser(root, build),
   ]);
   await stop();
   copyDeclarations(root);
-  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [...inCommand, ...vendor.inputs]));
+  const inNode = [...inCommand, ...vendor.inputs, IN_DAGRE];
+  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, inNode));
+  writeFileSync(join(root, 'dist/sbom.cdx.json'), sbom(root, [...inNode, ...inPage]));
 }
 
-/** dagre ships with this package bundled in, so the page's inputs do not name it. */
+/** dagre ships with this package bundled in, so a bundle's inputs do not name it. */
 const IN_DAGRE = 'node_modules/@dagrejs/graphlib/package.json';
 
+/** Resolves to the files that were bundled. */
 async function bundlePage(root, build) {
   const outdir = join(root, 'dist/web');
   const { metafile } = await build({
@@ -93,7 +100,9 @@ async function bundlePage(root, build) {
     legalComments: 'none',
     loader: { '.html': 'copy', '.svg': 'copy' },
   });
-  writeFileSync(join(outdir, 'LICENSES.txt'), licenses(root, [...Object.keys(metafile.inputs), IN_DAGRE]));
+  const inputs = [...Object.keys(metafile.inputs), IN_DAGRE];
+  writeFileSync(join(outdir, 'LICENSES.txt'), licenses(root, inputs));
+  return inputs;
 }
 
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
@@ -111,6 +120,10 @@ async function bundleCommand(root, build, { specifiers }) {
       ? { name, code: wholeLink(loadVendor('../lib/vendor', name)) }
       : undefined,
   );
+  const installedLinks = links('installed', INSTALLED, ({ path: name }) => ({
+    name,
+    code: deferredLink(`require('${name}')`),
+  }));
   const outdir = join(root, 'dist/bin');
   const { metafile } = await build({
     entryPoints: {
@@ -125,7 +138,13 @@ async function bundleCommand(root, build, { specifiers }) {
     splitting: true,
     format: 'esm',
     banner: { js: REQUIRE },
-    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor'), vendorLinks, TELEMETRY_MODULES],
+    plugins: [
+      NARROW_INDEXES,
+      bundledValidators('../lib/vendor'),
+      vendorLinks,
+      installedLinks,
+      TELEMETRY_MODULES,
+    ],
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
   for (const [name, path] of Object.entries(EXAMPLES)) {

@@ -15,6 +15,15 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # It includes the development dependencies, because some of them are bundled into the package.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    container: node:20-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm audit --package-lock-only --include=dev --audit-level=moderate
+
   test:
     strategy:
       fail-fast: false

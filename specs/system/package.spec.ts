@@ -112,6 +112,20 @@ test('the package takes less than 38 MB of disk with its dependencies', () => {
   expect(diskUsageKib).toBeLessThan(38 * 1024);
 });
 
+test('the SBOM lists the packages whose licenses are shipped, and YAML and gRPC are not bundled', () => {
+  const read = (path: string) =>
+    readFileSync(join(installed.directory, 'node_modules/troupe/dist', path), 'utf8');
+  const listed = JSON.parse(read('sbom.cdx.json')).components.map(({ purl }: any) =>
+    decodeURIComponent(purl).replace(/^pkg:npm\/(.+)@/, '$1 '),
+  );
+  const licensed = `${read('lib/LICENSES.txt')}${read('web/LICENSES.txt')}`.match(
+    /^\S+ \d+\.\d+\.\S+(?= \()/gm,
+  );
+  expect(listed.sort()).toEqual([...new Set(licensed)].sort());
+  expect(listed).toContainEqual(expect.stringMatching(/^@nats-io\/transport-node 3\./));
+  expect(listed.filter((one: string) => /^(yaml|@grpc|protobufjs)/.test(one))).toEqual([]);
+});
+
 test('the build makes the command executable', () => {
   expect(statSync(join(MODULES, '../dist/bin/main.js')).mode & 0o777).toBe(0o755);
 });
