@@ -21,7 +21,7 @@ const LAST = built();
 const TOO_OLD = built('0.4.0');
 // A replica sends heartbeats as a host and for each of its kinds, and the first that arrives is named.
 const REFUSAL =
-  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.5\.0 or older, and 0\.7 runs only beside 0\.6 or newer\. Stop the older/;
+  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.6\.0 or older, and 0\.8 runs only beside 0\.7 or newer\. Stop the older/;
 const [Page, Tally] = ['Page', 'Tally'].map((kind) =>
   defineKind({ kind, machine: createMachine({}) }),
 ) as any[];
@@ -51,7 +51,7 @@ async function storedPage(servers: string, name: string): Promise<any> {
   return (await streams.getMessage('KV_troupe_dev', { last_by_subj }))!.json();
 }
 
-test('the last release delivers an actor that a projection of this one has set aside', async () => {
+test('0.6.0 delivers an actor that a projection of this release has set aside', async () => {
   await using nats = await userNats(JETSTREAM);
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   await using app = await serve({ nats: nats.url, kinds: [Tally], logger });
@@ -72,7 +72,9 @@ test('the last release delivers an actor that a projection of this one has set a
     await ids.caughtUp();
     await app.close();`;
   const args = ['--input-type=module', '-e', program, nats.url];
-  expect((await promisify(execFile)(process.execPath, args, { cwd: LAST })).stdout).toContain('odd\n');
+  expect((await promisify(execFile)(process.execPath, args, { cwd: built('0.6.0') })).stdout).toContain(
+    'odd\n',
+  );
   const next = await app.project(Tally, { name: 'ids' }, () => {});
   expect(await app.actor(Tally, 'odd').retry()).toMatchObject({ work: 1 });
   await next.caughtUp();
@@ -177,36 +179,42 @@ test('[long] a replica is refused beside 0.4.0, and opens the store once 0.4.0 h
   expect(await storedPage(nats.url, 'a')).toEqual(before);
 });
 
-test('[long] a replica is refused beside 0.5.0, and starts on the leases of one that was killed', async () => {
-  await using nats = await userNats(JETSTREAM);
-  await using old = await replica(built('0.5.0'), nats.url, 'old');
-  await using client = await connect({ servers: nats.url });
-  const view = (id: string) => client.actor(Page, 'a').ask({ type: 'view', id } as any, { requestId: id });
-  expect(await view('before')).toEqual([9_000, 1]);
+test.each(['0.5.0', '0.6.0'])(
+  '[long] a replica is refused beside %s, and starts on the leases of one that was killed',
+  async (version) => {
+    await using nats = await userNats(JETSTREAM);
+    await using old = await replica(built(version), nats.url, 'old');
+    await using client = await connect({ servers: nats.url });
+    const view = (id: string) => client.actor(Page, 'a').ask({ type: 'view', id } as any, { requestId: id });
+    expect(await view('before')).toEqual([9_000, 1]);
 
-  await using early = await replica('.', nats.url, 'early');
-  expect(early.error).toMatch(REFUSAL);
-  expect(await view('beside')).toEqual([9_000, 2]);
-  await old.kill();
+    await using early = await replica('.', nats.url, 'early');
+    expect(early.error).toMatch(REFUSAL);
+    expect(await view('beside')).toEqual([9_000, 2]);
+    await old.kill();
 
-  await using current = await replica('.', nats.url, 'current');
-  expect(current.error).toBeUndefined();
-  expect(await view('beside')).toEqual([9_000, 2]);
-  expect(await view('after')).toEqual([9_000, 3]);
-  const { entries } = await client.actor(Page, 'a').readLog();
-  expect(entries.map(({ value }) => value)).toEqual(['before', 'beside', 'after']);
-});
+    await using current = await replica('.', nats.url, 'current');
+    expect(current.error).toBeUndefined();
+    expect(await view('beside')).toEqual([9_000, 2]);
+    expect(await view('after')).toEqual([9_000, 3]);
+    const { entries } = await client.actor(Page, 'a').readLog();
+    expect(entries.map(({ value }) => value)).toEqual(['before', 'beside', 'after']);
+  },
+);
 
 // The store has no record in format 5, which would make 0.4.0 stop by itself before a heartbeat can tell it to.
-test.each(['0.4.0', '0.5.0'])('[long] a replica of %s that starts later is told to stop', async (version) => {
-  await using nats = await userNats(JETSTREAM);
-  await using current = await replica('.', nats.url, 'current');
-  expect(current.error).toBeUndefined();
-  await using late = await replica(built(version), nats.url, 'old');
-  await until('the refusal', async () => current.logged.find((line) => REFUSAL.test(line)));
-  await until('it has stopped', async () =>
-    [late.error, ...late.logged].find((line) => line?.includes('is already running')),
-  );
-  await using client = await connect({ servers: nats.url });
-  expect(await client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any)).toEqual([9_000, 1]);
-});
+test.each(['0.4.0', '0.5.0', '0.6.0'])(
+  '[long] a replica of %s that starts later is told to stop',
+  async (version) => {
+    await using nats = await userNats(JETSTREAM);
+    await using current = await replica('.', nats.url, 'current');
+    expect(current.error).toBeUndefined();
+    await using late = await replica(built(version), nats.url, 'old');
+    await until('the refusal', async () => current.logged.find((line) => REFUSAL.test(line)));
+    await until('it has stopped', async () =>
+      [late.error, ...late.logged].find((line) => line?.includes('is already running')),
+    );
+    await using client = await connect({ servers: nats.url });
+    expect(await client.actor(Page, 'a').ask({ type: 'view', id: 'any' } as any)).toEqual([9_000, 1]);
+  },
+);

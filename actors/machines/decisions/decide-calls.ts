@@ -110,9 +110,7 @@ function startedCall({ message, before }: DurableTurn, record: ActorRecord) {
 }
 
 /** Names the dead letter of a call that fails in this turn, and whose caller can get the error. */
-function newLetter({ host, actor, message, before }: DurableTurn): string | undefined {
-  // COMPAT(0.6.0): it would pass the error on, and also keep the dead letter.
-  if (host.peers.oldest(actor.id.plural)?.release === 6) return undefined;
+function newLetter({ message, before }: DurableTurn): string {
   return digestOfCause(before?.object.metadata.uid, message.id, outboxOf(before)?.sequence);
 }
 

@@ -134,7 +134,7 @@ async function update(
       warnings: [
         ...warnings,
         ...patchWarnings(before, edit, result),
-        ...(operation === 'edit' && result === 'configured' ? handlerWarnings(host, id, current.record) : []),
+        ...(operation === 'edit' && result === 'configured' ? handlerWarnings(current.record) : []),
       ],
     }),
   });
@@ -182,13 +182,9 @@ function checkHasMadeNoCall(before: ActorRecord, after: ActorRecord): void {
   );
 }
 
-function handlerWarnings({ peers }: ResourceHost, { plural }: ActorId, after: ActorRecord): string[] {
+function handlerWarnings(after: ActorRecord): string[] {
   const running = hasHandlers(after) && runningCallOf(after);
   if (!running) return [];
-  const oldest = peers.oldest(plural);
-  // COMPAT(0.6.0): its replicas store a handler's whole copy of the state.
-  if (oldest?.release === 6)
-    return [`the handler "${running.type}" can undo this edit, because ${oldest.process} runs Troupe 0.6`];
   return [
     `the handler "${running.type}" is running, and runs again if it changes an edited field or calls another actor`,
   ];

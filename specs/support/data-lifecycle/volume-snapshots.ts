@@ -88,21 +88,18 @@ export function volumeSnapshots(site: Site): Data {
   return {
     needsCluster: true,
     async write(round) {
-      const { troupe, model, number, isIndexed } = round;
+      const { troupe, model, number } = round;
       const metadata = { name: 'offsite' };
       const secret = { metadata, stringData: { RESTIC_PASSWORD: 'password' } };
       await troupe.apply({ apiVersion: 'v1', kind: 'Secret', ...secret });
       const parameters = { repository: '/backups', secret: 'default/offsite' };
       const offsite = { metadata, driver: LOCAL_PATH, deletionPolicy: 'Delete', parameters };
       await troupe.apply({ apiVersion: SNAPSHOT_API, kind: 'VolumeSnapshotClass', ...offsite });
-      // COMPAT(0.6.0): it takes no snapshots of local volumes.
-      if (isIndexed) {
-        const node = site.machines[0]!.name;
-        await troupe.apply(classOf(node));
-        const create = (name: string) => createWithSnapshot(round, name, node);
-        const [, volume] = await Promise.all([create(`kept-${number}`), create(`restored-${number}`)]);
-        await restore(round, `restored-${number}`, volume);
-      }
+      const node = site.machines[0]!.name;
+      await troupe.apply(classOf(node));
+      const create = (name: string) => createWithSnapshot(round, name, node);
+      const [, volume] = await Promise.all([create(`kept-${number}`), create(`restored-${number}`)]);
+      await restore(round, `restored-${number}`, volume);
       model.records.storage = await eventually(() => storedObjects(round));
     },
     async compare(round) {

@@ -1,8 +1,6 @@
 // An operator's bulk operations, edits and retries, while clients, handlers and timers act on the same actors.
 import { TroupeError } from 'troupe/actors';
 import { clientOf } from '../../../client/index.ts';
-import { encode } from '../../../messaging/envelope.ts';
-import { subjectsOf } from '../../../messaging/subjects.ts';
 import { start } from '../../support/operated-carts.ts';
 
 const OPEN = { fieldSelector: 'status.state.step=open' };
@@ -124,36 +122,6 @@ describe('a bulk operation', () => {
     await clock.advance(100_000);
     expect(await state()).toMatchObject({ mails: 1 });
   });
-});
-
-test('while 0.6.0 runs, bulk operations and edits work, and no record has format 7', async () => {
-  const { world, run, api, clock, Cart, cart, send, state, version, warnings } = await start();
-  const beat = {
-    host: 'old',
-    incarnation: 'a',
-    state: 'leaving',
-    reads: {},
-    troupe: 6,
-    number: 0,
-  };
-  const publish = () => {
-    beat.number += 1;
-    world.network.bus('old').publish(subjectsOf('spec').hostBeat('old'), encode(beat));
-    timer = clock.after(1_000, publish);
-  };
-  let timer = clock.after(0, publish);
-  await send('work', { ms: 1e9 });
-  await run(cart.edit({ context: { state: { cents: 5 } } }));
-  await run(cart.edit({ state: 'idle' }));
-  expect(await state()).toMatchObject({ cents: 5 });
-  expect(warnings).toEqual([expect.stringContaining('the handler "work" can undo this edit')]);
-  expect(await run(api.actors(Cart, OPEN).send({ type: 'offer', input: { delay: '1h' } }))).toMatchObject({
-    succeeded: 1,
-  });
-  await run(cart.edit({ context: { state: { cents: 6 } } }));
-  expect(await version()).toBeUndefined();
-  expect(await run(api.actors(Cart, OPEN).delete())).toMatchObject({ succeeded: 1 });
-  timer.cancel();
 });
 
 describe('a record has format 7 only while it has', () => {
