@@ -8,7 +8,7 @@ import { Run } from '../support/data-lifecycle/run.ts';
 import { Site } from '../support/data-lifecycle/site.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 
-const { SEED = '4', STEPS = '6', SEQUENCE, YOUNG } = process.env;
+const { YOUNG, SEED = YOUNG ? '4' : '4,2', STEPS, SEQUENCE } = process.env;
 const STEP_MS = 300_000;
 const STARTS = [
   { title: 'a service without a cluster', hasOwnServer: true, machines: 0, isEncrypted: false },
@@ -21,7 +21,9 @@ const lastRelease = String(
 
 for (const seed of SEED.split(',').map(Number)) {
   const start = STARTS[seed % STARTS.length]!;
-  const operations = SEQUENCE?.split(',') ?? drawOperations(seededRandom(seed), start, Number(STEPS));
+  // In the default run, three members are only upgraded and cleaned.
+  const steps = Number(STEPS ?? (start.machines === 3 && !process.env.SEED ? 1 : 6));
+  const operations = SEQUENCE?.split(',') ?? drawOperations(seededRandom(seed), start, steps);
   if (!SEQUENCE && !YOUNG) operations.splice(1, 0, 'clean');
 
   test.concurrent(

@@ -92,8 +92,20 @@ export const OPERATIONS: Record<string, Operation> = {
         const stored = await streams.getMessage(STORE, { last_by_subj: '$KV.troupe_dev.clusters._.dev' });
         expect(stored!.header.has(ORIGIN_HEADER)).toBe(true);
       }, CLEANED_MS);
-      await kill();
-      await eventually(async () => expect((await state()).first_seq).toBeGreaterThan(first), CLEANED_MS);
+      const untilMoved = () =>
+        eventually(async () => expect((await state()).first_seq).toBeGreaterThan(first), CLEANED_MS);
+      if (site.machines.length === 3) {
+        // The leader misses the removal of the originals, and catches up with a stream whose start has moved.
+        const leader = await eventually(async () => {
+          const { cluster } = await streams.info(STORE);
+          const leaders = site.machines.filter(({ name }) => cluster?.leader?.includes(name));
+          expect(leaders).toHaveLength(1);
+          return leaders[0]!;
+        });
+        await leader.crash();
+        await untilMoved();
+        await site.start([leader]);
+      } else await kill().then(untilMoved);
       await kill();
       const isClean = ({ first_seq, num_deleted = 0 }: StreamState) =>
         first_seq > last || num_deleted <= CLEANER_LIMITS.removed;
