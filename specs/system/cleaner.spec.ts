@@ -91,7 +91,7 @@ async function lastRelease(url: string) {
   return { close, [Symbol.dispose]: () => void child.kill('SIGKILL') };
 }
 
-test('[long] it waits beside the last release, which opens the cleaned store after a rollback', async () => {
+test('[long] it runs beside the last release, which opens the cleaned store after a rollback', async () => {
   await using nats = await userNats(JETSTREAM, {}, newerServer);
   using old = await lastRelease(nats.url);
   await using client = await connect({ servers: nats.url });
@@ -100,17 +100,17 @@ test('[long] it waits beside the last release, which opens the cleaned store aft
     client.actor(Page, name).ask({ type: 'view', id } as any, { requestId: id });
   for (const name of NAMES) await view(name, 'first');
   await using service = await agedService({ servers: nats.url });
-  await expect(until('a copy', service.isCopied, 5_000)).rejects.toThrow('a copy');
   const age = async () =>
     Number(/^troupe_store_removed_entries\S* (\d+)/m.exec(await service.app.metrics())![1]);
-  expect(await age()).toBeGreaterThan(CLEANER_LIMITS.removed);
-  await old.close();
   await service.expectCleaned();
   await until(
     'the metric falls',
     async () => (await age()) <= CLEANER_LIMITS.removed || undefined,
     WITHIN_MS,
   );
+
+  for (const name of NAMES) expect(await view(name, 'first')).toEqual([9_000, 1]);
+  await old.close();
 
   using _again = await lastRelease(nats.url);
   for (const [at, name] of NAMES.entries()) {
@@ -132,6 +132,36 @@ test('[long] it needs no purges and few consumers, and works under a quota', asy
   );
   await using service = await agedService({ servers: nats.url, user: 'u', pass: 'p' });
   await service.expectCleaned();
+});
+
+test('[long] it leaves most of a nearly full max_file_store to another stream', async () => {
+  await using nats = await userNats('jetstream { store_dir: store, max_file_store: 16MB }', {}, newerServer);
+  const servers = nats.url;
+  injectLimits(CLEANER_LIMITS, { removed: Infinity, originalMs: 150_000 });
+  await using _app = await serve({
+    nats: { servers },
+    kinds: [Cart],
+    historyRetention: { maxBytes: 2 ** 20 },
+  });
+  const connection = await connectNats({ servers });
+  await using _closing = { [Symbol.asyncDispose]: () => connection.close() };
+  const manager = await jetstreamManager(connection);
+  const jetstream = manager.jetstream();
+  await manager.streams.add({ name: 'OTHER', subjects: ['other'] });
+  const value = JSON.stringify({ object: { metadata: { name: 'x'.repeat(100_000) } }, actor: {} });
+  for (let at = 0; at < 100; at += 1) await jetstream.publish(`$KV.troupe_dev.fillers._.k${at}`, value);
+  await writeFillers(jetstream, 700, 20_000);
+  injectLimits(CLEANER_LIMITS, { removed: 500 });
+  const isCopied = (at: number) => async () => {
+    const stored = await manager.streams.getMessage(STORE, {
+      last_by_subj: `$KV.troupe_dev.fillers._.k${at}`,
+    });
+    return stored!.header.has('Troupe-Origin') || undefined;
+  };
+  await until('a copy', isCopied(0), WITHIN_MS);
+  await expect(until('too many copies', isCopied(11), 3_000)).rejects.toThrow('too many copies');
+  for (let at = 0; at < 30; at += 1) await jetstream.publish('other', value);
+  expect((await manager.streams.info('OTHER')).state.messages).toBe(30);
 });
 
 test('[long] it moves an actor that has grown to max_payload', async () => {

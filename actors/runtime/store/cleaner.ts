@@ -8,14 +8,16 @@
 //   Replaced within that part          Its removal has failed or was undone by a crash, so it is removed again.
 //
 // The cleaner never removes a current value, and stores no progress. So it can stop at any point, and two are safe.
+import { isStoreFull } from '../../../messaging/buckets.ts';
 import { positionOf } from '../../../messaging/copies.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { BucketUsage, Entry, World } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { headersAfter } from './bucket-reads.ts';
+import { type Room, roomForOriginals } from './cleaner-room.ts';
 import type { Compaction } from './compaction.ts';
 import { readMark } from './compaction-mark.ts';
-import type { KnownReleases } from './format-7.ts';
+import { OVERHEAD_BYTES } from './history-index.ts';
 import type { Losses } from './losses.ts';
 import { type ManagedBucket, RESERVE_KEY } from './reserve.ts';
 import { CLEANER_LIMITS, isAged } from './store-age.ts';
@@ -26,17 +28,18 @@ const IDLE_MS = 10_000;
 const BUSY_WRITES = 1_000;
 /** A step takes a tenth as many entries as were written since the last one, within these limits. */
 const STEP = { minEntries: 200, maxEntries: 2_000, bytes: 4 * 2 ** 20 };
-/** The originals that may wait for their removal. Under a quota, they also take at most a share of the free space. */
-const WAITING = { entries: 100_000, bytes: 128 * 2 ** 20, quotaShare: 1 / 8 };
+/** The originals that may wait for their removal. cleaner-room.ts limits their size. */
+const MAX_ORIGINALS = 100_000;
+/** A refused copy shows how much space was free. That limits the room for this long. */
+const REFUSAL_MS = 3_600_000;
 const PARALLEL_KEYS = 32;
 /** The longest pause before it walks again over entries that have stayed. */
 const REWALK_MS = 60_000;
 const REPORT_MS = 3_600_000;
 
 export interface CleanerHost {
-  readonly world: Pick<World, 'clock' | 'trace'>;
+  readonly world: Pick<World, 'bus' | 'clock' | 'trace'>;
   readonly bucket: ManagedBucket;
-  readonly peers: KnownReleases;
   readonly losses: Pick<Losses, 'bytes' | 'needsCleaning'>;
 }
 
@@ -49,6 +52,8 @@ export class Cleaner {
   private lastStep = { atMs: Number.NEGATIVE_INFINITY, revision: 0, isIdle: false };
   /** While the check for losses waits: the revision at which it began to, so that it gets one copy of each key. */
   private demandedUpTo = 0;
+  private lastCopy = 0;
+  private refusal = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
   private isRunning = false;
   private failures = 0;
   private readonly reportedAt = new Map<string, number>();
@@ -65,6 +70,8 @@ export class Cleaner {
     const { bucket, world } = this.host;
     const { revision } = this.compaction.index;
     if (this.isRunning || !bucket.copy || revision - this.firstRevision <= CLEANER_LIMITS.removed) return;
+    // The originals of the last step count against the room only once the index has their copies.
+    if (revision < this.lastCopy) return;
     const atMs = world.clock.monotonic();
     const writes = revision - (this.lastStep.revision || revision);
     const mayRest = this.failures > 0 || (this.lastStep.isIdle && writes < BUSY_WRITES);
@@ -75,8 +82,10 @@ export class Cleaner {
       this.lastStep.isIdle = !(await this.step(writes));
       this.failures = 0;
     } catch (error) {
+      if (isStoreFull(error)) this.refusal = { bytes: this.compaction.index.originalBytes, atMs };
       // One failure is usual during a leader election.
-      if (++this.failures > 1) this.report('cleaning the store failed', { message: String(error) });
+      if (++this.failures > 1 || isStoreFull(error))
+        this.report('cleaning the store failed', { message: String(error) });
     }
     this.isRunning = false;
   }
@@ -89,10 +98,7 @@ export class Cleaner {
       this.report('the store is not cleaned while its server reports lost messages');
       return false;
     }
-    // COMPAT(0.6.0): it takes a copy for a change.
-    if (this.host.peers.allRun(7)) return true;
-    this.report('the store is not cleaned until every host and replica is known to run Troupe 0.7');
-    return false;
+    return true;
   }
 
   /** Resolves to false if there was nothing to do. */
@@ -109,9 +115,9 @@ export class Cleaner {
     const dueUpTo = compaction.index.revision - CLEANER_LIMITS.perKept * usage.keys;
     const upTo = Math.min(finished, Math.max(dueUpTo, this.demandedUpTo));
     const maxEntries = Math.min(STEP.maxEntries, Math.max(STEP.minEntries, writes / 10));
-    const maxBytes = this.roomBytes(usage);
-    if (maxBytes <= 0) return false;
-    const { headers, end } = await this.readOldest(upTo, maxEntries, maxBytes);
+    const room = this.roomOfStep(usage);
+    if (!room) return false;
+    const { headers, end } = await this.readOldest(upTo, maxEntries, room);
     const keys = [...new Set(headers.map(({ key }) => key))];
     const oldest = new Map(headers.toReversed().map((header) => [header.key, header.revision]));
     await inParallel(keys, PARALLEL_KEYS, (key) => this.clean(key, oldest.get(key)!, end, finished));
@@ -122,24 +128,39 @@ export class Cleaner {
     return headers.length > 0;
   }
 
-  private roomBytes({ freeBytes = Number.POSITIVE_INFINITY }: BucketUsage): number {
-    const { originals } = this.compaction.index;
-    if (originals.length >= WAITING.entries) return 0;
-    const waiting = originals.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    return Math.min(STEP.bytes, Math.min(WAITING.bytes, freeBytes * WAITING.quotaShare) - waiting);
+  /** Undefined until some originals are removed. */
+  private roomOfStep(usage: BucketUsage): Room | undefined {
+    const { bucket, world } = this.host;
+    const { originals, originalBytes } = this.compaction.index;
+    const wasRefused = world.clock.monotonic() - this.refusal.atMs < REFUSAL_MS;
+    const room = roomForOriginals({
+      usage,
+      freeDiskBytes: bucket.freeDiskBytes(),
+      refusedAtBytes: wasRefused ? this.refusal.bytes : Number.POSITIVE_INFINITY,
+      maxPayloadBytes: world.bus.maxPayloadBytes,
+    });
+    const leftBytes = room.bytes - originalBytes;
+    if (leftBytes < 0 || originals.length >= MAX_ORIGINALS) return undefined;
+    const singleBytes = originals.length > 0 ? leftBytes : room.singleBytes;
+    return { bytes: Math.min(STEP.bytes, leftBytes), singleBytes };
   }
 
   /** The next headers of the walk, which are all up to `end`. */
-  private async readOldest(upTo: number, maxEntries: number, maxBytes: number) {
+  private async readOldest(upTo: number, maxEntries: number, room: Room) {
     const after = Math.max(this.walk.after, this.firstRevision - 1);
     const headers: Entry[] = [];
     if (after >= upTo) return { headers, end: after };
     let bytes = 0;
     for await (const event of headersAfter(this.host.bucket, after, { signal: this.compaction.stopped })) {
       if (event.type === 'current' || event.entry.revision > upTo) break;
-      const { revision, value, sizeBytes = value.length } = event.entry;
-      bytes += sizeBytes;
-      if (headers.push(event.entry) >= maxEntries || bytes >= maxBytes) return { headers, end: revision };
+      const { key, revision, value, sizeBytes = value.length } = event.entry;
+      bytes += sizeBytes + key.length + OVERHEAD_BYTES;
+      if (bytes > (headers.length > 0 ? room.bytes : room.singleBytes)) {
+        if (headers.length === 0 && this.compaction.index.originals.length === 0)
+          this.report('the store is not cleaned while it is nearly full: free space, or raise its limit');
+        return { headers, end: revision - 1 };
+      }
+      if (headers.push(event.entry) >= maxEntries) return { headers, end: revision };
     }
     return { headers, end: upTo };
   }
@@ -162,7 +183,8 @@ export class Cleaner {
   /** A record near the payload limit has no room for another header. Without terms, the indexer reads the record. */
   private async copy(entry: Entry): Promise<void> {
     try {
-      await this.host.bucket.copy!(entry);
+      const position = await this.host.bucket.copy!(entry);
+      this.lastCopy = Math.max(this.lastCopy, position);
     } catch (error) {
       if (hasCode(error, 'STALE_REVISION')) return;
       if (!hasCode(error, 'TOO_LARGE')) throw error;

@@ -380,7 +380,8 @@ export class Compaction {
     if (atMs - this.quota.atMs >= QUOTA_CHECK_MS) {
       const { freeBytes = Number.POSITIVE_INFINITY, sizeBytes, entries } = await this.bucket.usage();
       this.index.meanBytes = sizeBytes / Math.max(1, entries);
-      this.quota = { bytes: (freeBytes + this.historyBytes) * QUOTA_SHARE, atMs };
+      // Originals count as free space, so that the cleaner does not shorten the history.
+      this.quota = { bytes: (freeBytes + this.index.originalBytes + this.historyBytes) * QUOTA_SHARE, atMs };
     }
     return this.quota.bytes;
   }

@@ -32,7 +32,7 @@ export interface ObsoleteEntry extends ObsoleteRevision {
 }
 
 /** Approximate size of the subject prefix, headers and framing that NATS stores with an entry. */
-const OVERHEAD_BYTES = 120;
+export const OVERHEAD_BYTES = 120;
 
 export class HistoryIndex {
   /** Every write up to this revision is indexed. */
@@ -63,6 +63,10 @@ export class HistoryIndex {
     this.revision = start;
     this.secretPrefix = secretPrefix;
     this.secretsOnly = secretsOnly;
+  }
+
+  get originalBytes(): number {
+    return this.originals.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
   isSecret(key: string): boolean {

@@ -116,4 +116,6 @@ export interface ManagedBucket extends EpochBucket {
   keepReserve(hasQuota: boolean): Promise<void>;
   /** @internal See {@link renewReserve}. Never rejects. */
   renewReserve(position: number): Promise<void>;
+  /** @internal Infinite if this process cannot see the disk of the store. */
+  freeDiskBytes(): number;
 }

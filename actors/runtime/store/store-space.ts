@@ -73,6 +73,7 @@ class StoreSpace {
       },
       keepReserve: (hasQuota) => this.keepReserve(hasQuota),
       renewReserve: (position) => this.renewReserve(position),
+      freeDiskBytes: () => this.freeDiskBytes,
       copy: raw.copy && ((entry) => this.copy(entry)),
       get: (...args) => raw.get(...args),
       getRevision: (...args) => raw.getRevision(...args),

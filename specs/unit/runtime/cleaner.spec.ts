@@ -5,7 +5,7 @@ import { objectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { encodeTombstone } from '../../../actors/runtime/store/record.ts';
 import { holdReserve, RESERVE_KEY } from '../../../actors/runtime/store/reserve.ts';
 import { CLEANER_LIMITS } from '../../../actors/runtime/store/store-age.ts';
-import { tooManyRemoved } from '../../../messaging/buckets.ts';
+import { diskBytesFor, storeFull, tooManyRemoved } from '../../../messaging/buckets.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -126,14 +126,61 @@ test('a nearly full store keeps its reserve where it is', async () => {
   expect(await revisions()).toEqual(before);
 });
 
-test('it waits while an earlier release runs', async () => {
-  const { host, clock, age, stored } = await start();
-  const allRun = jest.spyOn(host.peers, 'allRun').mockReturnValue(false);
+const MIB = 2 ** 20;
+
+/** A store with 30 idle records of 100 KB. */
+async function startLarge() {
+  const started = await start();
+  injectLimits(CLEANER_LIMITS, { perKept: 1 });
+  const keys = Array.from({ length: 30 }, (_, at) => `fillers._.k${at}`);
+  const value = encode({ object: { metadata: { name: 'x'.repeat(100_000) } }, actor: {} });
+  for (const key of keys) await started.raw.put(key, value);
+  const count = async (entries: string) =>
+    (await Promise.all(keys.map((key) => started.stored(key)))).filter((one) => one.join() === entries)
+      .length;
+  return { ...started, count, log: jest.spyOn(started.host.world.trace, 'log') };
+}
+
+test.each<[string, number, { spareDisk?: number; freeBytes?: number; replicas?: number }]>([
+  ['unknown free space', 10, {}],
+  ['a large quota on an unknown disk', 10, { freeBytes: 4_096 * MIB }],
+  ['a nearly full quota', 5, { freeBytes: 4 * MIB }],
+  ['a large disk', 30, { spareDisk: 4_096 * MIB }],
+  ['a large disk and two unknown ones', 10, { spareDisk: 4_096 * MIB, replicas: 3 }],
+  ['a disk on which streams are soon paused', 10, { spareDisk: 550 * MIB }],
+  ['a nearly full disk', 2, { spareDisk: 2 * MIB }],
+  ['a disk without room for one record', 0, { spareDisk: MIB / 2 }],
+])(
+  '[long] with %s, %i originals of 100 KB wait at a time',
+  async (_, waiting, { spareDisk = Infinity, ...usage }) => {
+    const { host, bucket, raw, clock, age, count, log } = await startLarge();
+    bucket.freeDiskBytes = () => spareDisk + diskBytesFor(host.world.bus.maxPayloadBytes);
+    bucket.usage = async () => ({ ...(await raw.usage()), ...usage });
+    await age();
+    await clock.advance(50_000);
+    expect(await count('write,copy')).toBe(waiting);
+    for (let minutes = 0; minutes < 3; minutes += 1) await clock.advance(60_000);
+    expect([await count('copy'), await count('write,copy')]).toEqual([
+      waiting,
+      Math.min(waiting, 30 - waiting),
+    ]);
+    expect(log.mock.calls.some(([, text]) => text.includes('nearly full'))).toBe(waiting === 0);
+  },
+);
+
+test('[long] after the store has refused a copy, it does not fill the store again', async () => {
+  const { bucket, clock, age, count, log } = await startLarge();
+  const { copy } = bucket;
+  let accepted = 0;
+  bucket.copy = (entry) => (++accepted > 5 ? Promise.reject(storeFull('no space')) : copy!(entry));
   await age();
-  expect(await stored()).toEqual(['write']);
-  allRun.mockRestore();
-  await clock.advance(12_000);
-  expect(await stored()).toEqual(['write', 'copy']);
+  await clock.advance(50_000);
+  bucket.copy = copy;
+  for (let minutes = 0; minutes < 3; minutes += 1) await clock.advance(60_000);
+  expect(await count('write,copy')).toBe(0);
+  expect(log).toHaveBeenCalledWith('warn', 'cleaning the store failed', expect.anything());
+  await clock.advance(3_600_000 + 600_000);
+  expect(await count('copy')).toBeGreaterThan(5);
 });
 
 test('the next compactor removes the originals, and no sooner', async () => {
