@@ -48,6 +48,7 @@ export type { InvolvedObject } from './events/event-correlator.ts';
 export { EventRecorder, type EventSink, type EventWrite } from './events/event-recorder.ts';
 export { deadLetterExpiries } from './failure-metrics.ts';
 export { FactRelay } from './history/fact-relay.ts';
+export { firstMoves, readMoved } from './history/moved-values.ts';
 export { readStorePage } from './history/store-page.ts';
 export { Host } from './host.ts';
 export { type OpenBuckets, type OpenBucketsOptions, openBuckets } from './host-buckets.ts';

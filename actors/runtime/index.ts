@@ -114,6 +114,7 @@ export {
   withFirst,
   withLast,
 } from './store/log-runs.ts';
+export type { Move } from './store/moves.ts';
 export { objectBucket } from './store/object-bucket.ts';
 export { isLogKey, ownerOfPage, PAGES, pageKindOf } from './store/pages.ts';
 export {

@@ -10,7 +10,7 @@ import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { allowsKind, allowsNamespace, checkKind, checkNamespace } from '../../access/service-grant.ts';
-import { type Host, readStorePage } from '../../resources/index.ts';
+import { firstMoves, type Host, readMoved, readStorePage } from '../../resources/index.ts';
 import { type ActorRecord, type Change, pluralOf, ViewEntry } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import {
@@ -27,7 +27,7 @@ import {
 /** The size of an entry's head, without its key. */
 const HEAD_BYTES = 192;
 
-type FeedChange = Pick<Change, 'key' | 'revision' | 'now' | 'isCopy'>;
+type FeedChange = Pick<Change, 'key' | 'revision' | 'now'> & { readonly isCopy?: boolean };
 
 /** Checks at the start of a service that its credential covers its kinds. Errors: `FORBIDDEN`. */
 export async function checkNeeds(host: Host, { grant }: Caller, { head }: Part): Promise<void> {
@@ -122,6 +122,8 @@ export async function changesAfter(
     if (view.revision <= after) return [];
     return kinds.flatMap((plural) => view.backlog.since(plural, after)).filter(({ key }) => isVisible(key));
   };
+  const readMoves = () =>
+    plurals.flatMap((plural) => view.backlog.moves.since(plural, after)).filter(({ key }) => isVisible(key));
   let changes = read();
   const { last } = part.head as FeedRequest;
   const isFollowed =
@@ -130,7 +132,7 @@ export async function changesAfter(
     await host.objects?.expectAbove(last.revision - 1, 'a service', last.key);
     changes = read();
   }
-  if (changes.length === 0 && !closing.aborted) {
+  if (changes.length === 0 && readMoves().length === 0 && !closing.aborted) {
     const woken = new AbortController();
     const wake = () => woken.abort(ABORTED);
     const changed = new Set<string>();
@@ -144,10 +146,18 @@ export async function changesAfter(
     closing.removeEventListener('abort', wake);
     unsubscribe();
     if (changed.size === 0 && after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
-    // The listener has seen every change since the first read, but no copy. A gap in the view fails any read.
-    changes = read(changed.size > 0 && view.backlog.lastCopy <= after ? [...changed] : plurals);
+    // The listener has seen every change since the first read. A gap in the view fails any read.
+    changes = read(changed.size > 0 ? [...changed] : plurals);
   }
-  return batchOf(host, caller, changes, Math.max(after, view.revision));
+  const moves = readMoves().sort((left, right) => left.to - right.to);
+  if (moves.length === 0) return batchOf(host, caller, changes, Math.max(after, view.revision));
+  // A service that is loading records needs the copies, since its scan skips them.
+  const sent = firstMoves(moves, batchBytes(world.bus.maxPayloadBytes));
+  const end = sent.length < moves.length ? sent.at(-1)!.to : view.revision;
+  const writes: FeedChange[] = changes.filter(({ revision }) => revision <= end);
+  for (const [{ key, to }, now] of await readMoved(host, sent))
+    writes.push({ key, revision: to, now, isCopy: true });
+  return batchOf(host, caller, writes, end);
 }
 
 /** True if the view has neither this value nor a later change of its key. */

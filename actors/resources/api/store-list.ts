@@ -2,18 +2,20 @@
 // objects were last written or copied, and each page is sorted by key.
 //
 // The list is still a snapshot. An object that has not changed since the snapshot's revision is current in the store.
-// For one that has, the view's backlog has the old value.
+// For one that has, the view's backlog has the old value. For one that was copied, it has the position at that
+// revision, which decides the page.
 
 import { positionOf } from '../../../messaging/copies.ts';
 import { toToken } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind, listKindOf } from '../../../schemas/kind.ts';
-import { recordIn, ViewEntry } from '../../runtime/index.ts';
+import { type Move, recordIn, type View, ViewEntry } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
+import { firstMoves, readMoved } from '../history/moved-values.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { readStorePage } from '../history/store-page.ts';
-import { changesSince, recentWrites } from '../history/view-history.ts';
+import { changesSince, recentChanges } from '../history/view-history.ts';
 import { shownEntry } from '../upgrades/shown-records.ts';
 import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
@@ -34,10 +36,11 @@ export async function pageFromStore(
   const limit = request.limit || Number.POSITIVE_INFINITY;
   const after = positionIn(request.after, revision);
   const namespace = criteria.namespace ? toToken(criteria.namespace) : '*';
+  const nextMoves = (upTo: number) => movesOfPage(host.view, kind, revision, request, upTo);
   const page = await readStorePage(host, {
     filter: selectedKey(kind, criteria) ?? `${kind.plural}.${namespace}.*`,
     after,
-    upTo: revision,
+    upTo: nextMoves(revision).end,
     maxEntries: limit,
     maxBytes,
     accepts(entry) {
@@ -45,14 +48,57 @@ export async function pageFromStore(
       return record !== undefined && matchesCriteria(record, criteria);
     },
   });
-  const replaced = await replacedSince(host, kind, revision, criteria);
-  const entries = page.entries.filter(({ key }) => !replaced.has(key)).map((entry) => new ViewEntry(entry));
-  for (const old of replaced.values()) {
-    if (!old || positionOf(old) <= after || positionOf(old) > page.end) continue;
-    if (matchesCriteria(old.record, criteria)) entries.push(old);
-    old.compact();
+  await host.view.freshness.confirm();
+  const { moves, end } = nextMoves(page.end);
+  const values = new Map(page.entries.map((entry) => [entry.key, new ViewEntry(entry)]));
+  const positions = new Map(page.entries.map((entry) => [entry.key, positionOf(entry)]));
+  if (moves.length > 0) {
+    for (const { key, from } of moves) positions.set(key, from);
+    for (const [{ key }, value] of await readMoved(host, moves)) values.set(key, value);
+    await host.view.freshness.confirm();
   }
-  return pageOf(entries, page.end, kind, revision, request);
+  const replaced = await replacedSince(host, kind, revision, criteria);
+  if (moves.some(({ key }) => !values.has(key) && !replaced.has(key)))
+    throw new TroupeError('UNAVAILABLE', 'the store is not responding');
+  const entries: ViewEntry[] = [];
+  for (const [key, found] of new Map([...values, ...replaced])) {
+    if (!found) continue;
+    const position = positionOf(found) <= revision ? positionOf(found) : (positions.get(key) ?? 0);
+    if (position <= after || position > end) continue;
+    const { value, revision: version, createdAt } = found;
+    const entry = new ViewEntry({
+      key,
+      value,
+      revision: version,
+      createdAt,
+      copiedTo: position,
+      operation: 'put',
+    });
+    if (matchesCriteria(entry.record, criteria)) entries.push(entry);
+  }
+  return pageOf(entries, end, kind, revision, request);
+}
+
+/** The values that have left the page's positions since `revision`. If they fill it, it ends before `upTo`. */
+function movesOfPage(
+  view: View,
+  kind: Kind,
+  revision: number,
+  { after, criteria, maxBytes }: PageBounds,
+  upTo: number,
+): { readonly moves: readonly Move[]; readonly end: number } {
+  const isListed = keyFilter(kind, criteria);
+  const all = view.backlog.moves
+    .since(kind.plural, revision, positionIn(after, revision))
+    .filter(({ key, from }) => from <= upTo && isListed(key))
+    .sort((left, right) => left.from - right.from);
+  const moves = firstMoves(all, maxBytes);
+  return { moves, end: moves.length < all.length ? moves.at(-1)!.from : upTo };
+}
+
+function keyFilter(kind: Kind, criteria: ListCriteria): (key: string) => boolean {
+  const only = selectedKey(kind, criteria);
+  return (key) => (only ? key === only : inNamespace(key, criteria.namespace));
 }
 
 type PageBounds = Pick<PageRequest, 'criteria' | 'after' | 'limit' | 'maxBytes'>;
@@ -108,7 +154,7 @@ function positionIn(after: string | undefined, revision: number): number {
   throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not a position in this list');
 }
 
-/** The value at `revision` of each key that was written or copied since, up to now; undefined if it did not exist. */
+/** The value at `revision` of each key that the view has seen change since; undefined if it did not exist. */
 async function replacedSince(
   host: Pick<VerbHost, 'bucket' | 'view' | 'world'>,
   kind: Kind,
@@ -116,11 +162,10 @@ async function replacedSince(
   criteria: ListCriteria,
 ): Promise<Map<string, ViewEntry | undefined>> {
   const { view, world } = host;
-  await view.freshness.confirm();
-  const only = selectedKey(kind, criteria);
+  const isListed = keyFilter(kind, criteria);
   const first = new Map<string, number>();
-  const changes = recentWrites(view, kind, revision).filter(({ key, revision: at }) => {
-    if (first.has(key) || (only ? key !== only : !inNamespace(key, criteria.namespace))) return false;
+  const changes = recentChanges(view, kind, revision).filter(({ key, revision: at }) => {
+    if (first.has(key) || !isListed(key)) return false;
     first.set(key, at);
     return true;
   });

@@ -8,11 +8,6 @@ const CONFIDENTIAL_MS = 10_000;
 
 /** The changes after a revision, of which some may lack their old value. Errors: as for {@link changesSince}. */
 export function recentChanges(view: View, kind: Kind, revision: number): readonly PastChange[] {
-  return recentWrites(view, kind, revision).filter(({ isCopy }) => !isCopy);
-}
-
-/** The same with the cleaner's copies. */
-export function recentWrites(view: View, kind: Kind, revision: number): readonly PastChange[] {
   if (!view.isSynced) throw new TroupeError('UNAVAILABLE', 'the host is reloading the store');
   return revision === view.revision ? [] : view.backlog.since(kind.plural, revision);
 }

@@ -2,6 +2,7 @@
 // and the largest queue is trimmed first, so churn on one kind does not expire the watches of another.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
+import { type Move, Moves } from './moves.ts';
 import { type Change, pluralOf, type ViewEntry } from './view-entry.ts';
 
 /** Estimated heap use of a change, apart from its values. */
@@ -16,6 +17,12 @@ export interface PastChange extends Change {
   bytes: number;
   /** For an erasure: all that is left of the object, if this view has known it. */
   readonly erasedUid?: string | undefined;
+}
+
+/** @internal A part of one kind's log. */
+export interface Writes {
+  readonly changes: readonly Change[];
+  readonly moves: readonly Move[];
 }
 
 interface Queue {
@@ -33,8 +40,8 @@ export function backlogLimits(limits: RuntimeLimits): { backlog: number; backlog
 }
 
 export class Backlog {
-  /** @internal The position of the newest copy of any kind. */
-  lastCopy = 0;
+  /** @internal The copies since the same revisions. */
+  readonly moves: Moves;
   private readonly maxPerKind: number;
   private readonly maxBytes: number;
   private readonly queues = new Map<string, Queue>();
@@ -44,11 +51,13 @@ export class Backlog {
   constructor(maxPerKind: number, maxBytes: number) {
     this.maxPerKind = maxPerKind;
     this.maxBytes = maxBytes;
+    this.moves = new Moves(maxBytes / 2);
   }
 
   /** Drops everything; history starts again after `revision`. */
   reset(revision: number): void {
     this.queues.clear();
+    this.moves.clear();
     this.bytes = 0;
     this.floor = revision;
   }
@@ -56,11 +65,10 @@ export class Backlog {
   /** The new value counts only if the view may drop it. Otherwise it is current, or the old value of a later change. */
   push(
     plural: string,
-    { key, revision, replaced, now, before, isErased, isCopy }: Change,
+    { key, revision, replaced, now, before, isErased }: Change,
     atMs: number,
     isWhole: boolean,
   ): void {
-    if (isCopy) this.lastCopy = revision;
     const queue = this.queues.get(plural) ?? { changes: [], head: 0, bytes: 0, floor: this.floor };
     this.queues.set(plural, queue);
     if (isErased) {
@@ -68,7 +76,7 @@ export class Backlog {
       return;
     }
     const lacksBefore = !isWhole && !before && replaced !== 0;
-    const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0, isCopy };
+    const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0 };
     queue.changes.push(change);
     this.charge(
       queue,
@@ -84,20 +92,25 @@ export class Backlog {
 
   /** @internal Drops the changes of one kind; its history starts again after `revision`. */
   restart(plural: string, revision: number): void {
+    this.moves.drop(plural);
     this.bytes -= this.queues.get(plural)?.bytes ?? 0;
     this.queues.set(plural, { changes: [], head: 0, bytes: 0, floor: revision });
   }
 
-  /** @internal Adds the changes from after `revision` up to the floor, unless a later one shows a gap in them. */
-  prepend(plural: string, revision: number, earlier: readonly Change[], atMs: number): void {
+  /** @internal Adds the writes from after `revision` up to the floor, unless a later one shows a gap in them. */
+  prepend(plural: string, revision: number, earlier: Writes, atMs: number): void {
+    if (!this.moves.isComplete(plural)) return;
     const floor = this.floorOf(plural);
     const later = this.since(plural, floor);
-    const found = new Set(earlier.map((change) => change.revision));
+    const moves = [...earlier.moves, ...this.moves.since(plural, floor)];
+    const found = new Set([...earlier.changes.map((one) => one.revision), ...moves.map(({ to }) => to)]);
     const isMissing = (at = 0) => at > revision && at <= floor && !found.has(at);
     // A change that lacks its old value fails only the readers of its key.
     if (later.some(({ replaced, lacksBefore }) => !lacksBefore && isMissing(replaced))) return;
+    if (moves.some(({ from }) => isMissing(from))) return;
     this.restart(plural, revision);
-    for (const change of earlier) this.push(plural, change, atMs, false);
+    for (const move of moves) this.moves.push(plural, move);
+    for (const change of earlier.changes) this.push(plural, change, atMs, false);
     const queue = this.queues.get(plural)!;
     for (const change of later) {
       const { bytes } = change;

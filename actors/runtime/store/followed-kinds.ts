@@ -6,7 +6,6 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { readMark } from './compaction-mark.ts';
 import { FilteredLog } from './filtered-log.ts';
-import { throwNoLeader } from './freshness.ts';
 import type { IdleOptions } from './idle-records.ts';
 import { isLargeByHeaders } from './kind-size.ts';
 import { KindViews } from './kind-views.ts';
@@ -63,7 +62,7 @@ export class FollowedKinds implements Selection {
   }
 
   viewOf(plural: string, since: number): Promise<View> {
-    return this.others.viewOf(plural, since).catch(throwNoLeader);
+    return this.others.viewOf(plural, since);
   }
 
   follow(plural: string): Promise<void> {

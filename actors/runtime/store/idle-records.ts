@@ -77,6 +77,8 @@ interface Load {
   /** The keys that the view has seen deleted since the read began. */
   readonly deleted: Set<string>;
   readonly cancel: AbortController;
+  /** The number of entries read so far. */
+  entries: number;
 }
 
 export interface WaitingActor extends Pick<ActorState, 'deadlines' | 'storedAt'> {
@@ -157,7 +159,7 @@ export class IdleRecords {
     const stopKeeping = this.keep(plural);
     if (kind.loading) await succeedsWithin(this.host.clock, LOAD_WAIT_MS, kind.loading);
     stopKeeping();
-    if (kind.isPartial) throw loadingError(plural);
+    if (kind.isPartial) throw this.loadingError(plural);
   }
 
   /** @internal Makes the kind of a view that loads on demand whole, unless it is large. Errors: `UNAVAILABLE`. */
@@ -167,7 +169,7 @@ export class IdleRecords {
     const kind = this.kindOf(plural);
     kind.loading ??= this.loadWhileKept(plural, kind, this.options!.maxBytes);
     await succeedsWithin(this.host.clock, LOAD_WAIT_MS, kind.loading);
-    if (kind.isPartial && !largeKinds.has(plural)) throw loadingError(plural);
+    if (kind.isPartial && !largeKinds.has(plural)) throw this.loadingError(plural);
   }
 
   /** Keeps one object in the view. `loaded` resolves when the view has it, if it exists. Errors: `UNAVAILABLE`. */
@@ -179,7 +181,7 @@ export class IdleRecords {
     const load = async () => {
       if (this.isWhole(plural) || this.view.get(key)) return;
       if (!(await succeedsWithin(this.host.clock, LOAD_WAIT_MS, this.read(key, stopped))))
-        throw loadingError(plural);
+        throw this.loadingError(plural);
     };
     const stopKeeping = () => {
       stopped.abort();
@@ -268,6 +270,14 @@ export class IdleRecords {
     for (const { cancel } of this.loads) cancel.abort();
   }
 
+  /** A client keeps retrying for as long as `details.progress` rises. */
+  private loadingError(plural: string): TroupeError {
+    const loads = [...this.loads].filter((load) => load.plural === plural);
+    const details = { progress: Math.max(0, ...loads.map(({ entries }) => entries)) };
+    const text = `the host is loading ${plural} from the store: retry the request`;
+    return new TroupeError('UNAVAILABLE', text, { details });
+  }
+
   private kindOf(plural: string): IdleKind {
     if (!this.kinds.has(plural)) this.kinds.set(plural, new IdleKind());
     return this.kinds.get(plural)!;
@@ -329,7 +339,7 @@ export class IdleRecords {
    */
   private async read(filter: string, cancel: AbortController, maxBytes = Infinity): Promise<boolean> {
     const { host, view } = this;
-    const load = { plural: pluralOf(filter), deleted: new Set<string>(), cancel };
+    const load = { plural: pluralOf(filter), deleted: new Set<string>(), cancel, entries: 0 };
     const kind = this.kindOf(load.plural);
     const found = new Map<string, ViewEntry | undefined>();
     const busy = new Set<string>();
@@ -337,6 +347,7 @@ export class IdleRecords {
     this.loads.add(load);
     try {
       for await (const entry of this.options!.scan(filter, cancel.signal)) {
+        load.entries += 1;
         if (view.get(entry.key)) continue;
         const read = entry.operation === 'put' ? host.read(entry) : undefined;
         if (read && this.options!.digestIfIdle(read.record) === undefined) busy.add(entry.key);
@@ -364,8 +375,4 @@ export class IdleRecords {
 
 function hasDeadlines({ actor }: ActorRecord): boolean {
   return Object.keys(actor.deadlines ?? {}).length > 0;
-}
-
-function loadingError(plural: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `the host is loading ${plural} from the store: retry the request`);
 }

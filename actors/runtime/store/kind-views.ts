@@ -2,13 +2,14 @@
 // consumer, loads records only when a reader asks for them, and stops a minute after its last reader.
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import { isErasure } from './record.ts';
+import { succeedsWithin, throwNoLeader } from './freshness.ts';
+import { LogPart } from './log-part.ts';
 import type { View } from './view.ts';
-import { type Change, changeOfCopy, readEntry, type ViewEntry } from './view-entry.ts';
 
 const LINGER_MS = 60_000;
+/** How long a reader waits for the history. The read continues, for the reader's next attempt. */
 const HISTORY_MS = 4_000;
 
 export interface KindViewsOptions {
@@ -25,7 +26,11 @@ interface Opened {
   readonly view: View;
   readonly started: Promise<void>;
   /** Reads of the history take turns, since the first one usually serves all watches that resume together. */
-  reading: Promise<unknown>;
+  reading?: Promise<void> | undefined;
+  /** Rises while the history is read. A client keeps retrying for as long as it does. */
+  progress: number;
+  /** The newest revision that a read has failed to extend the backlog to. */
+  expired: number;
   isUsed: boolean;
 }
 
@@ -40,24 +45,33 @@ export class KindViews {
     });
   }
 
-  /** Its backlog reaches back to `since`, if the store still has those changes. */
+  /** Its backlog reaches back to `since`, if the store still has those changes. Errors: `UNAVAILABLE`. */
   async viewOf(plural: string, since: number): Promise<View> {
     if (this.options.stopped.aborted) throw new TroupeError('UNAVAILABLE', 'the host is stopping');
     const opened = this.opened.get(plural) ?? this.open(plural);
     const { view } = opened;
     opened.isUsed = true;
-    await opened.started;
-    if (since > 0 && since < view.backlog.floorOf(plural)) {
-      const read = opened.reading.then(() => this.extendBacklog(view, plural, since));
-      opened.reading = read.catch(() => {});
-      await read;
+    await opened.started.catch(throwNoLeader);
+    const { clock } = this.options;
+    const untilMs = clock.monotonic() + HISTORY_MS;
+    while (since > opened.expired && since < view.backlog.floorOf(plural)) {
+      opened.reading ??= this.extendBacklog(opened, plural, since).finally(() => {
+        opened.reading = undefined;
+      });
+      const { reading } = opened;
+      const ended = reading.catch(() => {});
+      if (!(await succeedsWithin(clock, Math.max(0, untilMs - clock.monotonic()), ended))) {
+        const text = `the host is reading the recent changes of ${plural}: retry the request`;
+        throw new TroupeError('UNAVAILABLE', text, { details: { progress: opened.progress } });
+      }
+      await reading.catch(throwNoLeader);
     }
     return view;
   }
 
   private open(plural: string): Opened {
     const view = this.options.create(plural);
-    const opened = { view, started: view.start(), reading: Promise.resolve(), isUsed: true };
+    const opened = { view, started: view.start(), progress: 0, expired: 0, isUsed: true };
     const close = () => {
       this.opened.delete(plural);
       view.stop();
@@ -77,54 +91,23 @@ export class KindViews {
   }
 
   /** If the backlog stays as it is, its reader fails with `GONE`. Errors: `UNAVAILABLE`. */
-  private async extendBacklog(view: View, plural: string, since: number): Promise<void> {
+  private async extendBacklog(opened: Opened, plural: string, since: number): Promise<void> {
     const { clock, forgottenRevision } = this.options;
-    const floor = view.backlog.floorOf(plural);
-    if (since >= floor) return;
-    const changes = await this.changesBetween(plural, since, floor);
-    if (!changes || (await forgottenRevision()) > since) return;
-    // A key whose changes were all removed meanwhile has later ones, which name the missing revision.
-    await view.freshness.confirm();
-    if (view.backlog.floorOf(plural) === floor)
-      view.backlog.prepend(plural, since, changes, clock.monotonic());
-  }
-
-  /** Undefined if they are not retained, or exceed the limits of a backlog. */
-  private async changesBetween(plural: string, since: number, end: number): Promise<Change[] | undefined> {
-    const { bucket, clock, limits } = this.options;
-    const timeout = new AbortController();
-    const timer = clock.after(HISTORY_MS, () => timeout.abort());
-    const changes: Change[] = [];
-    const values = new Map<number | undefined, ViewEntry | undefined>();
-    let bytes = 0;
-    try {
-      const options = { filters: [`${plural}.>`], fromRevision: since + 1, signal: timeout.signal };
-      for await (const event of bucket.watch(options)) {
-        if (event.type === 'current' && event.revision < end) break;
-        if (event.type === 'current' || event.entry.revision > end) return changes;
-        const { key, revision, replaced, operation, value, origin } = event.entry;
-        const now = operation === 'put' ? readEntry(event.entry) : undefined;
-        now?.compact();
-        if (origin && now) changes.push(changeOfCopy(event.entry));
-        else if (!origin)
-          changes.push({
-            key,
-            revision,
-            replaced,
-            now,
-            before: values.get(replaced),
-            isErased: isErasure(event.entry),
-          });
-        values.set(revision, now);
-        bytes += value.length;
-        if (changes.length > limits.watchBacklog || bytes > limits.watchBacklogBytes) return undefined;
-      }
-    } catch (error) {
-      if (hasCode(error, 'GONE')) return undefined;
-      throw error;
-    } finally {
-      timer.cancel();
+    const { backlog, freshness, stopped } = opened.view;
+    const floor = backlog.floorOf(plural);
+    const progressed = () => {
+      opened.progress += 1;
+    };
+    const range = { plural, after: since, upTo: floor, maxMoveBytes: backlog.moves.maxBytes };
+    const writes = await new LogPart({ ...this.options, ...range, stopped, progressed }).read();
+    if (stopped.aborted) throw new TroupeError('UNAVAILABLE', 'the host is stopping');
+    if (writes !== 'gone' && (await forgottenRevision()) <= since) {
+      // A key whose changes were all removed meanwhile has later ones, which name the missing revision. This also
+      // fails while the store is away, so an outage expires no revision.
+      await freshness.confirm();
+      if (writes !== 'stalled' && backlog.floorOf(plural) === floor)
+        backlog.prepend(plural, since, writes, clock.monotonic());
     }
-    throw new TroupeError('UNAVAILABLE', `the recent changes of ${plural} could not be read`);
+    if (since < backlog.floorOf(plural)) opened.expired = since;
   }
 }

@@ -1,6 +1,5 @@
 // One entry of a view, and a change to it.
 
-import { asVersion } from '../../../messaging/copies.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { type ActorRecord, type AnyObject, decodeRecord, type ObjectIn } from './record.ts';
@@ -116,15 +115,6 @@ export interface Change<T = AnyObject> {
   readonly isQuiet?: boolean;
   /** @internal The object was erased, so its earlier changes must not be kept. */
   readonly isErased?: boolean;
-  /** @internal Only in a backlog: the version has moved to the position `revision`, and has not changed. */
-  readonly isCopy?: boolean;
-}
-
-/** For the copy of a value in the log. A reader that pages by position needs to know where the value was. */
-export function changeOfCopy(entry: Entry): Change {
-  const { key, revision, replaced } = entry;
-  const before = new ViewEntry({ ...asVersion(entry), copiedTo: replaced });
-  return { key, revision, replaced, now: new ViewEntry(entry), before, isCopy: true };
 }
 
 /** Narrows a change to one kind. */

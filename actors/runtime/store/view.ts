@@ -17,12 +17,13 @@ import { Followers } from './followers.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { isIndexEntry } from './index-entries.ts';
+import { moveOf } from './moves.ts';
 import { isLogKey } from './pages.ts';
 import { RecentCache } from './recent.ts';
 import { RecentVersions } from './recent-versions.ts';
 import { type ActorRecord, isErasure, type ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
-import { type Change, changeOfCopy, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
+import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
 const RETRY_DELAY = exponential(100, 5_000);
 /** Stored size of the records that stay decoded because they are likely to change again soon. */
@@ -270,7 +271,7 @@ export class View {
   /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
   since(plural: string, revision: number): readonly PastChange[] {
     if (!this.synced) throw new TroupeError('GONE', `too old resource version: ${revision}`);
-    return this.backlog.since(plural, revision).filter(({ isCopy }) => !isCopy);
+    return this.backlog.since(plural, revision);
   }
 
   /** Removes entries written up to `epochMs`. A bucket with a maximum age drops them without a delete marker. */
@@ -340,7 +341,7 @@ export class View {
     if (!this.synced) return;
     // Only the kinds that a view may omit are read by position.
     if (operation === 'put' && isUnboundedPlural(plural) && (held || readEntry(version)))
-      this.backlog.push(plural, changeOfCopy(entry), this.options.clock.monotonic(), true);
+      this.backlog.moves.push(plural, moveOf(entry));
     this.waiters.wakeUpTo(this.latest);
   }
 

@@ -9,7 +9,7 @@ import { meteredNetwork } from './meter.ts';
 const SETTLE_MS = 6_000;
 
 /** By default, a kind is large from about ten small actors. */
-export function meteredService(idleRecordBytes = 16_000) {
+export function meteredService(idleRecordBytes = 16_000, otherLimits: object = {}) {
   const clock = new ManualClock();
   const { network, world, take } = meteredNetwork(clock);
   const client = clientOf({ ...world('client'), cluster: 'dev' });
@@ -19,7 +19,7 @@ export function meteredService(idleRecordBytes = 16_000) {
 
   async function start(definitions: readonly ActorDefinition[]) {
     const name = `r${++started}`;
-    const limits = { idleRecordBytes, shards: 4 };
+    const limits = { idleRecordBytes, shards: 4, ...otherLimits };
     const options = { world: world(name), cluster: 'dev', name, definitions, credential: undefined, limits };
     replicas.push({ name, replica: await Replica.start(options) });
   }

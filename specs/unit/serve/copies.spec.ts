@@ -1,5 +1,7 @@
 // A copy of the cleaner is no change for any reader.
 
+import { changesAfter } from '../../../actors/cluster/hosting/feed-handler.ts';
+import { entryOfPart } from '../../../actors/cluster/hosting/protocol.ts';
 import { scan } from '../../../actors/resources/history/window.ts';
 import { objectBucket } from '../../../actors/runtime/index.ts';
 import { Projections } from '../../../library/projection/projections.ts';
@@ -127,4 +129,16 @@ test("in a cluster, no listener of a host's view hears of it, and a service cont
   expect(new Set(await list())).toEqual(new Set(before));
   await sendAll(cartNames(60), 'add');
   expect((await list()).map(({ status }) => status.context.items)).toEqual(Array(60).fill(2));
+});
+
+test("a service's feed has each copy with its value, also of a record that the host omits", async () => {
+  const { world, run, hosts } = await startCarts(30);
+  const raw = await world.of('tool').store.bucket('troupe_spec');
+  const head = { plurals: [CARTS], after: await raw.lastRevision() };
+  await run(copyAll(raw, `${CARTS}.>`));
+  const [, ...parts] = await run(changesAfter(hosts[0]!.kernel, undefined, { head }, AbortSignal.abort()));
+  const stored = await Promise.all(cartNames(30).map((name) => raw.get(`${CARTS}.default.${name}`)));
+  const textOf = ({ key, revision, origin, value }: any) =>
+    [key, revision, origin.revision, Buffer.from(value)].join();
+  expect(parts.map((part) => textOf(entryOfPart(part))).sort()).toEqual(stored.map(textOf));
 });
