@@ -1,6 +1,7 @@
 // Opens a Link: dials the servers, or wraps the caller's own connection.
 import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
+import { retry } from '../retry.ts';
 import { connect } from './dial.ts';
 import { Link, type Outage } from './link.ts';
 import { addressesOf, authOptions, type NatsOptions } from './options.ts';
@@ -8,7 +9,7 @@ import { reconnectPolicy } from './reconnect.ts';
 import { hostPortOf } from './return-monitor.ts';
 import { CREDENTIAL_NAMES, checkNatsSettings } from './settings.ts';
 import { webSocketOptions } from './websocket.ts';
-import { connectFailure } from './wire.ts';
+import { connectFailure, isSlowHandshake } from './wire.ts';
 
 /** A server that misses two pings in a row is considered dead. */
 const PING_INTERVAL_MS = 5_000;
@@ -17,6 +18,8 @@ const CONNECT_TIMEOUT_MS = 5_000;
 const FAILOVER_CONNECT_TIMEOUT_MS = 2_000;
 /** After half this time without a connection, half of the attempts get this time, since the servers may be slow. */
 const SLOW_CONNECT_TIMEOUT_MS = 10_000;
+/** It needs no delay, because each failed attempt has lasted for the server's authentication timeout. */
+const HANDSHAKE_RETRY = { maxAttempts: 3, retryIf: isSlowHandshake };
 
 /** `waitsLonger` gives slow servers more time for the first connection. Reconnects keep the usual timeout. */
 export async function openLink(options: NatsOptions, waitsLonger = false): Promise<Link> {
@@ -30,20 +33,22 @@ export async function openLink(options: NatsOptions, waitsLonger = false): Promi
   const usualMs =
     options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS);
   try {
-    const connection = await connectOnce({
-      servers,
-      name: options.name,
-      ...auth,
-      ...transport,
-      timeout: waitsLonger ? SLOW_CONNECT_TIMEOUT_MS : usualMs,
-      ...reconnectPolicy(options, outage),
-      pingInterval: PING_INTERVAL_MS,
-      maxPingOut: 2,
-      maxReconnectAttempts: -1,
-      // Keep retrying, because the credentials may be fixed on the server in the meantime.
-      ignoreAuthErrorAbort: true,
-      noAsyncTraces: true,
-    });
+    const connection = await retry(HANDSHAKE_RETRY, undefined, () =>
+      connectOnce({
+        servers,
+        name: options.name,
+        ...auth,
+        ...transport,
+        timeout: waitsLonger ? SLOW_CONNECT_TIMEOUT_MS : usualMs,
+        ...reconnectPolicy(options, outage),
+        pingInterval: PING_INTERVAL_MS,
+        maxPingOut: 2,
+        maxReconnectAttempts: -1,
+        // Keep retrying, because the credentials may be fixed on the server in the meantime.
+        ignoreAuthErrorAbort: true,
+        noAsyncTraces: true,
+      }),
+    );
     extendConnectTimeout(connection, options, outage, usualMs);
     return new Link(connection, { ...options, inboxPrefix: auth.inboxPrefix }, outage, servers.length);
   } catch (error) {

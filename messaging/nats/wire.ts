@@ -82,6 +82,11 @@ export function controlStatusOf(message: Msg): number {
 /** Matches the TLS errors for a rejected certificate. */
 const CERTIFICATE = /certificate|self.signed|altnames|ERR_TLS_CERT/i;
 
+/** The server stopped waiting for the credentials. The client reports that as if it had rejected them. */
+export function isSlowHandshake(error: unknown): boolean {
+  return error instanceof errors.AuthorizationError && /authentication timeout/i.test(error.message);
+}
+
 /** Converts a failed connection attempt to an error for the user. `waitsForInfo`: the server had to speak first. */
 export function connectFailure(
   error: unknown,
@@ -98,6 +103,12 @@ export function connectFailure(
           'UNAVAILABLE',
           `${text}. Raise "max_connections" of the server or account ("conn" in a JWT): each process needs one`,
         );
+  }
+  if (isSlowHandshake(error)) {
+    const text =
+      `the handshake with NATS at ${where} exceeded the server's authentication timeout. ` +
+      'If this machine or the network stays slow, raise "timeout" in the "authorization" block of the server';
+    return new TroupeError('UNAVAILABLE', text, { cause: error });
   }
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError) {
     const text = `NATS at ${where} rejected the credentials: ${error.message}`;
