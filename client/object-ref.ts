@@ -59,11 +59,14 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
   }
 
   /**
-   * Resolves with the object as soon as `predicate` is true. Survives lost hosts and server restarts. Errors:
-   * `TIMEOUT`, with the expected condition, the last observed state and recent Events; also when `signal` aborts,
-   * with its reason as the `cause`.
+   * Resolves with the object as soon as `predicate` is true; `undefined`, as from `?.`, counts as false. Survives
+   * lost hosts and server restarts. Errors: `TIMEOUT`, with the expected condition, the last observed state and recent
+   * Events; also when `signal` aborts, with its reason as the `cause`.
    */
-  async until(predicate: (object: T) => boolean, options: UntilOptions = {}): Promise<T> {
+  until(predicate: (object: T) => boolean | undefined, options?: UntilOptions): Promise<T>;
+  // COMPAT(0.7.0): `Parameters<>` reads the last signature, and programs use that predicate's result as a boolean.
+  until(predicate: (object: T) => boolean, options?: UntilOptions): Promise<T>;
+  async until(predicate: (object: T) => boolean | undefined, options: UntilOptions = {}): Promise<T> {
     checkArgument(UNTIL_OPTIONS, options, 'until: options');
     const expected = options.expected ?? sourceOf(predicate);
     const found = await this.#wait((object) => object !== undefined && predicate(object), expected, options);
@@ -100,7 +103,7 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
   }
 
   #wait(
-    isTrue: (object: T | undefined) => boolean,
+    isTrue: (object: T | undefined) => boolean | undefined,
     expected: string,
     options: UntilOptions,
   ): Promise<T | undefined> {
@@ -108,7 +111,7 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
   }
 
   async #watchUntil(
-    isTrue: (object: T | undefined) => boolean,
+    isTrue: (object: T | undefined) => boolean | undefined,
     expected: string,
     options: UntilOptions,
   ): Promise<T | undefined> {
@@ -175,7 +178,7 @@ export async function* withoutBookmarks<T extends KubeObject<unknown, unknown>>(
   for await (const event of events) if (event.type !== 'BOOKMARK') yield event as WatchEvent<T>;
 }
 
-function sourceOf(predicate: (object: never) => boolean): string {
+function sourceOf(predicate: (object: never) => unknown): string {
   const text = predicate.toString().replace(/\s+/g, ' ');
   return text.length <= 160 ? text : `${text.slice(0, 160)}…`;
 }

@@ -106,3 +106,18 @@ test('until rejects with the error that the predicate throws', async () => {
   await expect(rig.clock.until(broken)).rejects.toThrow(RangeError);
   expect(rig.clock.armed).toBe(0);
 });
+
+test('until takes a predicate that returns undefined for false', async () => {
+  const rig = new ScriptedApi();
+  rig.script = ({ event }) => {
+    event('ADDED', podOf('web', 3, phase('Pending')));
+    event('MODIFIED', podOf('web', 4, phase('Running', { conditions: [{ type: 'Ready', status: 'True' }] })));
+  };
+  const web = rig.client.pod('web');
+  const ready = web.until((pod) => pod.status?.conditions?.some(({ type }) => type === 'Ready'));
+  expect((await rig.clock.until(ready)).metadata.resourceVersion).toBe('4');
+  // A program of 0.7.0 can read the predicate's type back.
+  void ((predicate: Parameters<typeof web.until>[0], pod: Pod): boolean => predicate(pod));
+  // @ts-expect-error A promise would always count as true.
+  void (() => web.until(async () => false));
+});
