@@ -25,7 +25,10 @@ export const command: CommandDefinition<DoctorFlags> = {
   declare: (on: Command) =>
     on
       .option('-o, --output <format>', 'output format: json')
-      .option('--fix', 'first install missing programs with apt-get, after printing the commands')
+      .option(
+        '--fix',
+        'first install missing programs with apt-get; without root, only nats-server, in your cache',
+      )
       .option('-y, --yes', 'with --fix: do not ask for confirmation on a terminal')
       .option(
         '--directory <path>',

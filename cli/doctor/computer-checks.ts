@@ -105,14 +105,20 @@ async function packageChecks(probe: ComputerProbe): Promise<Check[]> {
   const found: string[] = [];
   for (const row of packageTable())
     if ((await lackingPrograms(probe, row)).length === 0) found.push(row.name);
+  const isDebian = await isDebianFamily(probe);
   const checks = (await missingPackages(probe)).map(({ name, why: reason, lacking, optional }) =>
     (optional ? warning : missing)(
       name,
-      `${lacking.join(', ')} not found; it ${reason}`,
-      `apt-get install ${name}`,
+      `${lacking.join(', ')} not found; purpose: ${reason}`,
+      isDebian ? `apt-get install ${name}` : `install this system's equivalent of the Debian package ${name}`,
     ),
   );
   return [ok('packages', found.join(' ')), ...checks];
+}
+
+export async function isDebianFamily(probe: ComputerProbe): Promise<boolean> {
+  const release = (await probe.read('/etc/os-release')) ?? '';
+  return /^ID(_LIKE)?=.*\b(debian|ubuntu)\b/m.test(release) && (await probe.program('apt-get')) !== undefined;
 }
 
 /** One OCI runtime is enough; the `runtime` check reports whether it works with this containerd. */
@@ -180,6 +186,8 @@ async function kernelChecks(probe: ComputerProbe): Promise<Check[]> {
   checks.push(ok('ip_forward', forwarding));
   const { exitCode, stderr } = await probe.run('nft', ['list', 'tables']);
   if (exitCode === 0) checks.push(ok('nftables', 'answers'));
+  else if (/not permitted|permission denied/i.test(stderr))
+    checks.push(missing('nftables', 'permission denied', 'run as root, with CAP_NET_ADMIN'));
   else if (exitCode !== 127) checks.push(missing('nftables', stderr.trim(), 'modprobe nf_tables'));
   checks.push(await ipvsCheck(probe));
   return checks;

@@ -2,29 +2,72 @@
 
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import type { Check, ComputerProbe } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';
-import { computerChecks } from './computer-checks.ts';
+import { computerChecks, diskCheck, nodeCheck } from './computer-checks.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
 import { socketCheck } from './socket-check.ts';
 
 const VERDICT_LABELS = { ok: 'ok', warning: 'WARNING', missing: 'MISSING' } as const;
 
-export async function runDoctorChecks(probe: ComputerProbe, input: NatsInput): Promise<Check[]> {
-  const { directory } = input;
-  const computer = { nodeVersion: process.version, uid: process.getuid?.(), directory };
-  return [
-    ...(await computerChecks(probe, computer)),
-    ...(await nodeChecks(probe, directory, readPlan(statePaths(directory)) ?? {}, input.clock)),
-    await socketCheck(directory),
+interface User {
+  readonly platform: string;
+  readonly uid: number | undefined;
+}
+
+/** The needs of containers are checked only if this user could run them, or if the directory's node runs them. */
+export async function runDoctorChecks(
+  probe: ComputerProbe,
+  input: NatsInput,
+  { platform, uid }: User = { platform: process.platform, uid: process.getuid?.() },
+): Promise<Check[]> {
+  const { directory, clock } = input;
+  const plan = readPlan(statePaths(directory));
+  const isRoot = platform === 'linux' && uid === 0;
+  const computer =
+    isRoot || (plan?.runtime === 'containerd' && plan.joined?.role !== 'host')
+      ? [
+          ...(await computerChecks(probe, { nodeVersion: process.version, uid, directory })),
+          ...(await nodeChecks(probe, directory, plan ?? {}, clock)),
+        ]
+      : [nodeCheck(process.version), withoutContainers({ platform, uid }), await diskCheck(probe, directory)];
+  // natsChecks() reports nats-server, and also finds one that no package has installed.
+  const local = [...computer.filter(({ name }) => name !== 'nats-server'), await socketCheck(directory)];
+  const checks = [
+    ...local,
     ...(await natsChecks(probe, input)),
-    ...(await backupChecks(directory, input.clock.now())),
-    ...(await leftoverChecks(probe, [dirname(directory), tmpdir()])),
+    ...(await backupChecks(directory, clock.now())),
+    ...(await leftoverChecks(probe, [dirname(directory), tmpdir()], isRoot)),
+  ];
+  // The flags of another server ask about that server, and nats-server is then not looked for.
+  return isRoot || input.explicitContext ? checks : [...checks, ...whatRuns(checks, platform)];
+}
+
+function withoutContainers({ platform, uid }: User): Check {
+  const reason = platform === 'linux' ? `running as uid ${uid}` : `running on ${platform}`;
+  return warning('root', `${reason}: real containers and labs need root on Linux, and were not checked`);
+}
+
+/** Says what works without root, given the other checks. */
+function whatRuns(checks: readonly Check[], platform: string): Check[] {
+  const has = (...names: string[]) => allChecksPass(checks.filter(({ name }) => names.includes(name)));
+  if (!has('node')) return [];
+  const inMemory = ok(
+    'usable',
+    'in memory: the demo, simulations, and startCluster() and serve() of the library',
+  );
+  if (platform === 'win32' || !has('disk', 'sockets')) return [inMemory];
+  const stored = 'serve({ directory }), and a cluster from "troupe up --runtime simulated"';
+  return [
+    inMemory,
+    has('nats-server')
+      ? ok('usable', `on disk: ${stored}`)
+      : warning('usable', `only with nats-server: ${stored}`),
   ];
 }
 

@@ -1,11 +1,14 @@
 // `troupe doctor --fix`: installs the missing packages with apt-get, after printing every command that it will run.
+// A user without root can run only simulated nodes, and gets only nats-server.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
-import { installedVersion } from '../../daemon/nats-server/index.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { cachedServerPath, findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
+import { installAdvice } from '../../messaging/nats-server/install-advice.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Io } from '../io.ts';
-import { missingPackages } from './computer-checks.ts';
+import { isDebianFamily, missingPackages } from './computer-checks.ts';
+import { downloadServer } from './download-server.ts';
 
 const COMMAND_TIMEOUT_MS = 30 * 60_000;
 const APT_GET = ['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-o', 'DPkg::Lock::Timeout=120'];
@@ -26,6 +29,11 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   const { probe, io, uid, yes } = options;
   const log = (line: string) => io.stderr.write(`${line}\n`);
   const hasServer = (await installedVersion(io.env)) !== undefined;
+  if (uid !== 0) {
+    if (!hasServer) return cacheServer(options);
+    log('no program is missing for simulated nodes; those for real containers need root');
+    return true;
+  }
   const packages = (await missingPackages(probe)).filter(({ name }) => name !== 'nats-server' || !hasServer);
   if (packages.length === 0) {
     log('no program is missing');
@@ -33,8 +41,8 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   }
   const names = packages.map(({ name }) => name).join(', ');
   const isDebian = await isDebianFamily(probe);
-  if (packages.every(({ optional }) => optional) && !(isDebian && uid === 0)) {
-    log(`--fix needs root on Debian or Ubuntu to install these optional packages: ${names}`);
+  if (packages.every(({ optional }) => optional) && !isDebian) {
+    log(`--fix needs Debian or Ubuntu to install these optional packages: ${names}`);
     return true;
   }
   if (!isDebian) {
@@ -52,7 +60,6 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   }
   log('These commands install the missing programs:');
   for (const command of groups.flat()) log(`  ${command.join(' ')}`);
-  if (uid !== 0) throw new TroupeError('SETUP', 'installing packages needs root; nothing was changed');
   if (!yes && isInteractive(io) && !(await confirm(io, 'Run them?'))) {
     log('nothing was changed');
     return false;
@@ -61,6 +68,29 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   for (const group of groups) results.push(!io.signal.aborted && (await runUntilFailure(group, options)));
   // One broken package source fails the update, but not the installation.
   return results.slice(1).every((isInstalled, index) => isInstalled || packages[index]!.optional);
+}
+
+async function cacheServer({ probe, io, yes }: FixOptions): Promise<boolean> {
+  const target = cachedServerPath(io.env);
+  // The cache is searched last, so a download would not replace this program.
+  const broken = io.env.NATS_SERVER || orElse(target, () => findServer(io.env));
+  if (broken !== target) {
+    const fix = io.env.NATS_SERVER ? 'correct or unset NATS_SERVER' : 'replace or remove it';
+    throw new TroupeError('SETUP', `${broken} is not a working nats-server: ${fix}`);
+  }
+  if (!(await isDebianFamily(probe)))
+    throw new TroupeError(
+      'SETUP',
+      `--fix supports only Debian and Ubuntu. To get nats-server, ${installAdvice()}`,
+    );
+  if (!target) throw new TroupeError('SETUP', 'there is no cache directory: set HOME or XDG_CACHE_HOME');
+  io.stderr.write(`This downloads nats-server from this machine's apt sources to ${target}.\n`);
+  if (!yes && isInteractive(io) && !(await confirm(io, 'Continue?'))) {
+    io.stderr.write('nothing was changed\n');
+    return false;
+  }
+  io.stderr.write(`saved nats-server ${await downloadServer(target, io)}\n`);
+  return true;
 }
 
 async function runUntilFailure(
@@ -79,11 +109,6 @@ async function runUntilFailure(
 
 const runSlowly: ComputerProbe['run'] = (program, args) =>
   runProgram(program, args, undefined, COMMAND_TIMEOUT_MS);
-
-async function isDebianFamily(probe: ComputerProbe): Promise<boolean> {
-  const release = (await probe.read('/etc/os-release')) ?? '';
-  return /^ID(_LIKE)?=.*\b(debian|ubuntu)\b/m.test(release) && (await probe.program('apt-get')) !== undefined;
-}
 
 /** Troupe runs private servers, so a package's own service is turned off. A unit that exists already is the user's. */
 async function isUnknownToSystemd(probe: ComputerProbe, service: string): Promise<boolean> {

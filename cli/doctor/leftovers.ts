@@ -27,7 +27,12 @@ export interface ComputerResources {
   readonly cgroups: readonly string[];
 }
 
-export async function leftoverChecks(probe: ComputerProbe, roots: readonly string[]): Promise<Check[]> {
+/** Only root can read the state of real nodes, so only root can tell whether their bridges and labs are leftovers. */
+export async function leftoverChecks(
+  probe: ComputerProbe,
+  roots: readonly string[],
+  isRoot = true,
+): Promise<Check[]> {
   const resources = await findComputerResources(probe);
   // A private nats-server or containerd that `troupe up` did not start has no saved cluster plan, and is not a
   // leftover.
@@ -44,7 +49,7 @@ export async function leftoverChecks(probe: ComputerProbe, roots: readonly strin
     const check = directoryCheck(directory, bridge, plan, resources);
     if (check) checks.push(check);
   }
-  checks.push(...orphanChecks(resources, knownBridges), ...(await labChecks(probe)));
+  if (isRoot) checks.push(...orphanChecks(resources, knownBridges), ...(await labChecks(probe)));
   return checks.length > 0 ? checks : [ok('leftovers', 'none')];
 }
 

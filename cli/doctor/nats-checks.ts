@@ -9,10 +9,11 @@ import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { isFailoverError } from '../../messaging/nats/failover.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
+import { DOWNLOAD, installAdvice } from '../../messaging/nats-server/install-advice.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { hasCode, orElse } from '../../schemas/errors.ts';
 import { withoutSecrets } from '../errors.ts';
 import { accountChecks } from './account-checks.ts';
 import { expiryChecks } from './expiry-checks.ts';
@@ -52,6 +53,8 @@ export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promis
 }
 
 async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
+  if (!env.NATS_SERVER && !orElse('', () => findServer(env)))
+    return missing('nats-server', 'not found; it is the message bus and store', installAdvice());
   try {
     const program = findServer(env);
     const version = await natsServerVersion(program);
@@ -62,10 +65,13 @@ async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
     return warning(
       'nats-server',
       `${found}, too old for: ${lacks.join(', ')}`,
-      'install nats-server 2.11 or newer',
+      `install nats-server 2.11 or newer: ${DOWNLOAD}`,
     );
   } catch (error) {
-    return missing('nats-server', (error as Error).message, 'apt-get install nats-server');
+    const fix = env.NATS_SERVER
+      ? 'correct or unset NATS_SERVER'
+      : `remove that program, and ${installAdvice()}`;
+    return missing('nats-server', (error as Error).message, fix);
   }
 }
 

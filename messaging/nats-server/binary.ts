@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { delimiter, isAbsolute, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { installAdvice } from './install-advice.ts';
 
@@ -10,9 +10,15 @@ import { installAdvice } from './install-advice.ts';
 const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin', '/opt/homebrew/bin'];
 const VERSION_TIMEOUT_MS = 60_000;
 
+/** Where `troupe doctor --fix` puts the program for a user without root. Undefined without a home directory. */
+export function cachedServerPath({ XDG_CACHE_HOME = '', HOME = '' }: NodeJS.ProcessEnv): string | undefined {
+  const cache = [XDG_CACHE_HOME, join(HOME, '.cache')].find(isAbsolute);
+  return cache && join(cache, 'troupe', 'nats-server');
+}
+
 /**
- * Returns `NATS_SERVER` or the first `nats-server` on PATH. Errors: `SETUP`, with install instructions, if there is
- * none.
+ * Returns `NATS_SERVER`, or the first `nats-server` on PATH, in `fallbacks` or in the user's cache. Errors: `SETUP`,
+ * with install instructions, if there is none.
  */
 export function findServer(
   environment: NodeJS.ProcessEnv,
@@ -27,6 +33,9 @@ export function findServer(
     const path = join(directory, 'nats-server');
     if (directory !== '' && isProgram(path)) return path;
   }
+  const cached = cachedServerPath(environment);
+  // sudo can keep HOME, and root must not run a program from another user's cache.
+  if (cached && isProgram(cached) && statSync(cached).uid === process.getuid?.()) return cached;
   throw new TroupeError(
     'SETUP',
     `nats-server is not on this machine: ${installAdvice()}. ` +

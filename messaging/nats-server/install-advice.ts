@@ -22,5 +22,9 @@ export function installAdvice(
   );
   const command = [platform, ...ids].map((id) => COMMANDS.get(id)).find(Boolean);
   if (!command) return DOWNLOAD;
-  return `run "${platform === 'linux' && uid !== 0 ? 'sudo ' : ''}${command}", or ${DOWNLOAD}`;
+  if (platform !== 'linux' || uid === 0) return `run "${command}", or ${DOWNLOAD}`;
+  const withoutRoot = command.startsWith('apt-get')
+    ? '"troupe doctor --fix" (with npx in a project) or '
+    : '';
+  return `run ${withoutRoot}"sudo ${command}", or ${DOWNLOAD}`;
 }

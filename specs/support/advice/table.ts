@@ -81,6 +81,10 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'lab/machines/',
   ],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
+  '`specs/system/doctor-without-root.spec.ts` runs it.': [
+    'cli/doctor/doctor.ts',
+    'messaging/nats-server/install-advice.ts',
+  ],
   '`specs/unit/cli/down.spec.ts` runs it.': ['daemon/state-files.ts: down'],
   '`specs/unit/volume/local-snapshots.spec.ts` runs it.': [
     'cli/commands/volume.ts',

@@ -20,6 +20,8 @@ interface Machine {
   readonly absent?: readonly string[];
   readonly release?: string;
   readonly uid?: number;
+  /** `NATS_SERVER`. Node.js passes for one, because it prints a version too. */
+  readonly server?: string;
   readonly unit?: string;
   readonly failing?: string;
   /** Starts the commands as processes. */
@@ -50,7 +52,7 @@ async function fix(machine: Machine) {
     stdin,
     stdout: stream,
     stderr: stream,
-    env: {},
+    env: { NATS_SERVER: machine.server },
     signal: new AbortController().signal,
   } as unknown as Io;
   const ran: string[] = [];
@@ -80,10 +82,11 @@ test.each([{}, { answer: 'y\n' }, { release: 'ID=linuxmint\nID_LIKE="ubuntu debi
 
 test.each([
   [{ absent: [] }, true],
-  [{ absent: ['restic'], uid: 1000 }, true],
+  [{ absent: ['restic'], uid: 1000, server: process.execPath }, true],
   [{ absent: ['restic', 'ssh'], release: 'ID=fedora\n' }, true],
   [{ answer: '\n' }, false],
-  [{ uid: 1000 }, 'installing packages needs root; nothing was changed'],
+  [{ uid: 1000, server: process.execPath }, true],
+  [{ uid: 1000, server: '/none' }, '/none is not a working nats-server: correct or unset NATS_SERVER'],
   [
     { release: 'ID=fedora\n' },
     '--fix supports only Debian and Ubuntu. Install the equivalents of: containerd, nftables',

@@ -85,7 +85,7 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
   return {
     read: async (path) => files[path],
     list: async () => [],
-    program: async (name) => (name === 'ip' ? '/sbin/ip' : undefined),
+    program: async (name) => (['ip', 'apt-get'].includes(name) ? `/sbin/${name}` : undefined),
     run: async () => ({ exitCode: 127, stdout: '', stderr: '' }),
     mode: async () => undefined,
     freeBytes: async () => freeBytes,
@@ -94,6 +94,7 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
 
 test('suggests a fix for each missing requirement on a bare machine', async () => {
   const files = {
+    '/etc/os-release': 'ID=debian\n',
     '/proc/self/status': 'CapEff:\t0000000000000000\n',
     '/proc/self/mountinfo': '2 1 0:2 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw\n',
     '/proc/filesystems': 'nodev\ttmpfs\n\text4\n',

@@ -7,7 +7,12 @@ import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 test.each([
   ['darwin', '', 501, /^run "brew install nats-server", or download/],
   ['linux', 'ID=debian', 0, /^run "apt-get install nats-server"/],
-  ['linux', 'ID=pop\nID_LIKE="ubuntu debian"', 1000, /^run "sudo apt-get install nats-server"/],
+  [
+    'linux',
+    'ID=pop\nID_LIKE="ubuntu debian"',
+    1000,
+    /^run "troupe doctor --fix" .* or "sudo apt-get install nats-server"/,
+  ],
   ['linux', 'ID=alpine', 0, /^run "apk add nats-server"/],
   ['linux', 'ID=other', 0, /^download it from https:/],
 ])('the advice on %s with %j', (platform, release, uid, expected) => {

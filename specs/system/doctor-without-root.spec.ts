@@ -1,0 +1,113 @@
+// A user without root and without nats-server. The real apt reads a local repository, and has no package lists yet.
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { findServer } from '../../messaging/nats-server/binary.ts';
+import { kubectl } from '../support/kubectl.ts';
+
+const PREPARE = String.raw`
+  mkdir -p package/DEBIAN package/usr/sbin repository empty checkout bin home/node_modules
+  cp "$1" package/usr/sbin/nats-server
+  cp "$2" "$(command -v "$3")" bin
+  printf 'Package: nats-server\nVersion: 1\nArchitecture: all\nMaintainer: spec\nDescription: spec\n' > control
+  cp control package/DEBIAN
+  dpkg-deb -Znone --build package repository/a.deb
+  printf 'Filename: a.deb\nSize: %s\nSHA256: %.64s\n' $(wc -c < repository/a.deb) "$(sha256sum repository/a.deb)" |
+    cat control - > repository/Packages
+  echo "deb [trusted=yes] copy:$PWD/repository ./" > sources.list
+  printf 'Dir::Etc "%s"; Dir::State "%s/empty"; Dir::State::Status "/dev/null";\n' "$PWD" "$PWD" > apt.conf
+  printf '#!/bin/sh\nexec node %s/checkout/dist/bin/main.js "$@"\n' "$PWD" > bin/troupe
+  ln -s ../../checkout home/node_modules/troupe
+  chmod 755 . bin/troupe
+  chown 65534 home`;
+/** The mounts exist only in the command's own namespace. */
+const AS_USER = `
+  mount --bind . "$1/checkout"
+  for file in /usr/bin/nats-server /usr/sbin/nats-server /usr/local/*bin/nats-server; do
+    if [ -f $file ]; then mount --bind /dev/null $file; fi
+  done
+  cd "$1/home"
+  exec setpriv --reuid 65534 --regid 65534 --clear-groups \
+    env -i HOME="$1/home" PATH="$1/bin:/usr/bin:/bin" APT_CONFIG="$1/apt.conf" sh -ec "$2"`;
+
+let root: string;
+const attempt = (script: string) =>
+  runProgram('unshare', ['--mount', 'sh', '-ec', AS_USER, 'sh', root, script], '', 240_000);
+async function shell(script: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await attempt(script);
+  if (exitCode !== 0) throw new Error(`"${script}" exited with ${exitCode}: ${stdout}${stderr}`);
+  return stdout;
+}
+const cached = () => readdirSync(join(root, 'home/.cache/troupe'));
+
+beforeAll(() => {
+  root = mkdtempSync(join(tmpdir(), 'troupe-user-'));
+  execFileSync('sh', ['-ec', PREPARE, 'sh', findServer(process.env), process.execPath, kubectl], {
+    cwd: root,
+  });
+});
+afterAll(async () => {
+  await attempt('troupe down');
+  rmSync(root, { recursive: true, force: true });
+}, 120_000);
+
+test('doctor misses only nats-server', async () => {
+  const { exitCode, stdout } = await attempt('troupe doctor');
+  expect([exitCode, stdout.match(/^MISSING.*/gm)]).toEqual([
+    1,
+    [expect.stringMatching(/nats-server .*"troupe doctor --fix"/)],
+  ]);
+}, 60_000);
+
+test.each([
+  [
+    'a package with a wrong checksum',
+    'repository/Packages',
+    's/SHA256: ......../SHA256: 00000000/',
+    /Hash Sum mismatch/,
+  ],
+  ['sources without the package', 'repository/Packages', 's/nats-server/other/', /Unable to locate package/],
+  ['a source that cannot be read', 'sources.list', 's/repository/none/', /Failed to fetch/],
+])(
+  '--fix reports %s, and keeps no file',
+  async (_, file, edit, reason) => {
+    execFileSync('sed', ['-i.good', edit, file], { cwd: root });
+    const { exitCode, stderr } = await attempt('troupe doctor --fix');
+    execFileSync('mv', [`${file}.good`, file], { cwd: root });
+    expect([exitCode, stderr, cached()]).toEqual([1, expect.stringMatching(reason), []]);
+  },
+  60_000,
+);
+
+test('--fix replaces a broken program in the cache, once, and root does not use it', async () => {
+  const fixed = await shell('install -D /dev/null .cache/troupe/nats-server; troupe doctor --fix');
+  expect(fixed).toContain(`at ${root}/home/.cache/troupe/nats-server`);
+  expect(cached()).toEqual(['nats-server']);
+  expect(await shell('troupe doctor --fix 2>&1')).toMatch(/^no program is missing/);
+  expect(() => findServer({ HOME: join(root, 'home') }, [])).toThrow('is not on this machine');
+}, 60_000);
+
+test('the library finds it', async () => {
+  const program = `import { defineHandlers, serve } from "troupe/actors";
+    const Page = defineHandlers({ kind: "Page", state: { n: 0 }, mutations: { visit: ({ state }) => ++state.n } });
+    const app = await serve({ directory: "store", kinds: [Page] });
+    console.log("visits", await app.actor(Page, "a").visit());
+    await app.close();`;
+  expect(await shell(`node --input-type=module -e '${program}'`)).toContain('visits 1');
+}, 60_000);
+
+test('the cluster of the guide runs, and kubectl accepts the commands that troupe prints', async () => {
+  const guide = readFileSync('docs/guides/getting-started.md', 'utf8');
+  await shell(/```sh\n(troupe up .*?)```/s.exec(guide)![1]!);
+  for (const [line, output] of [
+    ['create namespace shop', 'namespace/shop created\n'],
+    ['--cluster dev run web --image=nginx -- sh -c "echo \'a b\'"', 'pod/web created\n'],
+    ['wait --for=condition=Ready pod/web --timeout=2m', 'pod/web condition met\n'],
+    ["get pod web -o 'jsonpath={.spec.containers[0].args[2]}'", "echo 'a b'"],
+  ]) {
+    const { stderr } = await attempt(`troupe ${line}`);
+    expect(await shell(/^\t(kubectl .*)/m.exec(stderr)![1]!)).toBe(output);
+  }
+}, 240_000);

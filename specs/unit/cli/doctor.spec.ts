@@ -1,0 +1,61 @@
+// What `troupe doctor` reports to each user of a computer that has none of the programs for containers.
+import { runDoctorChecks } from '../../../cli/doctor/doctor.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
+import { cachedServerPath } from '../../../messaging/nats-server/binary.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+
+const probe: ComputerProbe = {
+  read: async () => undefined,
+  list: async () => [],
+  program: async () => undefined,
+  run: async (program) => ({
+    exitCode: program === 'nft' ? 1 : 127,
+    stdout: '',
+    stderr: 'Operation not permitted',
+  }),
+  mode: async () => undefined,
+  freeBytes: async () => 1024 ** 4,
+};
+
+function doctor(platform: string, uid: number) {
+  const { signal } = new AbortController();
+  const input = {
+    cluster: 'dev',
+    directory: '/none',
+    env: { NATS_SERVER: '/none' },
+    clock: systemClock(),
+    signal,
+  };
+  return runDoctorChecks(probe, input, { platform, uid });
+}
+
+test.each([
+  ['linux', 1000],
+  ['darwin', 501],
+  ['darwin', 0],
+])('on %s, uid %d misses only nats-server', async (platform, uid) => {
+  expect((await doctor(platform, uid)).filter(({ verdict }) => verdict !== 'ok')).toMatchObject([
+    { name: 'root', verdict: 'warning' },
+    { name: 'nats-server', verdict: 'missing', cure: 'correct or unset NATS_SERVER' },
+    { name: 'usable', verdict: 'warning', found: expect.stringMatching(/^only with nats-server/) },
+  ]);
+});
+
+test('root gets one row for nats-server, no apt-get without apt, and no modprobe for a permission error', async () => {
+  const checks = await doctor('linux', 0);
+  const fixes = (wanted: string) => checks.filter(({ name }) => name === wanted).map(({ cure }) => cure);
+  expect(fixes('nats-server')).toHaveLength(1);
+  expect(fixes('nftables')).toEqual([
+    "install this system's equivalent of the Debian package nftables",
+    'run as root, with CAP_NET_ADMIN',
+  ]);
+});
+
+test.each([
+  [{ HOME: '/h' }, '/h/.cache/troupe/nats-server'],
+  [{ HOME: '/h', XDG_CACHE_HOME: '/c' }, '/c/troupe/nats-server'],
+  [{ HOME: '/h', XDG_CACHE_HOME: 'relative' }, '/h/.cache/troupe/nats-server'],
+  [{}, undefined],
+])('with %j, the cached nats-server is %s', (env, path) => {
+  expect(cachedServerPath(env)).toBe(path);
+});
