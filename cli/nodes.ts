@@ -73,7 +73,7 @@ export function schedulingCommand(definition: {
         .argument('[nodes...]', nodes)
         .usage('(NODE... | -l LABELS) [options]')
         .option('-l, --selector <labels>', 'label selector for nodes')
-        .option('--dry-run [mode]', 'none, or server to validate without storing')
+        .option('--dry-run [mode]', 'validate without storing: =server (if no mode is given) or =none')
         .addHelpText('after', ['', 'Examples:', `  # ${example}`, `  troupe ${verb} n1`].join('\n'));
     },
     async run(session, names, options) {

@@ -41,12 +41,23 @@ export async function run(
     if (error instanceof AlreadyReportedError) return outcome.errorCode();
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
     const shown = error instanceof CommanderError ? toUsageError(error, argv, rows) : error;
-    stderr.write(
-      `${errorText(shown instanceof UsageError ? withSuggestion(shown, program, argv) : shown)}\n`,
-    );
+    const advised = shown instanceof UsageError ? await withAdvice(shown, program, argv, world) : shown;
+    stderr.write(`${errorText(advised)}\n`);
     return outcome.errorCode();
   }
   return outcome.code;
+}
+
+/** Adds the kubectl command for what only kubectl has, or else what the user may have meant. */
+async function withAdvice(
+  error: UsageError,
+  program: Command,
+  argv: readonly string[],
+  { io }: CliWorld,
+): Promise<UsageError> {
+  const { kubectlAdvice } = await import('./kubectl-advice.ts');
+  const advice = kubectlAdvice(program, argv, io.env);
+  return advice ? new UsageError(`${error.message}${advice}`) : withSuggestion(error, program, argv);
 }
 
 /** Adds the closest flags or commands to an error about an unknown one. */

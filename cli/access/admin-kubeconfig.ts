@@ -5,10 +5,15 @@ import { readLab } from '../../lab/machines/lab.ts';
 import { firstHost, labPaths } from '../../lab/machines/plan.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** For a lab, returns the kubeconfig of its first host. Errors: `SETUP`. */
-export function adminKubeconfig(directory: string): { path: string; text: string } {
+/** For a lab, this is the kubeconfig of its first host. */
+export function adminKubeconfigPath(directory: string): string {
   const lab = readLab(directory);
-  const path = statePaths(lab ? labPaths(directory).machine(firstHost(lab).name) : directory).kubeconfig;
+  return statePaths(lab ? labPaths(directory).machine(firstHost(lab).name) : directory).kubeconfig;
+}
+
+/** Errors: `SETUP`. */
+export function adminKubeconfig(directory: string): { path: string; text: string } {
+  const path = adminKubeconfigPath(directory);
   try {
     return { path, text: readFileSync(path, 'utf8') };
   } catch (cause) {

@@ -40,7 +40,7 @@ export function metadataCommand(spec: MetadataCommandSpec): CommandDefinition<Ch
         .option('--overwrite', `replace the value of an existing ${spec.noun}`)
         .option('-l, --selector <labels>', 'label selector, such as app=web')
         .option('--all', 'all objects of the kind in the namespace')
-        .option('--dry-run [mode]', 'none, or server to validate without storing')
+        .option('--dry-run [mode]', 'validate without storing: =server (if no mode is given) or =none')
         .addHelpText('after', ['', 'Examples:', spec.example].join('\n'));
     },
     run: (session, args, options) => changeMetadata(session, args, options, spec),

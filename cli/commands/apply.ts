@@ -7,6 +7,7 @@ import { exactPlural } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { validate } from '../../schemas/validate.ts';
+import { type DryRunMode, parseDryRunMode } from '../change/dry-run.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.ts';
@@ -19,8 +20,6 @@ export interface WriteCommandOptions extends FileOptions {
   readonly validate?: string | true;
   readonly output?: string;
 }
-
-type DryRun = 'none' | 'client' | 'server';
 
 export const command: CommandDefinition<WriteCommandOptions> = {
   declare(command) {
@@ -54,7 +53,7 @@ export function declareWriteFlags(command: Parameters<CommandDefinition['declare
       collectRepeated,
     )
     .option('-R, --recursive', 'read directories recursively')
-    .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
+    .option('--dry-run [mode]', 'validate without storing: =client (if no mode is given), =server or =none')
     .option('--validate [mode]', 'handling of unknown fields: strict (reject), warn or ignore', 'strict')
     .option('-o, --output <format>', 'output format: json, yaml or name');
 }
@@ -164,18 +163,11 @@ function printResult(
   object: KubeObject,
   result: string,
   output: OutputFormat | undefined,
-  dryRun: DryRun,
+  dryRun: DryRunMode,
 ): void {
   const mark = { none: '', client: ' (dry run)', server: ' (server dry run)' }[dryRun];
   if (output === 'name') session.print(typedName(object));
   else if (output === undefined) session.print(`${typedName(object)} ${result}${mark}`);
-}
-
-function parseDryRunMode(mode: string | true | undefined): DryRun {
-  if (mode === undefined) return 'none';
-  if (mode === 'none' || mode === 'client' || mode === 'server') return mode;
-  const text = mode === true ? '' : mode;
-  throw new UsageError(`Invalid dry-run value (${text}). Must be "none", "server", or "client".`);
 }
 
 function parseValidation(mode: string | true | undefined): FieldValidation {

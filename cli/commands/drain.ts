@@ -42,7 +42,7 @@ export const command: CommandDefinition<DrainOptions> = {
         '-1',
       )
       .option('--timeout <duration>', 'maximum time to wait; 0 means no limit', '0')
-      .option('--dry-run [mode]', 'none, or server to validate without changing anything')
+      .option('--dry-run [mode]', 'validate without evicting: =server (if no mode is given) or =none')
       .addHelpText(
         'after',
         [

@@ -25,7 +25,7 @@ export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
       .option('--load-balancer-ip <address>', 'IP address to request for a LoadBalancer')
       .option('--cluster-ip <address>', 'cluster IP, or None for a headless service')
       .option('--session-affinity <kind>', 'None or ClientIP')
-      .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
+      .option('--dry-run [mode]', 'validate without storing: =client (if no mode is given), =server or =none')
       .option('-o, --output <format>', 'output format: json, yaml or name')
       .addHelpText(
         'after',

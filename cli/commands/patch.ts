@@ -5,6 +5,7 @@ import { HEADER } from '../../messaging/envelope.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { markDryRun, parseDryRun } from '../change/dry-run.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, parseOutputFormat } from '../print/output.ts';
@@ -36,7 +37,7 @@ export const command: CommandDefinition<PatchCommandOptions> = {
       .option('--patch-file <file>', 'file with the patch; - for standard input')
       .option('--type <type>', 'strategic, merge or json (default: strategic; merge for custom resources)')
       .option('--subresource <name>', 'subresource to patch: status')
-      .option('--dry-run [mode]', 'none, or server to validate without storing')
+      .option('--dry-run [mode]', 'validate without storing: =server (if no mode is given) or =none')
       .option('-o, --output <format>', 'output format: json, yaml or name')
       .addHelpText(
         'after',
@@ -64,11 +65,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
       `invalid subresource value: "${subresource}". Must be one of [${SUBRESOURCES.join(' ')}]`,
     );
   }
-  if (dryRun !== undefined && dryRun !== 'none' && dryRun !== 'server') {
-    throw new UsageError(
-      `Invalid dry-run value (${dryRun === true ? '' : dryRun}). Must be "none" or "server".`,
-    );
-  }
+  const isDryRun = parseDryRun(dryRun);
   const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
   const body = await readPatchBody(session, options);
   const client = await session.client();
@@ -80,13 +77,12 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
       const request = {
         patch: body,
         type: MEDIA_TYPES[type]!,
-        options: { subresource, fieldManager: 'troupe-patch', dryRun: dryRun === 'server' },
+        options: { subresource, fieldManager: 'troupe-patch', dryRun: isDryRun },
       };
       const { value, headers } = await client.raw.patch(parseObjectId(kind, path), request);
       const isSame = headers[HEADER.result] === 'unchanged';
       const outcome = isSame ? 'patched (no change)' : 'patched';
-      const mark = dryRun === 'server' ? ' (server dry run)' : '';
-      session.io.stdout.write(changeText(value as KubeObject, `${outcome}${mark}`, output));
+      session.io.stdout.write(changeText(value as KubeObject, markDryRun(outcome, isDryRun), output));
     }
   }
 }

@@ -24,7 +24,7 @@ export const command: CommandDefinition<TaintOptions> = {
       .option('-l, --selector <labels>', 'label selector for nodes')
       .option('--all', 'all nodes')
       .option('--overwrite', 'replace an existing taint')
-      .option('--dry-run [mode]', 'none, or server to validate without storing')
+      .option('--dry-run [mode]', 'validate without storing: =server (if no mode is given) or =none')
       .addHelpText(
         'after',
         [

@@ -64,7 +64,7 @@ test.each(['why payment a', 'actor stuck'])(
 describe('invalid command lines', () => {
   test.each([
     ['foo', 'error: unknown command "foo" for "troupe"'],
-    ['set image web', 'error: unknown command "set" for "troupe"\n\nDid you mean this?\n\tget'],
+    ['gte image web', 'error: unknown command "gte" for "troupe"\n\nDid you mean this?\n\tget'],
     ['-n shop foo', 'error: unknown command "foo" for "troupe"'],
     [
       'get',

@@ -242,3 +242,24 @@ describe('patch', () => {
     expect([code, err.split('\n')[0]]).toEqual([1, message]);
   });
 });
+
+test.each([
+  'apply --dry-run -f pod.yaml',
+  'create --dry-run -f pod.yaml',
+  'create deployment --dry-run web --image=nginx',
+  'expose --dry-run pod a --port=80',
+  'label --dry-run pod a b=c',
+  'annotate --dry-run pod a b=c',
+  'patch --dry-run pod a -p {"metadata":{"labels":{"b":"c"}}}',
+  'taint --dry-run node n1 b=c:NoSchedule',
+  'cordon --dry-run n1',
+  'uncordon --dry-run n1',
+  'drain n1 --force --dry-run',
+])('"%s" succeeds and stores nothing', async (line) => {
+  await rig.client.apply(named('a', '{app: a}'));
+  await running('a');
+  const stored = async () => (await rig.run('get pods,nodes,services,deployments -o json')).out;
+  const before = await stored();
+  expect(await rig.run(line, { files })).toMatchObject({ code: 0, out: expect.stringContaining('dry run)') });
+  expect(await stored()).toBe(before);
+});
