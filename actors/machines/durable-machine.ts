@@ -65,7 +65,7 @@ import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
 import { canAllWait } from './lifecycle/upgrade-shape.ts';
 import { LogWriter } from './log/log-writer.ts';
 import { readOwnLog } from './log/read-own-log.ts';
-import { blockedKindsIn, PROBE } from './outbox/call-cycles.ts';
+import { blockedIn, PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
@@ -283,7 +283,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type === PROBE) {
-      this.invocations?.onAwaitedBy(blockedKindsIn(effect.params));
+      this.invocations?.onAwaitedBy(blockedIn(effect.params));
       return void this.outbox?.openCycles().receive(effect.params);
     }
     if (effect.type === RESUME_EFFECTS) {

@@ -21,6 +21,7 @@ import {
   shortMessageOf,
   stackOf,
 } from '../effects/user-code.ts';
+import type { Blocked } from '../outbox/call-cycles.ts';
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
@@ -137,9 +138,9 @@ export class Invocations implements StepRuntime {
     return [...this.runs.values()].flatMap(({ permit }) => permit?.blockedKinds ?? []);
   }
 
-  /** Work that holds a permit of these kinds waits for this actor. */
-  onAwaitedBy(kinds: readonly string[]): void {
-    for (const { permit } of this.runs.values()) permit?.onAwaitedBy(kinds);
+  /** Work that holds a permit waits for this actor. */
+  onAwaitedBy(blocked: Blocked): void {
+    for (const { permit } of this.runs.values()) permit?.onAwaitedBy(blocked);
   }
 
   get runStates(): RunState[] {

@@ -1,14 +1,21 @@
 // One option of `concurrency` in one replica: a semaphore that breaks its own deadlocks.
 //
 // Waits form a cycle if they lead from a holder back to work of its kind, which needs a permit too. That is a deadlock
-// once every holder awaits an actor, and one of them then gives up its permit. A holder can also wait for what Troupe
-// does not see, such as a connection that a waiting invocation keeps. So a queue that stands still counts as well.
-// No probe follows a wait through an app's handles, so such a queue is also the only sign of that cycle.
+// once every holder awaits an actor. A holder can also wait for what Troupe does not see, such as a connection that a
+// waiting invocation keeps, so a queue that stands still counts as well. Until that backlog has ended, every holder
+// whose wait is known to lead back gives up its permit.
+//
+// A cycle through another kind takes time to find: a probe must follow it, or the queue must stand still if it passes
+// through an app's handles. So that this time is spent once, later holders with the same name are presumed to lead
+// back too. That can be wrong, so they only lend their permits: they stay holders, and make room only for work with
+// another name that an actor may await. Lending therefore never starts more than `size` invocations of one name.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 
 /** How long the queue may stand still. It is four times as long for each holder above the limit. */
 const STALL_MS = 10_000;
+/** How long a name still lends after its last loan. It is longer where the cycle takes longer to find again. */
+const LENDING_MS = { followed: 1_000, unfollowed: 60_000 };
 
 export interface Claim {
   /** The key of the actor. */
@@ -22,7 +29,7 @@ export interface Claim {
 }
 
 export interface LimitHost {
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   /** The claim runs above the limit. */
   onExceeded(claim: Claim): void;
 }
@@ -51,6 +58,17 @@ export class Limit {
   private readonly continuing = new Map<Claim, Queued>();
   /** The work that has not started, by `isCalled` and name. */
   private readonly lines = new Map<string, Map<Claim, Queued>>();
+  /** The work that has given up its permit in a deadlock, and still awaits its answer. */
+  private readonly released = new Set<Claim>();
+  /** The names of the holders that lend their permits while they wait. */
+  private readonly lending = new Set<string>();
+  private lendingMs = 0;
+  /** The monotonic time at which a permit was last on loan. */
+  private lentAt = 0;
+  /** From the detection of a deadlock until no work is queued or released. */
+  private isDeadlocked = false;
+  /** True during `settle`, which a holder that gives up its permit calls again. */
+  private isSettling = false;
   private arrivals = 0;
   private stall: Timer | undefined;
 
@@ -63,17 +81,20 @@ export class Limit {
   /** Returns true if it holds a permit now. Otherwise `onAdmitted` follows, unless it leaves first. */
   enter(claim: Claim, hasStarted: boolean, onAdmitted: () => void): boolean {
     if (this.holders.size < this.size) this.holders.add(claim);
+    // A lender that has its answer waits for the end of the loan.
+    else if (this.lending.size > 0 && this.used() > this.size) this.holders.delete(claim);
     if (this.holders.has(claim)) return true;
     const line = hasStarted ? this.continuing : (this.lines.get(lineOf(claim)) ?? new Map());
     if (!hasStarted) this.lines.set(lineOf(claim), line);
     line.set(claim, { claim, arrival: this.arrivals++, onAdmitted });
-    this.breakDeadlock();
+    this.settle();
     return false;
   }
 
   leave(claim: Claim): void {
     // A holder that leaves during its wait makes room for what it may be waiting for.
     const waiter = this.waiting.has(claim) ? claim : undefined;
+    this.expireLending();
     this.holders.delete(claim);
     this.dequeue(claim);
     const next = this.holders.size < this.size && this.next(waiter);
@@ -84,31 +105,112 @@ export class Limit {
   onWaiting(claim: Claim, giveUp: () => void, isUnfollowed = false): void {
     if (isUnfollowed && this.holders.has(claim)) this.unfollowed.add(claim);
     if (this.holders.has(claim)) this.waiting.set(claim, giveUp);
-    this.breakDeadlock();
+    this.settle();
   }
 
   onCycle(claim: Claim): void {
     this.inCycle.add(claim);
-    this.breakDeadlock();
+    this.settle();
+  }
+
+  /** A probe has passed these actors, and then found this queued work. */
+  onProbed(claim: Claim, keys: readonly string[]): void {
+    for (const holder of this.waiting.keys()) if (keys.includes(holder.key)) this.inCycle.add(holder);
+    this.onCycle(claim);
   }
 
   onRunning(claim: Claim): void {
+    this.released.delete(claim);
     this.waiting.delete(claim);
     this.unfollowed.delete(claim);
     this.inCycle.delete(claim);
-    this.breakDeadlock();
+    this.settle();
   }
 
+  private get isQueued(): boolean {
+    return this.lines.size + this.continuing.size > 0;
+  }
+
+  private get hasCycle(): boolean {
+    return this.isQueued && this.inCycle.size > 0 && this.waiting.size > 0;
+  }
+
+  /** The holders whose wait is known to lead back. */
+  private get leadingBack(): Claim[] {
+    return [...this.waiting.keys()].filter((claim) => this.inCycle.has(claim));
+  }
+
+  /** The number of holders, without those that would lend to work with this name. */
+  private used(borrower?: string): number {
+    let count = this.holders.size;
+    for (const { name } of this.waiting.keys()) if (name !== borrower && this.lending.has(name)) count -= 1;
+    return count;
+  }
+
+  /** Follows every change. `isStalled` makes a cycle count as a deadlock although some holders seem to run. */
+  private settle(isStalled = false): void {
+    if (this.isSettling) return;
+    this.isSettling = true;
+    this.expireLending();
+    if (isStalled) this.breakDeadlock();
+    if (this.isDeadlocked && this.isQueued) this.release(this.leadingBack);
+    this.lend();
+    while (this.hasCycle && this.waiting.size === this.holders.size) this.breakDeadlock();
+    this.isSettling = false;
+    if (!this.isQueued) this.blockedKinds.clear();
+    if (!this.isQueued && this.released.size === 0) this.isDeadlocked = false;
+    if (!this.hasCycle && this.continuing.size === 0 && !this.suspect()) this.endStall();
+    else
+      this.stall ??= this.host.clock.after(STALL_MS * 4 ** Math.max(0, this.used() - this.size), () =>
+        this.onStalled(),
+      );
+  }
+
+  /** No holder is known to lead back if the cycle passes through another limit, such as that of another replica. */
   private breakDeadlock(): void {
-    const isQueued = this.lines.size + this.continuing.size > 0;
-    const hasCycle = isQueued && this.inCycle.size > 0 && this.waiting.size > 0;
-    if (!isQueued) this.blockedKinds.clear();
-    if (hasCycle && this.waiting.size === this.holders.size) this.freePermit();
-    else if (!hasCycle && this.continuing.size === 0 && !this.suspect()) this.endStall();
-    else {
-      const excess = Math.max(0, this.holders.size - this.size);
-      this.stall ??= this.host.clock.after(STALL_MS * 4 ** excess, () => this.onStalled());
+    this.isDeadlocked = true;
+    const known = this.leadingBack;
+    const causes = known.length > 0 ? known : [...this.waiting.keys()];
+    // A handler's own wait for its kind is seen at once, so nothing has to be presumed of later ones.
+    const wasSeenAtOnce = [...this.inCycle].every((claim) => claim.isHandler && this.holders.has(claim));
+    if (!wasSeenAtOnce) this.startLending(causes, LENDING_MS.followed);
+    this.release(known);
+    if (!this.lend() && known.length === 0) this.release(causes.slice(0, 1));
+  }
+
+  private release(holders: readonly Claim[]): void {
+    for (const claim of holders) {
+      this.waiting.get(claim)?.();
+      this.released.add(claim);
     }
+  }
+
+  private startLending(holders: Iterable<Claim>, forMs: number): void {
+    // The limit of one logic has no work with another name.
+    if (this.logic !== undefined) return;
+    this.lendingMs = this.lending.size > 0 ? Math.max(this.lendingMs, forMs) : forMs;
+    this.lentAt = this.host.clock.monotonic();
+    for (const { name } of holders) this.lending.add(name);
+  }
+
+  private expireLending(): void {
+    if (this.lending.size === 0) return;
+    const nowMs = this.host.clock.monotonic();
+    if (this.holders.size > this.size || this.released.size > 0) this.lentAt = nowMs;
+    else if (nowMs - this.lentAt > this.lendingMs) this.lending.clear();
+  }
+
+  /** Admits the work for which lenders make room. Returns true if there was any. */
+  private lend(): boolean {
+    if (this.lending.size === 0) return false;
+    const before = this.holders.size;
+    const mayBorrow = ({ claim }: Queued) => mayBeAwaited(claim) && this.used(claim.name) < this.size;
+    while (this.used() < this.size) {
+      const [next = this.heads().find(mayBorrow)] = this.continuing.values();
+      if (!next) break;
+      this.admit(next);
+    }
+    return this.holders.size > before;
   }
 
   /** While every holder waits: queued work with another name, which one of them may await without a probe. */
@@ -116,27 +218,24 @@ export class Limit {
     if (this.waiting.size < this.holders.size) return undefined;
     for (const line of this.lines.values()) {
       const claim = line.keys().next().value!;
-      if (!claim.isCalled && claim.isHandler !== false) continue;
+      if (!mayBeAwaited(claim)) continue;
       for (const { name } of this.unfollowed) if (name !== claim.name) return claim;
     }
     return undefined;
   }
 
-  private freePermit(): void {
-    const all = [...this.waiting];
-    const [, giveUp] = all.find(([claim]) => this.inCycle.has(claim)) ?? all[0]!;
-    giveUp();
-  }
-
   private onStalled(): void {
     this.endStall();
     const [first] = this.continuing.values();
-    const suspect = first ? undefined : this.suspect();
-    if (suspect) return void this.onCycle(suspect);
-    if (!first) return void this.freePermit();
-    this.host.onExceeded(first.claim);
-    this.admit(first);
-    this.breakDeadlock();
+    const suspect = this.suspect();
+    if (first) {
+      this.host.onExceeded(first.claim);
+      this.admit(first);
+    } else if (suspect) {
+      this.startLending(this.unfollowed, LENDING_MS.unfollowed);
+      if (!this.lend()) this.inCycle.add(suspect);
+    }
+    this.settle(!first && !suspect);
   }
 
   private endStall(): void {
@@ -151,11 +250,16 @@ export class Limit {
       const awaited = this.lines.get(lineOf(claim))?.get(claim);
       if (awaited) return awaited;
     }
-    const heads = Array.from(this.lines.values(), (line) => line.values().next().value!);
-    heads.sort((left, right) => left.arrival - right.arrival);
+    const heads = this.heads();
     const called = this.inCycle.size > 0 ? heads.filter(({ claim }) => claim.isCalled) : [];
     const preferred = called.length > 0 ? called : heads;
     return preferred.find(({ claim }) => claim.name !== waiter?.name) ?? preferred[0];
+  }
+
+  /** The first of each line, in order of arrival. */
+  private heads(): Queued[] {
+    const heads = Array.from(this.lines.values(), (line) => line.values().next().value!);
+    return heads.sort((left, right) => left.arrival - right.arrival);
   }
 
   private admit({ claim, onAdmitted }: Queued): void {
@@ -171,6 +275,10 @@ export class Limit {
     const line = this.lines.get(lineOf(claim));
     if (line?.delete(claim) && line.size === 0) this.lines.delete(lineOf(claim));
   }
+}
+
+function mayBeAwaited({ isCalled, isHandler }: Claim): boolean {
+  return isCalled || isHandler === false;
 }
 
 function lineOf({ name, isCalled }: Claim): string {

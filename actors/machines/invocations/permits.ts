@@ -6,6 +6,7 @@
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import type { Waiter } from '../../../messaging/system/waiter.ts';
 import type { InvocationLimits } from '../definition/invocation-limits.ts';
+import type { Blocked } from '../outbox/call-cycles.ts';
 import type { EndSignal } from './ending.ts';
 import { type Claim, Limit, type LimitHost } from './limit.ts';
 import { WatchedPromise } from './watched-promise.ts';
@@ -82,12 +83,12 @@ export class Permit implements Waiter {
     return this.limits.filter(({ holders }) => holders.has(this.owner));
   }
 
-  /** Holders of these kinds await it. Every limit is told, since those of a logic may be waiting for the total. */
-  onAwaitedBy(kinds: readonly string[]): void {
+  /** Every limit is told, since the holders of a logic's limit may be waiting for the total. */
+  onAwaitedBy({ kinds, keys }: Blocked): void {
     if (!this.queuedAt) return;
     for (const limit of this.limits)
       for (const kind of kinds) {
-        if (kind === this.owner.plural) limit.onCycle(this.owner);
+        if (kind === this.owner.plural) limit.onProbed(this.owner, keys);
         else if (limit.blockedKinds.size < MAX_KINDS) limit.blockedKinds.add(kind);
       }
   }

@@ -34,6 +34,14 @@ export interface Probe {
   readonly holdsPermit?: true;
 }
 
+/** What waits for the receiver of a probe. */
+export interface Blocked {
+  /** See {@link Probe.blockedKinds}. */
+  readonly kinds: readonly string[];
+  /** The keys of the actors that the probe has passed. */
+  readonly keys: readonly string[];
+}
+
 export interface CyclePorts {
   /** The oldest call to each receiver that running work waits for. */
   waiting(): readonly Waiting[];
@@ -99,7 +107,7 @@ export class CallCycles {
 
   private pass(probe: Probe): void {
     const { id, path } = probe;
-    const blockedKinds = [...new Set([...blockedKindsIn(probe), ...this.ports.blockedKinds()])];
+    const blockedKinds = [...new Set([...blockedIn(probe).kinds, ...this.ports.blockedKinds()])];
     const permits = blockedKinds.length > 0 && { blockedKinds, holdsPermit: true as const };
     for (const { to, sequence } of this.ports.waiting())
       this.ports.probe(to, { id, path: [...path, [this.actor.key, sequence]], ...permits });
@@ -128,11 +136,12 @@ function isProbe(value: unknown): value is Probe {
   );
 }
 
-export function blockedKindsIn(probe: unknown): string[] {
-  if (!isProbe(probe) || !probe.holdsPermit) return [];
+export function blockedIn(probe: unknown): Blocked {
+  if (!isProbe(probe) || !probe.holdsPermit) return { kinds: [], keys: [] };
   const { path, blockedKinds } = probe;
-  const kinds = Array.isArray(blockedKinds) ? blockedKinds : path.map(([key]) => key.split('.')[0]);
-  return kinds.slice(0, MAX_PATH).map(String);
+  const keys = path.slice(0, MAX_PATH).map(([key]) => key);
+  const kinds = Array.isArray(blockedKinds) ? blockedKinds : keys.map((key) => key.split('.')[0]);
+  return { kinds: kinds.slice(0, MAX_PATH).map(String), keys };
 }
 
 export function describeActor(key: string): string {

@@ -13,10 +13,11 @@ test.each(CELLS)('seed %i, releaseWhileWaiting: %s', async (seed, releaseWhileWa
   const permits = new Permits(limits as never, { clock, onExceeded() {} });
   const [own, all] = permits.limitsOf('a');
   const running = new Set<{ name: string }>();
+  const keys = new Map<Permit, string>();
   const peaks = { all: 0, own: 0 };
   const run = async (work: { name: string }) => {
     running.add(work);
-    peaks.all = Math.max(peaks.all, running.size, all!.holders.size);
+    peaks.all = Math.max(peaks.all, running.size);
     peaks.own = Math.max(peaks.own, [...running].filter(({ name }) => name === 'a').length);
     await clock.sleep(random.below(300));
     running.delete(work);
@@ -25,7 +26,7 @@ test.each(CELLS)('seed %i, releaseWhileWaiting: %s', async (seed, releaseWhileWa
     const ended = new AbortController();
     const isCalled = random.below(2) === 0;
     const owner = {
-      key: name,
+      key: `actor-${keys.size}`,
       plural: 'kind',
       isHandler: seed % 2 === 0,
       releaseWhileWaiting,
@@ -35,8 +36,11 @@ test.each(CELLS)('seed %i, releaseWhileWaiting: %s', async (seed, releaseWhileWa
       ended: ended.signal,
     };
     const permit = new Permit(permits.limitsOf(name), { ...owner, onQueued() {}, onContinued() {} });
+    keys.set(permit, owner.key);
     const probe = () => {
-      permit.onAwaitedBy(callers.flatMap(({ blockedKinds }) => blockedKinds));
+      const kinds = callers.flatMap(({ blockedKinds }) => blockedKinds);
+      // Without keys, the callers are those of another replica.
+      permit.onAwaitedBy({ kinds, keys: seed % 3 === 0 ? [] : callers.map((one) => keys.get(one)!) });
       if (callers.length > 0 && !ended.signal.aborted) clock.after(1_000, probe);
     };
     clock.after(200, probe);

@@ -1,4 +1,5 @@
-// With `concurrency`, work that awaits another actor blocks nothing for long, and other calls keep the bound of 0.5.0.
+// The programs of three releases with `concurrency`: the bound of 0.5.0, the calls back into a kind of 0.6.0, and the
+// strict limit of 0.7.0. A change of the rule must keep all of them.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { askActor, defer, defineHandlers, defineKind, type HandlerScope } from 'troupe/actors';
 import { assign, createMachine, fromPromise } from 'xstate';
@@ -222,6 +223,116 @@ describe('the peak of outside work is that of 0.5.0, which was `concurrency`', (
     const it = await started({}, Job);
     it.scripts.slow = () => it.outside(1_800);
     await it.run(Promise.all(ids.map((id) => it.api.actor(Job, id).ask({ type: 'ask' }, { until: 'done' }))));
+    expect(it.use.peak).toBe(2);
+  });
+});
+
+describe('[long] calls back into the kind run side by side, as in 0.6.0', () => {
+  type Way = (it: Started, scope: HandlerScope<object>, id: string) => Promise<unknown>;
+  /** Each has the time that it takes to find the first deadlock. */
+  const BACK: Record<string, readonly [findMs: number, Way]> = {
+    'a call': [0, ({ Left }, { call }, id) => call(Left, id).other(['work'])],
+    'a call of the same handler': [0, ({ Left }, { call }, id) => call(Left, id).run(['work'])],
+    'a handle': [0, ({ Left, api }, _, id) => Left.of(api, id).other(['work'])],
+    'a call of another kind': [200, ({ Free }, { call }, id) => call(Free, id).run(['back'])],
+    'a handle of another kind': [10_000, ({ Free, api }, _, id) => Free.of(api, id).run(['back'])],
+    'a handle between two calls': [
+      10_000,
+      ({ Free }, { call }, id) => call(Free, `${id}-via`).run(['via', id]),
+    ],
+  };
+  const SHAPES = [
+    { permits: 4, parents: 4, children: 4, rounds: 1, workMs: 1_000 },
+    { permits: 3, parents: 9, children: 2, rounds: 1, workMs: 1_000 },
+    { permits: 1, parents: 20, children: 1, rounds: 1, workMs: 100 },
+    { permits: 1, parents: 1, children: 1, rounds: 12, workMs: 100 },
+  ];
+  const cells = Object.keys(BACK).flatMap((way) => SHAPES.map((shape) => [way, shape] as const));
+
+  test.each(cells)('through %s, with %j', async (way, { permits, parents, children, rounds, workMs }) => {
+    const [findMs, ask] = BACK[way]!;
+    const it = await started({ concurrency: permits });
+    it.scripts.work = () => it.outside(workMs);
+    it.scripts.back = ({ call, id }) => call(it.Left, id).other(['work']);
+    it.scripts.via = (_, id) => it.Free.of(it.api, id).run(['back']);
+    it.scripts.scan = async (scope) => {
+      await it.outside(10);
+      for (let round = 0; round < rounds; round += 1)
+        await Promise.all(Array.from({ length: children }, (_, at) => ask(it, scope, `${scope.id}-${at}`)));
+      await it.outside(10);
+      return 'ok';
+    };
+    const scans = Promise.all(Array.from({ length: parents }, (_, at) => it.start(`a${at}`, 'scan')));
+    const idealMs = (parents * (children * rounds * workMs + 20)) / permits;
+    expect(await it.timeOf(scans)).toBeLessThan(findMs + idealMs + 1_100);
+    expect([await scans, it.use.peak]).toEqual([Array(parents).fill('ok'), permits]);
+  });
+
+  test('in the logics of a machine', async () => {
+    const ask = (id: string, type: string) => it.api.actor(Job, id).ask({ type }, { until: 'done' });
+    let children = 0;
+    const states = {
+      idle: { on: { scan: 'scanning', work: 'working' } },
+      scanning: { invoke: { src: fromPromise(() => ask(`c${children++}`, 'work')), onDone: 'done' } },
+      working: { invoke: { src: fromPromise(() => it.outside(100)), onDone: 'done' } },
+      done: {},
+    };
+    const machine = createMachine({ initial: 'idle', states } as any);
+    const Job: any = defineKind({ kind: 'Job', machine, concurrency: 2 });
+    const it: Started = await started({}, Job);
+    const scans = Promise.all(Array.from({ length: 20 }, (_, at) => ask(`a${at}`, 'scan')));
+    expect(await it.timeOf(scans)).toBeLessThan(3_000);
+    expect(it.use.peak).toBe(2);
+  });
+});
+
+describe('the limit is strict for a wait that is in no deadlock, as in 0.7.0', () => {
+  async function withScripts() {
+    const it = await started({ concurrency: 2 });
+    it.scripts.work = () => it.outside(500);
+    it.scripts.back = ({ call, id }) => call(it.Left, `${id}-to`).other(['work']);
+    it.scripts.spread = ({ call, id }) =>
+      Promise.all([1, 2, 3].map((n) => call(it.Left, `${id}-${n}`).other(['work'])));
+    it.scripts.slow = (_, ms) => it.outside(ms);
+    it.scripts.pay = ({ id }, ms) => it.Free.of(it.api, id).run(['slow', ms]);
+    it.scripts.handle = ({ id }) => it.Free.of(it.api, id).run(['back']);
+    it.scripts.call = ({ call, id }) => call(it.Free, id).run(['back']);
+    return it;
+  }
+
+  test('beside a deadlock', async () => {
+    const it = await withScripts();
+    await it.run(Promise.all([it.start('a', 'pay', 5_000), it.start('b', 'spread')]));
+    expect(it.use.peak).toBe(2);
+  });
+
+  test('for a parent whose children have a permit left, also after a deadlock', async () => {
+    const it = await withScripts();
+    await it.each(2, 'spread');
+    it.scripts.both = (scope) => Promise.all([it.scripts.spread!(scope, 0), it.outside(2_000)]);
+    await it.each(1, 'both');
+    expect(it.use.peak).toBe(2);
+  });
+
+  test.each([
+    ['call', 2_000],
+    ['handle', 61_000],
+  ])('[long] after a deadlock through a %s of another kind', async (script, afterMs) => {
+    const it = await withScripts();
+    await it.each(2, script);
+    await it.world.clock.advance(afterMs);
+    const paid = ['a', 'b'].map((id) => it.start(id, 'pay', 3_000));
+    await it.world.clock.advance(100);
+    await it.run(Promise.all([...paid, it.Free.of(it.api, 'c').run(['spread'])]));
+    expect(it.use.peak).toBe(2);
+  });
+
+  test('[long] for slow calls that only look like a deadlock', async () => {
+    const it = await withScripts();
+    it.scripts.work = () => 'ok';
+    const paid = ['a', 'b', 'c', 'd'].map((id, at) => it.start(id, 'pay', at < 2 ? 15_000 : 1_000));
+    await it.world.clock.advance(100);
+    await it.run(Promise.all([...paid, it.Free.of(it.api, 'e').run(['spread'])]));
     expect(it.use.peak).toBe(2);
   });
 });
