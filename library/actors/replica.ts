@@ -18,6 +18,7 @@ export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
   readonly credential: string | undefined;
   readonly drainMs?: number;
+  readonly hotReload?: boolean | undefined;
 }
 
 type Running = Omit<KindHosts, 'crash'> & { readonly kernel?: Host };

@@ -89,6 +89,7 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
     historyRetention,
     world: { ...given.world, onError: options.onError },
     drainMs: drainMsOf(options.drain),
+    hotReload: options.hotReload,
     limits: limitsOf(options),
   });
 }

@@ -42,6 +42,9 @@ export interface CheckedRelease {
   // COMPAT(0.4.0): that release does not write this field.
   /** Identifies how it derives status, expiry and schedules, with the digests of the releases that do so alike. */
   readonly derived?: { readonly digest: string; readonly releases: readonly string[] };
+  // COMPAT(0.7.0): that release does not write this field, and drops it.
+  /** For each release from `defineHandlers` that has left `releases`, a digest of the names of its methods. */
+  readonly formerMethods?: readonly string[];
   /** See {@link hasLongKeys}. */
   readonly shortKeys?: true;
 }

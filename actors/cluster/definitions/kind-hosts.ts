@@ -41,6 +41,8 @@ export type KindHostOptions = Pick<
   Pick<ServiceOptions, 'credential'> & {
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
+    /** @internal The option of `serve`. */
+    readonly hotReload?: boolean | undefined;
     /** @internal */
     readonly mail?: Host['mail'];
     /** With `view`: the host in this process. */
@@ -98,7 +100,8 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     const source = { world, cluster, view, bucket: opened.buckets.objects };
     // No kind is published or started unless all can continue their stored actors.
     const crds: KubeObject[] = [];
-    for (const one of definitions) crds.push(await checkRelease(one, source, definitions));
+    const replica = { definitions, hotReload: options.hotReload };
+    for (const one of definitions) crds.push(await checkRelease(one, source, replica));
     await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));

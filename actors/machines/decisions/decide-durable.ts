@@ -68,7 +68,7 @@ export function decideEvent(turn: DurableTurn, before: ActorRecord, event: AnyEv
   const { message, definition } = turn;
   const step = stepOn(turn, before, event);
   if (step.changed) return changedBy(turn, step);
-  if (message.options?.mustHandle && !isQuery(definition, message.event) && !memberChangeOf(message)) {
+  if (message.options?.mustHandle && !isAnsweredByQuery(turn) && !memberChangeOf(message)) {
     const { kind, metadata } = before.object;
     const what = `"${message.event.type}" in state ${JSON.stringify(step.value)}`;
     const advice = unknownMethodAdvice(definition, message.event.type);
@@ -76,6 +76,12 @@ export function decideEvent(turn: DurableTurn, before: ActorRecord, event: AnyEv
   }
   if (isUserEvent(message)) checkUnhandled(turn, message, before);
   return { ...noChange(), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
+}
+
+/** A deploy can turn a method into a query, which must not consume the sends that actors have stored for it. */
+function isAnsweredByQuery({ definition, message: { event, origin, options } }: DurableTurn): boolean {
+  const isSend = definition.handlers && origin.type === 'outbox' && options?.wants === 'nothing';
+  return !isSend && isQuery(definition, event);
 }
 
 function changedBy(turn: DurableTurn, step: Step): Decision {

@@ -1,4 +1,7 @@
-// Refuses to start a release of a kind from `defineHandlers` that drops a method while stored work calls it.
+// Finds the stored work that calls a method which a release of a kind from `defineHandlers` lacks.
+//
+// A new release is refused, since its author can still add the name. One that has run before must be able to start
+// again, beside a canary or as a rollback, so it gets a warning. So does a hot reload, whose earlier code has stopped.
 //
 // Neither a release's digest nor a record's shape covers methods. So a release that lacks a method of the last one
 // reads the records of all kinds of its service, since any of them can hold a message for this kind.
@@ -10,20 +13,31 @@ import { asDurable, type DurableDefinition, storedWorkFor, transitionTypes } fro
 import { hasHost, inNewestVersion } from '../../runtime/index.ts';
 import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
 import { ProblemList } from './problem-list.ts';
+import { methodsDigest } from './published-release.ts';
 
 /** A check yields to the event loop after this many records. */
 export const BATCH = 1_000;
 
 export type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view' | 'bucket'>;
 
+export interface StartingReplica {
+  /** All its kinds, including the checked one. */
+  readonly definitions: readonly ActorDefinition[];
+  readonly hotReload?: boolean | undefined;
+}
+
+const KEPT =
+  'stored work calls methods that this release lacks; unless a replica with them runs it, it becomes dead letters, ' +
+  'which a retry applies once a release has these names again';
+
 const REMEDY =
   'Keep each name in `mutations` or `handlers` until that work has ended: as a second name of the renamed function, ' +
   'or as an empty function to drop the work.';
 
-/** `kinds` includes the checked one. Errors: `INVALID`. */
+/** Errors: `INVALID`. */
 export async function checkMethods(
   definition: DurableDefinition,
-  kinds: readonly ActorDefinition[],
+  { definitions, hotReload }: StartingReplica,
   releases: Releases,
   { world, view, cluster }: CheckHost,
 ): Promise<void> {
@@ -32,7 +46,7 @@ export async function checkMethods(
   const { kind, plural, functions } = definition.kind;
   const problems = new ProblemList();
   let seen = 0;
-  for (const holder of kinds)
+  for (const holder of definitions)
     for await (const entry of view.idle.records(holder.kind.plural)) {
       const { key, record } = entry;
       entry.compact();
@@ -47,6 +61,8 @@ export async function checkMethods(
       for (const text of new Set(texts)) problems.add(text, key);
     }
   const { lines } = problems;
+  if (lines.length > 0 && (hotReload || hasRunBefore(definition, releases)))
+    return world.trace.log('warn', KEPT, { kind, methods, work: lines });
   if (lines.length > 0)
     throw new TroupeError('INVALID', [`${kind}: this release lacks a method:`, ...lines, REMEDY].join('\n'));
   if (!(await hasHost(world.bus, subjectsOf(cluster), plural))) return;
@@ -54,6 +70,12 @@ export async function checkMethods(
     'running replicas have methods that this release lacks; later work for them becomes dead letters, ' +
     'which a retry applies once a release has these names again';
   world.trace.log('warn', text, { kind, methods });
+}
+
+/** It compares only the methods, so a revert that keeps other changes counts too. */
+function hasRunBefore({ announced }: DurableDefinition, { started, checked }: Releases): boolean {
+  const known = [...started.map(methodsDigest), ...(checked?.formerMethods ?? [])];
+  return known.includes(methodsDigest(announced()));
 }
 
 /** The mutations and handlers of the release that started last which this one lacks, or has turned into queries. */

@@ -39,18 +39,18 @@ import {
 } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
-import { BATCH, type CheckHost, checkMethods } from './check-methods.ts';
+import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
 
 /**
- * Returns the CustomResourceDefinition to publish. A replica that starts passes all its `kinds`, whose stored work is
+ * Returns the CustomResourceDefinition to publish. For a `replica` that starts, the stored work of its kinds is
  * checked too. Errors: `INVALID`, with a remedy.
  */
 export async function checkRelease(
   given: ActorDefinition,
   host: CheckHost,
-  kinds?: readonly ActorDefinition[],
+  replica?: StartingReplica,
 ): Promise<KubeObject> {
   const definition = asDurable(given);
   const crd = definition.crd!;
@@ -73,7 +73,8 @@ export async function checkRelease(
         `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
       );
   }
-  if (kinds && stored?.metadata.annotations?.[HOSTED]) await checkMethods(definition, kinds, releases, host);
+  if (replica && stored?.metadata.annotations?.[HOSTED])
+    await checkMethods(definition, replica, releases, host);
   if (last && !definition.stepper.charts.rules.isChosen) warnOfFormerBehaviour(definition.kind.kind, last);
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };

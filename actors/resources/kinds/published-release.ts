@@ -19,6 +19,7 @@ import {
   REPLY,
   STREAMS,
   scheduleEvents,
+  transitionTypes,
   WRITES,
 } from '../../machines/index.ts';
 import { newestVersion } from '../../runtime/index.ts';
@@ -27,6 +28,7 @@ import type { Options } from './user-options.ts';
 
 const MAX_RELEASES = 4;
 const MAX_ALIKE = 256;
+const MAX_FORMER_METHODS = 256;
 /** For all releases together. An object's annotations may have 256 KiB. */
 const MAX_OUTLINE_BYTES = 128 * 1024;
 
@@ -87,6 +89,8 @@ export function publishedRelease(
   const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, ...replaced } : one));
   if (!all.includes(own)) all.push(own);
   const kept = latestFirst({ started: all }).slice(0, MAX_RELEASES);
+  const dropped = definition.handlers ? all.filter((one) => !kept.includes(one)) : [];
+  const formerMethods = [...new Set([...(last?.formerMethods ?? []), ...dropped.map(methodsDigest)])];
   return {
     digest,
     previous: last?.digest === digest ? last.previous : last?.digest,
@@ -98,7 +102,13 @@ export function publishedRelease(
     shortKeys,
     invokes: invokesOf(definition.stepper.charts.root),
     releases: withinLimit(all.filter((one) => kept.includes(one))),
+    ...(formerMethods.length > 0 && { formerMethods: formerMethods.slice(-MAX_FORMER_METHODS) }),
   };
+}
+
+/** Identifies the names of a release's mutations and handlers. */
+export function methodsDigest({ handlers }: Pick<StartedRelease, 'handlers'>): string {
+  return sha256(JSON.stringify(transitionTypes(handlers).sort())).slice(0, 12);
 }
 
 function derivedAlike(

@@ -173,12 +173,15 @@ describe('a release without a method', () => {
     );
   });
 
-  test('is refused as a rollback, also in a cluster', async () => {
+  test('starts as a rollback, but not as a new release, also in a cluster', async () => {
     const { run, api, service, serve } = await startKinds(seat({}));
     await serve('s2', [Old]);
     await run(service.stop());
     await run(send(api, 'hold'));
-    await expect(serve('s3', [seat({}), Sender])).rejects.toThrow('calls the method "old": a timer');
+    await expect(serve('s3', [seat({ renamed: count }), Sender])).rejects.toThrow(
+      'calls the method "old": a timer',
+    );
+    await serve('s4', [seat({}), Sender]);
   });
 });
 
