@@ -21,7 +21,6 @@ import {
   shortMessageOf,
   stackOf,
 } from '../effects/user-code.ts';
-import type { Blocked } from '../outbox/call-cycles.ts';
 import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type Finding, noResultOf, STUCK_AFTER_MS } from '../record/stored-stuck.ts';
@@ -30,7 +29,7 @@ import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
 import { Ending } from './ending.ts';
 import { LiveActor } from './live-actor.ts';
-import type { Permit } from './permits.ts';
+import type { Blocked, Permit } from './permits.ts';
 import { Reports } from './reports.ts';
 import { type Hold, Starts } from './starts.ts';
 import { hasTimeLimit, traceOfWork, type WorkName, workNameOf } from './work.ts';

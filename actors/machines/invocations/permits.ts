@@ -6,7 +6,6 @@
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import type { Waiter } from '../../../messaging/system/waiter.ts';
 import type { InvocationLimits } from '../definition/invocation-limits.ts';
-import type { Blocked } from '../outbox/call-cycles.ts';
 import type { EndSignal } from './ending.ts';
 import { type Claim, Limit, type LimitHost } from './limit.ts';
 import { WatchedPromise } from './watched-promise.ts';
@@ -29,6 +28,14 @@ export class Permits {
     const own = this.actors.get(logic);
     return own ? [own, ...this.total] : this.total;
   }
+}
+
+/** What waits for the receiver of a probe. */
+export interface Blocked {
+  /** The plurals of the kinds with a permit that is not returned meanwhile. */
+  readonly kinds: readonly string[];
+  /** The keys of the actors that the probe has passed. */
+  readonly keys: readonly string[];
 }
 
 export interface PermitOwner extends Claim {

@@ -10,6 +10,7 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, OutboxMessage, Runtime } from '../../runtime/index.ts';
+import type { Blocked } from '../invocations/permits.ts';
 import { digestOf } from '../xstate/slots.ts';
 
 /** The effect that passes a probe to the actor's outbox. */
@@ -32,14 +33,6 @@ export interface Probe {
   readonly blockedKinds?: readonly string[];
   // COMPAT(0.6.0): it sends and reads only whether there is such a kind.
   readonly holdsPermit?: true;
-}
-
-/** What waits for the receiver of a probe. */
-export interface Blocked {
-  /** See {@link Probe.blockedKinds}. */
-  readonly kinds: readonly string[];
-  /** The keys of the actors that the probe has passed. */
-  readonly keys: readonly string[];
 }
 
 export interface CyclePorts {

@@ -1,57 +1,11 @@
 // The programs of three releases with `concurrency`: the bound of 0.5.0, the calls back into a kind of 0.6.0, and the
 // strict limit of 0.7.0. A change of the rule must keep all of them.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { askActor, defer, defineHandlers, defineKind, type HandlerScope } from 'troupe/actors';
+import { askActor, defer, defineKind, type HandlerScope } from 'troupe/actors';
 import { assign, createMachine, fromPromise } from 'xstate';
-import { startKinds } from '../../support/user-kinds.ts';
-
-type Script = (scope: HandlerScope<object>, input: any) => unknown;
-
-/** Two kinds with one permit each. `outside` stands for the system that the limit of `Left` protects. */
-async function started(options: object = {}, ...more: any[]) {
-  const scripts: Record<string, Script> = {
-    credit: () => outside(10).then(() => 'ok'),
-    echo: () => 'ok',
-    sleep: (_, ms) => it.world.clock.sleep(ms),
-  };
-  const handler = (scope: HandlerScope<object>, [script, input]: [string, unknown?]) =>
-    scripts[script]!(scope, input);
-  const kind = (name: string, given: object) =>
-    defineHandlers({
-      kind: name,
-      concurrency: 1,
-      state: {},
-      handlers: { run: handler, other: handler },
-      ...given,
-    });
-  const Left = kind('Left', options);
-  const Right = kind('Right', {});
-  const Free = kind('Free', { concurrency: undefined });
-  const it = await startKinds(Left, Right, Free, ...more);
-  const use = { now: 0, peak: 0 };
-  const outside = async (ms: number) => {
-    use.now += 1;
-    use.peak = Math.max(use.peak, use.now);
-    await it.world.clock.sleep(ms);
-    use.now -= 1;
-  };
-  const start = (id: string, script: string, input?: unknown) =>
-    Left.of(it.api, id)
-      .run([script, input], { withinMs: 20_000 })
-      .catch((error) => error.code);
-  const each = (count: number, script: string) =>
-    it.run(Promise.all(Array.from({ length: count }, (_, at) => start(`a${at}`, script))));
-  /** The virtual time until the work ends. */
-  const timeOf = async (work: Promise<unknown>) => {
-    const startedAt = it.world.clock.now();
-    return (await it.run(work.then(() => it.world.clock.now()))) - startedAt;
-  };
-  return { ...it, Left, Right, Free, scripts, use, outside, start, each, timeOf };
-}
+import { type Started, started } from '../../support/limited-kinds.ts';
 
 const releasing = (total: number) => ({ concurrency: { total, releaseWhileWaiting: true } });
-
-type Started = Awaited<ReturnType<typeof started>>;
 
 const WAYS: Record<string, (it: Started, scope: HandlerScope<object>) => Promise<unknown>> = {
   'a call': ({ Left }, { call, id }) => call(Left, `${id}-to`).run(['credit']),
