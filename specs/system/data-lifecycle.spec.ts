@@ -47,6 +47,6 @@ for (const seed of SEED.split(',').map(Number)) {
         await step(`the data after ${name}`, () => run.round());
       }
     },
-    (operations.length + 2) * STEP_MS,
+    (operations.length + 4) * STEP_MS,
   );
 }

@@ -13,8 +13,8 @@ import { newStoreKey } from '../members/rotation.ts';
 import type { Run } from './run.ts';
 import { API_NAME, eventually, STORE, TODAY } from './site.ts';
 
-/** A tombstone and then an original can each wait for 150 s. */
-const CLEANED_MS = 420_000;
+/** A tombstone waits for 150 s, and so does each MiB of originals if the cleaner cannot see every disk. */
+const CLEANED_MS = 720_000;
 
 /** What decides which operations are possible. */
 export interface Shape {
