@@ -4,14 +4,14 @@ import { AUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { IncomingMessage, TLSSocket } from './server.ts';
 
-/** Parsing a certificate is expensive, so it is done once per connection. */
+/** Parsing a certificate is expensive, so it is done once per connection. The server sets `authorized` for each request. */
 const users = new WeakMap<TLSSocket, UserInfo | undefined>();
 
 /** Does not verify a token. Errors: `UNAUTHORIZED` if there are no credentials. */
 export function credentialsOf(request: IncomingMessage): Pick<AccessCheck, 'user' | 'token'> {
   const socket = request.socket as TLSSocket;
-  if (!users.has(socket)) users.set(socket, certifiedUser(socket));
-  const user = users.get(socket);
+  if (socket.authorized && !users.has(socket)) users.set(socket, certifiedUser(socket));
+  const user = socket.authorized && users.get(socket);
   if (user) return { user };
   const token = /^bearer +(\S+)$/i.exec(request.headers.authorization ?? '')?.[1];
   if (token) return { token };
@@ -19,8 +19,6 @@ export function credentialsOf(request: IncomingMessage): Pick<AccessCheck, 'user
 }
 
 function certifiedUser(socket: TLSSocket): UserInfo | undefined {
-  if (!socket.authorized) return undefined;
-  // A resumed session may be authorized without a certificate.
   const { CN: username, O: groups = [] } = (socket.getPeerCertificate()?.subject ?? {}) as {
     CN?: string | string[];
     O?: string | string[];

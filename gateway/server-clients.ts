@@ -1,36 +1,54 @@
-// Applies the revocation and expiry checks of client certificates to the server's connections.
+// Applies the revocation and expiry checks of client certificates to the server's connections. A refused or expired
+// certificate counts as no certificate, so that the client gets a 401 response.
 import type { IncomingMessage, ServerResponse, TLSSocket, Tls } from './server.ts';
+
+/** A certificate that was valid when its client connected. */
+interface AdmittedCertificate {
+  readonly der: Buffer;
+  readonly expiresAt: number;
+  warning?: string;
+}
 
 export class ClientCertificates {
   private tls: Tls;
-  private readonly warnings = new WeakMap<object, string>();
+  private readonly admitted = new WeakMap<object, AdmittedCertificate>();
 
   constructor(tls: Tls) {
     this.tls = tls;
   }
 
-  /** A refused certificate counts as no certificate, so that the client gets a 401 response. */
   admit(socket: TLSSocket): void {
-    if (this.isRefused(socket)) socket.authorized = false;
+    const peer = socket.authorized ? socket.getPeerCertificate() : undefined;
+    // A resumed session may be authorized without a certificate.
+    const certificate = peer?.raw && { der: peer.raw, expiresAt: Date.parse(peer.valid_to) };
+    if (certificate && !this.isRefused(certificate)) this.admitted.set(socket, certificate);
+    else socket.authorized = false;
+  }
+
+  /** Call it before each request. Like the TLS handshake, it uses real time, also if the cluster's time is virtual. */
+  checkExpiry(request: IncomingMessage): void {
+    const socket = request.socket as TLSSocket;
+    const certificate = this.admitted.get(socket);
+    if (certificate) socket.authorized = Date.now() < certificate.expiresAt;
   }
 
   warn(request: IncomingMessage, response: ServerResponse): void {
-    const warning = this.warnings.get(request.socket);
+    const warning = this.admitted.get(request.socket)?.warning;
     if (warning) response.setHeader('Warning', `299 - "${warning}"`);
   }
 
   /** Closes the connections whose certificates are no longer accepted, and with them their watches and streams. */
   renew(tls: Tls, sockets: Iterable<TLSSocket>): void {
     this.tls = tls;
-    for (const socket of sockets) if (this.isRefused(socket)) socket.destroy();
+    for (const socket of sockets) {
+      const certificate = this.admitted.get(socket);
+      if (certificate && this.isRefused(certificate)) socket.destroy();
+    }
   }
 
-  private isRefused(socket: TLSSocket): boolean {
-    const { checkClient } = this.tls;
-    const certificate = checkClient && socket.authorized ? socket.getPeerCertificate()?.raw : undefined;
-    if (!certificate) return false;
-    const { isRefused = false, warning } = checkClient!(certificate);
-    if (warning) this.warnings.set(socket, warning);
+  private isRefused(certificate: AdmittedCertificate): boolean {
+    const { isRefused = false, warning } = this.tls.checkClient?.(certificate.der) ?? {};
+    certificate.warning = warning;
     return isRefused;
   }
 }

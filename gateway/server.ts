@@ -1,5 +1,6 @@
 // The gateway's HTTPS server: sockets, their limits and graceful shutdown. It does not interpret requests. It offers
 // HTTP/1.1, and HTTP/2, whose pings let a client notice that its watch has lost the server.
+import { constants } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -81,6 +82,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
   const inFlight = new InFlightResponses();
   const serve: ServerOptions['onRequest'] = (request, response) => {
     inFlight.add(response);
+    clients.checkExpiry(request);
     clients.warn(request, response);
     return onRequest(request, response);
   };
@@ -98,6 +100,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     // The client can disconnect before the handler has added an error listener.
     socket.on('error', () => {});
     inFlight.add(socket);
+    clients.checkExpiry(request);
     onUpgrade(request, socket, head);
   });
   server.on('tlsClientError', (error) => trace.log('debug', 'no TLS connection', { message: error.message }));
@@ -125,7 +128,8 @@ function deferHandshakes(server: Server, onConnection: ServerOptions['onConnecti
 }
 
 function contextOf({ certificate, key, clientAuthority }: Tls) {
-  return { cert: certificate, key, ca: clientAuthority };
+  // A client's certificate is verified when it connects, so a renegotiation must not replace it.
+  return { cert: certificate, key, ca: clientAuthority, secureOptions: constants.SSL_OP_NO_RENEGOTIATION };
 }
 
 function bind(server: Server, address: string, port: number): Promise<void> {
