@@ -18,6 +18,10 @@ export const GATEWAY_LIMITS = {
   connectionStreams: 100,
   /** The open HTTP/2 requests of all connections, without the first of each; see server-http2.ts. */
   multiplexedRequests: 8_192,
+  /** Those of them whose body can have 64 KiB or more. Each can hold a window of unread bytes. */
+  multiplexedUploads: 1_024,
+  /** The bytes of a body that an HTTP/2 client can send in one round trip, as with kube-apiserver. */
+  streamWindowBytes: 256 * 1_024,
   /** The longest wait of a connection for its TLS handshake; see handshakes.ts. */
   handshakeQueueMs: 30_000,
   /** The watches and other streams of limited users. Of this and the next three, one user gets half of what is free. */
@@ -44,7 +48,8 @@ export const GATEWAY_LIMITS = {
    */
   unreadBytes: 8 * 1_024 * 1_024,
   /**
-   * A watch without `timeoutSeconds` ends after one to two times this duration, which rebalances load across gateways.
+   * A watch without `timeoutSeconds` ends after one to two times this duration, as in Kubernetes, so that a forgotten
+   * watch does not stay open. The client's next watch uses the same connection.
    */
   watchMs: 1_800_000,
   /** The grace period for in-flight responses when the gateway shuts down. */

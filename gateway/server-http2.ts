@@ -12,9 +12,11 @@ import {
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
+import { LARGE_BYTES } from '../actors/flow-control/flow-control.ts';
 import type { Clock, Timer } from '../messaging/ports.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { IncomingMessage, ServerResponse, TLSSocket } from './server.ts';
+import { RESET_OPTIONS, ResetBudget } from './server-resets.ts';
 
 /** Node's limit for HTTP/1.1. Each impersonated group is a header. */
 const MAX_HEADERS = 2_000;
@@ -69,23 +71,31 @@ export class Http2Connections {
   readonly sessions = new Set<ServerHttp2Session>();
   /** The open requests of all connections, without the first of each. */
   multiplexed = 0;
+  /** The open uploads that began beside another request of their connection. */
+  uploads = 0;
 
   constructor(options: Http2Options) {
     this.options = options;
   }
 
   serve(socket: TLSSocket): void {
-    const { connectionStreams, headerBytes, userUnreadBytes } = this.options.limits;
+    const { connectionStreams, headerBytes, streamWindowBytes, userUnreadBytes } = this.options.limits;
     const server = createServer({
+      ...RESET_OPTIONS,
       Http2ServerRequest: StreamRequest,
       Http2ServerResponse: StreamResponse,
-      settings: { maxConcurrentStreams: connectionStreams, maxHeaderListSize: headerBytes },
+      settings: {
+        maxConcurrentStreams: connectionStreams,
+        maxHeaderListSize: headerBytes,
+        initialWindowSize: streamWindowBytes,
+      },
       maxHeaderListPairs: MAX_HEADERS,
       maxSendHeaderBlockLength: MAX_RESPONSE_HEADER_BYTES,
       // In megabytes. It includes unread responses, whose own limit gives a clearer error.
       maxSessionMemory: Math.ceil((2 * userUnreadBytes + connectionStreams * headerBytes) / 1e6),
     });
     server.once('session', (session) => {
+      session.setLocalWindowSize(connectionStreams * streamWindowBytes);
       const connection = new Http2Connection(this, session, socket);
       server.on('request', (request, response) => void connection.serve(request, response));
       this.sessions.add(session);
@@ -98,6 +108,11 @@ export class Http2Connections {
   close(): void {
     for (const session of this.sessions) session.close();
   }
+}
+
+/** An upload is a request whose body is large, or of unknown length. */
+function isUpload({ stream, headers }: Http2ServerRequest): boolean {
+  return !stream.endAfterHeaders && Number(headers['content-length'] ?? Infinity) >= LARGE_BYTES;
 }
 
 interface OpenRequest {
@@ -113,6 +128,7 @@ class Http2Connection {
   private readonly socket: TLSSocket;
   /** A request is open until its stream has closed and its handler has returned, so a reset frees no capacity. */
   private readonly requests = new Set<OpenRequest>();
+  private readonly resets: ResetBudget;
   private idleUntil: number;
   private timer: Timer | undefined;
 
@@ -121,6 +137,7 @@ class Http2Connection {
     this.all = all;
     this.session = session;
     this.socket = socket;
+    this.resets = new ResetBudget(clock);
     this.idleUntil = clock.monotonic() + limits.headersMs;
     this.checkTimeouts();
     socket.once('close', () => this.timer?.cancel());
@@ -130,20 +147,25 @@ class Http2Connection {
     const { all, requests } = this;
     const { clock, limits, onRequest } = all.options;
     const { stream } = request;
-    if (stream.destroyed) return;
+    if (stream.destroyed) return this.countReset();
+    stream.once('close', () => (stream.aborted || stream.rstCode) && this.countReset());
     if (!KNOWN_METHODS.has(request.method)) return stream.close(constants.NGHTTP2_PROTOCOL_ERROR);
-    if (this.isFull) {
+    const countsAsUpload = requests.size > 0 && isUpload(request);
+    if (this.isFull || (countsAsUpload && all.uploads >= limits.multiplexedUploads)) {
       stream.close(constants.NGHTTP2_REFUSED_STREAM);
       return this.session.close();
     }
     const open: OpenRequest = { stream, startedAt: clock.monotonic() };
     if (requests.size > 0) all.multiplexed += 1;
+    if (countsAsUpload) all.uploads += 1;
     requests.add(open);
     this.adapt(request, response);
     await onRequest(request as unknown as IncomingMessage, response as unknown as ServerResponse);
     open.handledAt = clock.monotonic();
+    this.discardBody(stream);
     if (!stream.destroyed) await new Promise((resolve) => stream.once('close', resolve));
     requests.delete(open);
+    if (countsAsUpload) all.uploads -= 1;
     if (requests.size > 0) all.multiplexed -= 1;
     this.idleUntil = clock.monotonic() + limits.idleMs;
   }
@@ -154,6 +176,25 @@ class Http2Connection {
     const { connectionStreams, multiplexedRequests } = all.options.limits;
     if (requests.size === 0) return false;
     return requests.size >= 2 * connectionStreams || all.multiplexed >= multiplexedRequests;
+  }
+
+  private countReset(): void {
+    if (!this.resets.take()) this.session.close();
+  }
+
+  /**
+   * Discards a body that no handler has read, up to the limit on bodies. Node.js would reset the stream, and recent
+   * versions fail a connection after about 1,000 frames that were already on their way to such streams.
+   */
+  private discardBody(stream: ServerHttp2Stream): void {
+    if (stream.endAfterHeaders || stream.readableFlowing !== null || stream.state.remoteClose !== 0) return;
+    // A client may stop its upload with a reset that has no error code, which looks like a normal end.
+    this.countReset();
+    let remainingBytes = this.all.options.limits.bodyBytes;
+    stream.on('data', (chunk: Buffer) => {
+      remainingBytes -= chunk.length;
+      if (remainingBytes < 0 && stream.state.localClose === 1) stream.close();
+    });
   }
 
   private adapt(request: Http2ServerRequest, response: Http2ServerResponse): void {

@@ -116,6 +116,49 @@ test('beyond the limit on streams, a client is sent to a new connection, and its
   await watch(next);
 });
 
+test('in one round trip, each stream of a connection can send 256 KiB', async () => {
+  const session = open();
+  await send(session, { ':path': '/livez' });
+  expect(session.remoteSettings.initialWindowSize).toBe(256 * 1_024);
+  expect(session.state.remoteWindowSize).toBe(100 * 256 * 1_024);
+});
+
+test('beyond the limit on uploads, only an upload is sent to a new connection', async () => {
+  const gateway = await limited({ multiplexedUploads: 1 });
+  const [full, next] = [open(gateway), open(gateway)];
+  const dryRun = { ...POST, ':path': `${MAPS}?dryRun=All` };
+  const body = JSON.stringify(configMap('upload'));
+  await watch(full);
+  const held = full.request(dryRun);
+  expect((await send(full, { ...dryRun, 'content-length': body.length }, body)).status).toBe(201);
+  expect(await resetCodeOf(full.request(dryRun))).toBe(constants.NGHTTP2_REFUSED_STREAM);
+  expect((await send(next, dryRun, body)).status).toBe(201);
+  await resetCodeOf(held.end(body));
+  await watch(next);
+  expect((await send(next, dryRun, body)).status).toBe(201);
+});
+
+test('a watch outlasts 300 refused uploads on its connection [long]', async () => {
+  const session = open(api, { maxSessionMemory: 1_000 });
+  const lasting = await watch(session);
+  const body = 'x'.repeat(500_000);
+  const headers = { ...POST, 'impersonate-user': 'nobody', 'content-length': body.length };
+  for (let round = 0; round < 15; round += 1) {
+    const replies = await Promise.all(Array.from({ length: 20 }, () => send(session, headers, body)));
+    expect(replies.map(({ status }) => status)).toEqual(Array(20).fill(403));
+  }
+  expect([lasting.closed, session.closed]).toEqual([false, false]);
+});
+
+test('the endless body of a refused request is discarded only up to the limit', async () => {
+  const session = open(await limited({ bodyBytes: 100 }));
+  const stream = session.request({ ...POST, 'impersonate-user': 'nobody' });
+  const ended = resetCodeOf(stream);
+  await once(stream, 'end');
+  stream.write('x'.repeat(101));
+  expect(await ended).toBe(constants.NGHTTP2_NO_ERROR);
+});
+
 test('an unfinished body is not applied, and it, an unread response and an idle connection time out [long]', async () => {
   const gateway = await limited({ headersMs: 2_000, requestMs: 2_000, unreadMs: 100, idleMs: 100 });
   const session = open(gateway, { settings: { initialWindowSize: 0 } });
