@@ -4,12 +4,13 @@ import { AUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { IncomingMessage, TLSSocket } from './server.ts';
 
-/** Parsing a certificate is expensive, so it is done once per connection. The server sets `authorized` for each request. */
+/** Parsing a certificate is expensive, so it is done once per connection. */
 const users = new WeakMap<TLSSocket, UserInfo | undefined>();
 
 /** Does not verify a token. Errors: `UNAUTHORIZED` if there are no credentials. */
 export function credentialsOf(request: IncomingMessage): Pick<AccessCheck, 'user' | 'token'> {
   const socket = request.socket as TLSSocket;
+  // The server updates `authorized` before each request; see server-clients.ts.
   if (socket.authorized && !users.has(socket)) users.set(socket, certifiedUser(socket));
   const user = socket.authorized && users.get(socket);
   if (user) return { user };

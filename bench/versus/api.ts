@@ -1,9 +1,8 @@
-// A minimal client of the Kubernetes API: JSON over kept-alive HTTPS, with no throttling.
+// A minimal client of the Kubernetes API: JSON over HTTP/2, with no throttling.
 import { readFileSync } from 'node:fs';
-import type { IncomingMessage } from 'node:http';
-import { Agent, request } from 'node:https';
 import { createSecureContext } from 'node:tls';
 import { parse } from 'yaml';
+import { Http2Client, type Http2Response } from './http2-client.ts';
 
 /** A server on loopback and a client certificate, as PEM. */
 export interface Endpoint {
@@ -38,12 +37,10 @@ export interface Item {
 }
 
 export class Api {
-  readonly #agent: Agent;
-  readonly #port: number;
+  readonly #client: Http2Client;
 
   constructor({ port, ...tls }: Endpoint) {
-    this.#agent = new Agent({ keepAlive: true, secureContext: createSecureContext(tls) });
-    this.#port = port;
+    this.#client = new Http2Client(`https://127.0.0.1:${port}`, createSecureContext(tls));
   }
 
   /** The response body. Throws unless the status is 2xx. */
@@ -51,10 +48,10 @@ export class Api {
     return bodyOf(await this.open(method, path, body));
   }
 
-  async open(method: string, path: string, body?: object): Promise<IncomingMessage> {
+  async open(method: string, path: string, body?: object): Promise<Http2Response> {
     const type = method === 'PATCH' ? 'merge-patch+json' : 'json';
     const response = await this.exchange(method, path, type, body);
-    if (response.statusCode! < 300) return response;
+    if (response.statusCode < 300) return response;
     const { statusCode } = response;
     throw Object.assign(new Error(`${method} ${path}: ${statusCode} ${await bodyOf(response)}`), {
       statusCode,
@@ -62,11 +59,10 @@ export class Api {
   }
 
   /** The response with any status. `type` is the subtype of the body's media type. */
-  exchange(method: string, path: string, type: string, body?: object): Promise<IncomingMessage> {
+  exchange(method: string, path: string, type: string, body?: object): Promise<Http2Response> {
     const text = body ? JSON.stringify(body) : '';
     const headers = { 'content-type': `application/${type}`, 'content-length': Buffer.byteLength(text) };
-    const options = { agent: this.#agent, host: '127.0.0.1', port: this.#port, method, path, headers };
-    return new Promise((resolve, reject) => request(options, resolve).on('error', reject).end(text));
+    return this.#client.request(method, path, headers, text);
   }
 
   /** The resource version of a collection. */
@@ -86,12 +82,12 @@ export class Api {
   async watchLines(path: string, onLine: (line: string) => void, query = ''): Promise<Disposable> {
     const first = await this.version(path);
     let last = '';
-    let response: IncomingMessage;
+    let response: Http2Response;
     const follow = async (): Promise<void> => {
       const version = last ? (JSON.parse(last).object as Item).metadata.resourceVersion : first;
       response = await this.open('GET', `${path}?watch=true&resourceVersion=${version}${query}`);
       let rest = '';
-      response.setEncoding('utf8').on('end', follow);
+      response.setEncoding('utf8').on('end', () => response.destroyed || response.rstCode || follow());
       response.on('data', (text: string) => {
         const lines = (rest + text).split('\n');
         rest = lines.pop()!;
@@ -106,14 +102,17 @@ export class Api {
   }
 
   close(): void {
-    this.#agent.destroy();
+    this.#client.close();
   }
 }
 
-export function bodyOf(response: IncomingMessage): Promise<Buffer> {
+export function bodyOf(response: Http2Response): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject);
-    response.on('end', () => resolve(Buffer.concat(chunks)));
+    response.on('end', () => {
+      if (response.rstCode) reject(new Error(`the response was reset with code ${response.rstCode}`));
+      else resolve(Buffer.concat(chunks));
+    });
   });
 }

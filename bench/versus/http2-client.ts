@@ -39,6 +39,7 @@ export class Http2Client {
     headers: OutgoingHttpHeaders = {},
     body?: string,
   ): Promise<Http2Response> {
+    // Not retry(): the stream's code decides, and the next connection needs no delay.
     for (let attempt = 1; ; attempt += 1) {
       const stream = this.#open({ ':method': method, ':path': path, ...headers }, body);
       try {

@@ -1,7 +1,10 @@
-// A gateway in front of an in-process cluster, and an HTTPS client that authenticates with a certificate.
-import type { IncomingMessage } from 'node:http';
-import { Agent, request as openRequest } from 'node:https';
+// A gateway in front of an in-process cluster, and an HTTPS client that authenticates with a certificate. Like
+// kubectl, it uses HTTP/2 except for upgrades, and the requests of a user share a connection.
+import type { IncomingHttpHeaders } from 'node:http';
+import { Agent, request as requestHttp1 } from 'node:https';
+import type { Readable } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { Http2Client } from '../../bench/versus/http2-client.ts';
 import type { Client } from '../../client/index.ts';
 import {
   type CertificateWithKey,
@@ -19,10 +22,15 @@ const HOUR_MS = 3_600_000;
 
 export interface Reply {
   readonly status: number;
-  readonly headers: IncomingMessage['headers'];
+  readonly headers: IncomingHttpHeaders;
   readonly text: string;
   /** The body parsed as JSON, or undefined if it is not JSON. */
   readonly value: any;
+}
+
+export interface OpenReply extends Readable {
+  readonly statusCode?: number;
+  readonly headers: IncomingHttpHeaders;
 }
 
 export interface GatewayRequestOptions {
@@ -32,6 +40,8 @@ export interface GatewayRequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** The client certificate. Defaults to an administrator's, and null sends none. */
   readonly as?: CertificateWithKey | null;
+  /** Uses HTTP/1.1, on a connection of its own. */
+  readonly http1?: boolean;
 }
 
 export interface SpecGateway {
@@ -40,7 +50,7 @@ export interface SpecGateway {
   readonly admin: CertificateWithKey;
   request(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<Reply>;
   /** Returns the response as a stream. */
-  open(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<IncomingMessage>;
+  open(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<OpenReply>;
   /** Revokes every client certificate. */
   revokeAll(): void;
   /** Stops only the gateway. */
@@ -91,30 +101,35 @@ export async function gatewayOf(
     worker,
   });
   const agent = new Agent({ keepAlive: false });
-  // Parsing the certificates costs more than most requests.
-  const contexts = new Map<string | undefined, SecureContext>();
-  const tlsOptionsOf = (user: GatewayRequestOptions['as']) => {
-    const options = { ca: authority.certificate, cert: user?.certificate, key: user?.key };
-    if (!contexts.has(options.cert)) contexts.set(options.cert, createSecureContext(options));
-    return { ...options, secureContext: contexts.get(options.cert) };
+  const users = new Map<string | undefined, { secureContext: SecureContext; http2: Http2Client }>();
+  const transportOf = (user: GatewayRequestOptions['as']) => {
+    const cert = user?.certificate;
+    if (!users.has(cert)) {
+      const secureContext = createSecureContext({ ca: authority.certificate, cert, key: user?.key });
+      users.set(cert, { secureContext, http2: new Http2Client(gateway.url, secureContext) });
+    }
+    return users.get(cert)!;
   };
-  const open = (method: string, path: string, requestOptions: GatewayRequestOptions = {}) => {
-    const { body, type = 'application/json', headers = {}, as = admin } = requestOptions;
+  const open = (
+    method: string,
+    path: string,
+    requestOptions: GatewayRequestOptions = {},
+  ): Promise<OpenReply> => {
+    const { body, type = 'application/json', as = admin, http1 } = requestOptions;
     const content = body === undefined || typeof body === 'string' ? body : JSON.stringify(body);
-    return new Promise<IncomingMessage>((resolve, reject) => {
-      const outgoing = openRequest(
-        gateway.url + path,
-        {
-          method,
-          agent,
-          ...tlsOptionsOf(as),
-          headers: { ...(content === undefined ? {} : headersOf(content, type)), ...headers },
-        },
-        resolve,
-      );
-      outgoing.on('error', reject);
-      outgoing.end(content);
-    });
+    const given = { ...(content === undefined ? {} : headersOf(content, type)), ...requestOptions.headers };
+    const headers = Object.fromEntries(
+      Object.entries(given).map(([name, value]) => [name.toLowerCase(), value]),
+    );
+    const { secureContext, http2 } = transportOf(as);
+    if (!http1 && !headers.upgrade) return http2.request(method, path, headers, content);
+    // The agent resumes a TLS session only for the same `cert`.
+    const options = { method, headers, secureContext, agent, cert: as?.certificate };
+    return new Promise((resolve, reject) =>
+      requestHttp1(gateway.url + path, options, resolve)
+        .on('error', reject)
+        .end(content),
+    );
   };
   return {
     url: gateway.url,
@@ -130,7 +145,10 @@ export async function gatewayOf(
       return { status, headers, text, value: isJson ? JSON.parse(text) : undefined };
     },
     revokeAll: () => gateway.renew({ ...tls, checkClient: () => ({ isRefused: true }) }),
-    stop: () => gateway.close(),
+    async stop() {
+      await gateway.close();
+      for (const { http2 } of users.values()) http2.close();
+    },
   };
 }
 

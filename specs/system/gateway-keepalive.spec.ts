@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { Http2Response } from '../../bench/versus/http2-client.ts';
 import { type ClusterGateway, startSpecGateway } from '../support/gateway.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -13,7 +14,7 @@ afterAll(() => gateway.close());
 test('an idle watch connection has TCP keepalive enabled', async () => {
   const response = await gateway.open('GET', `${PODS}?watch=true`);
   response.on('error', () => {});
-  const { localPort = 0 } = response.socket;
+  const { localPort = 0 } = (response as Http2Response).session!.socket;
   const address = `:${localPort.toString(16).toUpperCase().padStart(4, '0')}`;
   // The sixth column is the connection's timer; 02 is the keepalive timer.
   const timer = () => {

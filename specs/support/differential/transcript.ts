@@ -63,9 +63,9 @@ export async function record(
       body &&
       JSON.parse(JSON.stringify(body).replace(CURRENT_UID, uid).replace(CURRENT_VERSION, resourceVersion));
     const response = await api.exchange(method, collection + path, type, filled);
-    const warnings = (response.headersDistinct.warning ?? []).flatMap((line) =>
-      line.split(/(?:^|, )299 - /).slice(1),
-    );
+    const warnings = String(response.headers.warning ?? '')
+      .split(/(?:^|, )299 - /)
+      .slice(1);
     const outcome = { code: response.statusCode!, body: normalize(String(await bodyOf(response))), warnings };
     // In a dry run that creates, Kubernetes echoes the version of the request.
     if (outcome.code === 201 && path.includes('dryRun')) delete outcome.body.metadata.resourceVersion;

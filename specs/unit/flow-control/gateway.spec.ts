@@ -1,6 +1,5 @@
 // Flow control on the HTTPS API: priority levels, watches, connections and lists.
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { GatewayFlowControl, RequestLimiter } from '../../../gateway/flow-control.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from '../../../gateway/limits.ts';
@@ -10,7 +9,7 @@ import { ManualClock } from '../../../messaging/memory/index.ts';
 import { ADMINISTRATOR, serviceAccountUser } from '../../../schemas/access/user.ts';
 import { configMap } from '../../support/api-world.ts';
 import { teamLevel } from '../../support/flow-control.ts';
-import { gatewayOf, type SpecGateway } from '../../support/gateway.ts';
+import { gatewayOf, type OpenReply, type SpecGateway } from '../../support/gateway.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
 import { until as poll } from '../../support/real-cluster.ts';
 
@@ -38,13 +37,15 @@ afterAll(() => cluster.close());
 describe('a gateway', () => {
   afterEach(() => api.stop());
 
-  async function watch(user: string, count: number): Promise<IncomingMessage[]> {
-    const responses: IncomingMessage[] = [];
+  async function watch(user: string, count: number, http1 = false): Promise<OpenReply[]> {
+    const responses: OpenReply[] = [];
     while (responses.length < count)
-      responses.push((await api.open('GET', `${MAPS}?watch=true`, as(user))).on('error', () => {}).resume());
+      responses.push(
+        (await api.open('GET', `${MAPS}?watch=true`, { ...as(user), http1 })).on('error', () => {}).resume(),
+      );
     return responses;
   }
-  const codes = (responses: IncomingMessage[]) => responses.map(({ statusCode }) => statusCode).join(' ');
+  const codes = (responses: OpenReply[]) => responses.map(({ statusCode }) => statusCode).join(' ');
 
   test('rejects a write without a seat with 429 and Retry-After, and does not apply it', async () => {
     await start({});
@@ -80,7 +81,7 @@ describe('a gateway', () => {
 
   test('keeps connections for other users, administrators and health checks', async () => {
     await start({ connections: 16 });
-    const hers = await watch('ann', 6);
+    const hers = await watch('ann', 6, true);
     expect([codes(hers), hers[5]!.headers.connection]).toEqual(['200 200 200 200 200 429', 'close']);
     const idle = Array.from({ length: 40 }, () => connect(Number(new URL(api.url).port), '127.0.0.1'));
     await Promise.all(idle.map((socket) => once(socket.on('error', () => {}).resume(), 'connect')));

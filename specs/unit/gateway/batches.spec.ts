@@ -1,12 +1,11 @@
 // A gateway forwards a host's lists, watch events and written objects without decoding them. Clients see the same as
 // through a host that sends no batches.
-import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { clientOf } from '../../../client/index.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
-import { gatewayOf } from '../../support/gateway.ts';
+import { gatewayOf, type OpenReply } from '../../support/gateway.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const map = (name: string, data: object = { text: 'é"],\n' }) =>
@@ -38,7 +37,7 @@ afterAll(async () => {
   await rig.host.stop();
 });
 
-async function eventsOf(response: IncomingMessage, count: number) {
+async function eventsOf(response: OpenReply, count: number) {
   const events: any[] = [];
   for await (const line of createInterface(response)) if (events.push(JSON.parse(line)) === count) break;
   response.destroy();

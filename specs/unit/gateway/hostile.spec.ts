@@ -94,8 +94,8 @@ test.each([
 });
 
 test('an overlong name returns 404, and an overlong URL returns 431', async () => {
-  expect((await send('GET', `${PODS}/${'a'.repeat(5_000)}`)).status).toBe(404);
-  expect((await send('GET', `${PODS}/${'a'.repeat(100_000)}`)).status).toBe(431);
+  expect((await send('GET', `${PODS}/${'a'.repeat(5_000)}`, { http1: true })).status).toBe(404);
+  expect((await send('GET', `${PODS}/${'a'.repeat(100_000)}`, { http1: true })).status).toBe(431);
 });
 
 test('rejects malformed, unsupported and oversized bodies', async () => {

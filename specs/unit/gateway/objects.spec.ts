@@ -4,6 +4,7 @@ import { gunzipSync } from 'node:zlib';
 import { Pager } from '../../../actors/resources/api/paging.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
+import { until } from '../../support/real-cluster.ts';
 
 let gateway: ClusterGateway;
 beforeAll(async () => {
@@ -146,6 +147,8 @@ test('reads, patches and replaces the scale subresource', async () => {
   const type = 'application/merge-patch+json';
   const scaled = await send('PATCH', scale, { type, body: { spec: { replicas: 3 } } });
   expect(scaled.value).toMatchObject({ kind: 'Scale', apiVersion: 'autoscaling/v1', spec: { replicas: 3 } });
+  // A later write of the status would make the replacement conflict.
+  await until('the status', async () => (await send('GET', scale)).value.status.replicas === 3 || undefined);
   const read = (await send('GET', scale)).value;
   expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 0 } } })).value.spec.replicas).toBe(
     0,

@@ -1,9 +1,8 @@
 // Watches over HTTPS: every change once and in order, from the requested resourceVersion until the timeout.
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
 import { Backlog } from '../../../actors/runtime/store/backlog.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
+import { type ClusterGateway, type OpenReply, startSpecGateway } from '../../support/gateway.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const map = (name: string, data?: object) => ({
@@ -20,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => gateway.close());
 
 /** Yields watch events as they arrive. */
-async function* eventsOf(response: IncomingMessage): AsyncGenerator<any> {
+async function* eventsOf(response: OpenReply): AsyncGenerator<any> {
   let rest = '';
   for await (const chunk of response.setEncoding('utf8')) {
     const lines = (rest + chunk).split('\n');
@@ -101,10 +100,10 @@ test('a compacted resourceVersion gets an Expired error, so that clients relist'
   });
 });
 
-test('disconnects a watcher that does not read once its buffer limit is reached [long]', async () => {
+test.each(['1.1', '2'])('HTTP/%s: aborts an unread watch at its buffer limit [long]', async (version) => {
   const small = await startSpecGateway({ limits: { unreadBytes: 100_000 } });
   try {
-    const response = await small.open('GET', `${MAPS}?watch=true`);
+    const response = await small.open('GET', `${MAPS}?watch=true`, { http1: version === '1.1' });
     response.on('error', () => {}).pause();
     const closed = new Promise((resolve) => response.once('close', resolve));
     const big = 'x'.repeat(200_000);
@@ -114,7 +113,7 @@ test('disconnects a watcher that does not read once its buffer limit is reached 
     }
     response.resume();
     await closed;
-    expect(response.complete).toBe(false);
+    expect(response.errored).not.toBeNull();
   } finally {
     await small.close();
   }
@@ -128,7 +127,7 @@ test('a gateway shutdown ends its watches cleanly', async () => {
     const ended = once(response, 'end');
     await other.stop();
     await ended;
-    expect(response.complete).toBe(true);
+    expect(response).toMatchObject({ errored: null, rstCode: 0 });
   } finally {
     await other.close();
   }
