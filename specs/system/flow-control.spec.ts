@@ -31,7 +31,7 @@ beforeAll(async () => {
   bus.onStatus((status) => statuses.push(status));
   host = await startHost({ world: { ...ports, bus, store }, cluster: 'spec', name: 'h1' });
   client = clientOf({ ...ports, bus, cluster: 'spec' });
-  api = await gatewayOf(client, { queueMs: 100_000 });
+  api = await gatewayOf(client, { queueMs: 100_000, requestMs: 200_000 });
 });
 
 afterEach(() => expect(statuses).toEqual([]));
