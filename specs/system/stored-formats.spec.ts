@@ -52,7 +52,7 @@ test('format 4: tagged values and request IDs', async () => {
   });
   await using app = await serve({ nats: nats.url, kinds: [Cart], logger });
   const cart = Cart.of(app, 'Ada@example.com');
-  expect(await cart.read(undefined, WAIT)).toEqual(['1201', 700]);
+  expect(await cart.read()).toEqual(['1201', 700]);
   expect(await cart.add(undefined, { requestId: 'first-item' })).toBe(500);
 });
 
