@@ -23,3 +23,29 @@ test('defaultStorageClass binds a claim that names no class', async () => {
     status: { phase: 'Bound' },
   });
 });
+
+test('without a default class, a wait for the claim, its pod or a rollout names the option', async () => {
+  await using cluster = await startCluster({ time: 'virtual' });
+  await createClaimAndPod(cluster);
+  const labels = { app: 'db' };
+  const deployments = cluster.resource('deployments');
+  await deployments.create({
+    metadata: { name: 'db' },
+    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  });
+  const soon = { withinMs: 2_000 };
+  const advice = /"data" names no StorageClass.*defaultStorageClass: true/;
+  const claim = cluster.resource('persistentvolumeclaims').ref('data');
+  await expect(claim.until(() => false, soon)).rejects.toThrow(advice);
+  await expect(cluster.pod('db').until(() => false, soon)).rejects.toThrow(advice);
+  await expect(deployments.ref('db').rollout.untilComplete(soon)).rejects.toThrow(advice);
+});
+
+test('a wait that has another cause does not name the option', async () => {
+  await using cluster = await startCluster({ time: 'virtual', nodes: 0, defaultStorageClass: true });
+  await createClaimAndPod(cluster);
+  await expect(cluster.pod('db').until(() => false, { withinMs: 2_000 })).rejects.toMatchObject({
+    code: 'TIMEOUT',
+    message: expect.not.stringContaining('defaultStorageClass'),
+  });
+});
