@@ -3,8 +3,10 @@
 
 import { withinAccount } from '../messaging/account-needs.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
+import type { Bucket } from '../messaging/ports.ts';
 import { onCodes } from '../messaging/retry.ts';
 import { isUnanswered, whileProgressing } from '../messaging/start-up.ts';
+import { subjectsOf } from '../messaging/subjects.ts';
 import type { Family } from '../messaging/telemetry/metrics.ts';
 import { KINDS } from '../schemas/built-in-kinds.ts';
 import { DEVICE_KINDS } from '../schemas/device-resources.ts';
@@ -56,6 +58,7 @@ import {
   FactRelay,
   Host,
   type HostOptions,
+  KERNEL_LIMITS,
   openBuckets,
   passiveActor,
   reconciledKinds,
@@ -67,6 +70,7 @@ import {
   checkedRetention,
   type Retention,
   saveFactSetting,
+  untilNameIsFree,
 } from './runtime/index.ts';
 import { serviceActor } from './service/actor.ts';
 import {
@@ -247,6 +251,17 @@ export function startHost(options: StartHostOptions): Promise<RunningHost> {
     : start(options);
 }
 
+/** The setting applies to the whole cluster, so a host that is refused for its name must not change it. */
+async function saveFacts(
+  { world, cluster, name, limits: given }: StartHostOptions,
+  objects: Bucket,
+  facts: Retention | false,
+): Promise<void> {
+  const limits = { ...KERNEL_LIMITS, leaseMs: given?.leaseMs ?? KERNEL_LIMITS.leaseMs };
+  await untilNameIsFree({ ...world, subjects: subjectsOf(cluster), host: name, limits });
+  await saveFactSetting(world.bus, objects, cluster, facts);
+}
+
 async function start(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
   const retention = checkedRetention(options.historyRetention);
@@ -256,8 +271,7 @@ async function start(options: StartHostOptions): Promise<RunningHost> {
   const opened = await whileProgressing(options.world, store, () => openBuckets(options, defaults));
   const ranges = storedRanges(opened.settings, options.cluster, options.services);
   if (opened.settings.standalone) await untilStandaloneStopped(options);
-  if (facts !== undefined)
-    await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
+  if (facts !== undefined) await saveFacts(options, opened.buckets.objects, facts);
   const given = options.definitions ?? [];
   const definitions = [...builtInDefinitions(ranges, options), ...given.filter((one) => !isHosted(one))];
   const collects = !options.apiOnly && !options.disabledControllers?.includes(GARBAGE_COLLECTOR);

@@ -1,10 +1,8 @@
 // Runs this computer as the node of an embedded cluster. The state directory has the same layout and plan file as with
 // `troupe up`, so that `troupe down` can clean up after a program that was killed.
-import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
-import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { type RealNode, type RealNodeOptions, startRealNode } from '../actors/node/agent/real/real.ts';
+import type { RealNode, RealNodeOptions } from '../actors/node/agent/real/real.ts';
 import { removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
 import { poll } from '../messaging/retry.ts';
@@ -12,6 +10,10 @@ import { packageFile } from '../messaging/system/index.ts';
 import { slowdown } from '../messaging/system/load.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { preflight } from './checks/preflight.ts';
+import { checkSameServerPath, inUseError, lockName, tryLock, type Unlock } from './directory-lock.ts';
+import { type ApiSecret, apiAuthoritySecret } from './gateway/certificates.ts';
+import { startPlannedNode } from './planned-node.ts';
+import { mayHaveContainers } from './rollback.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -37,11 +39,15 @@ export interface ComputerOptions extends Partial<Pick<ClusterPlan, 'registryMirr
 
 export interface EmbeddedComputer {
   readonly natsDirectory: string;
+  /** The secret of the API's certificate authority. It is stored if pods, which trust it, can outlive the process. */
+  apiSecret(): ApiSecret | undefined;
   startNode(
     options: Pick<RealNodeOptions, 'world' | 'shards' | 'recordEvent' | 'podNetwork'>,
   ): Promise<RealNode>;
   /** Applies a timeout to the wait for the node. Errors: `TIMEOUT`. */
   withReadyTimeout(ready: Promise<void>): Promise<void>;
+  /** Call when the cluster has started. Until then, `close` leaves the containers of an earlier process running. */
+  takeOver(): void;
   /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
   close(): Promise<void>;
 }
@@ -65,41 +71,51 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   };
   const node = { ...shared, directory: paths.node };
   const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
-  const lock = await lockDirectory(paths, plan);
+  const unlock = await lockDirectory(paths, plan);
+  let previous: ClusterPlan | undefined;
   try {
-    const previous = readPlan(paths);
+    previous = readPlan(paths);
     checkOwner(paths, plan, previous);
+    checkSameServerPath(paths.nats);
     if (previous && options.isEphemeral) {
       await removeNode();
-      const stale = stateFiles(paths.directory, previous).managed.filter((path) =>
-        path.startsWith('node/agent/'),
-      );
-      for (const path of stale) await rm(join(paths.directory, path), { recursive: true, force: true });
+      await removeAgentFiles(paths, previous);
     }
     for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
+    // Another program may have taken the directory during the checks.
+    checkOwner(paths, plan, readPlan(paths));
     writePlan(createStateDirectory(paths.directory), plan);
   } catch (error) {
-    lock.close();
+    unlock();
     throw error;
   }
-  let isStarted = false;
+  const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  let ownsNode = false;
   return {
     natsDirectory: paths.nats,
+    apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
     startNode(given) {
-      isStarted = true;
-      return startRealNode({ ...given, ...node, version: `v${version}` });
+      ownsNode = !hadContainers;
+      return startPlannedNode(paths, plan, { ...given, cluster, node: plan.node, version: `v${version}` });
     },
     withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
+    takeOver() {
+      ownsNode = true;
+    },
     async close() {
       try {
-        // If startup failed before the node started (for example, NATS was unreachable), containers are left for the
-        // next run to adopt.
-        if (isStarted) await removeNode();
+        if (ownsNode) await removeNode();
+        else if (previous) writePlan(paths, previous);
       } finally {
-        lock.close();
+        unlock();
       }
     },
   };
+}
+
+async function removeAgentFiles({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {
+  const stale = stateFiles(directory, plan).managed.filter((path) => path.startsWith('node/agent/'));
+  for (const path of stale) await rm(join(directory, path), { recursive: true, force: true });
 }
 
 /** A starting node shows no progress, so the time limit grows with the computer's load. */
@@ -134,14 +150,15 @@ function checkOwner(
   }
 }
 
-/** The lock is an abstract socket, which the kernel releases when the process exits. */
-async function lockDirectory({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Server> {
-  const server = createServer((socket) => socket.destroy()).unref();
-  await once(server.listen({ path: `\0troupe-embedded-${bridge}`, exclusive: true }), 'listening').catch(
-    (cause: NodeJS.ErrnoException) => {
-      if (cause.code !== 'EADDRINUSE') throw cause;
-      throw new TroupeError('SETUP', `${directory} is in use by another cluster`, { cause });
-    },
-  );
-  return server;
+async function lockDirectory({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Unlock> {
+  const own = await tryLock(lockName(directory, 'node'));
+  // COMPAT(0.7.0): takes the lock of that release too, whose name depends on how the path is spelled.
+  const former = own && (await tryLock(`troupe-embedded-${bridge}`));
+  const unlock = () => {
+    former?.();
+    own?.();
+  };
+  if (former) return unlock;
+  unlock();
+  throw inUseError(directory);
 }

@@ -9,22 +9,15 @@ import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts'
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import type { ShutdownGroup } from '../actors/node/agent/pod/node-shutdown.ts';
 import { watchAddress } from '../actors/node/agent/real/address-watch.ts';
-import { type RealNode, startRealNode } from '../actors/node/agent/real/real.ts';
+import type { RealNode } from '../actors/node/agent/real/real.ts';
 import { readComputerInfo } from '../actors/node/agent/real/real-computer.ts';
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { joinWorld } from '../actors/node/agent/registration/joined-world.ts';
 import type { ReservedResources } from '../actors/node/agent/resources/reserved.ts';
 import type { RecordEvent } from '../actors/node/agent/scope.ts';
-import { LABEL } from '../actors/node/agent/scope.ts';
 import { openFiles } from '../actors/node/drivers/files/real.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
 import { protectFromOomKiller } from '../actors/node/drivers/runtime/oom-score.ts';
-import { completionMs } from '../actors/node/drivers/simulated/completion.ts';
-import { SimulatedRuntime } from '../actors/node/drivers/simulated/runtime.ts';
-import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulated/runtime-images.ts';
-import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
-import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
 import { EventRecorder, KERNEL_LIMITS } from '../actors/resources/index.ts';
 import type { NatsWorld } from '../messaging/nats/index.ts';
 import { parseServerUrl } from '../messaging/nats/settings.ts';
@@ -38,15 +31,11 @@ import { type Context, loadContext } from './context.ts';
 import { untilAborted, waitAtMost } from './host-process.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
 import { type NodeConnection, nodeConnection } from './node-connection.ts';
+import { agentSettings, startPlannedNode } from './planned-node.ts';
 import { clearReadyMarker, writeReadyMarker } from './ready-marker.ts';
+import { driversOf, type SimulatedComputer, simulatedComputer } from './simulated-computer.ts';
 import type { NodeLimits } from './state-directory.ts';
-import {
-  type ClusterPlan,
-  createStateDirectory,
-  nodeResourceNames,
-  readPlan,
-  type StateDirectory,
-} from './state-directory.ts';
+import { type ClusterPlan, createStateDirectory, readPlan, type StateDirectory } from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
@@ -214,48 +203,21 @@ async function savedServers(contextFile: string): Promise<string[]> {
 }
 
 async function startNodeAgent(options: AgentStartOptions, connection: NodeConnection): Promise<RunningAgent> {
-  const { paths, cluster, name, world, shards, recordEvent, version } = options;
+  const { paths, name, world } = options;
   const plan: Partial<ClusterPlan> = readPlan(paths) ?? {};
-  const limits = { ...plan.limits, ...options.limits };
-  const nodeIp = options.nodeIp ?? plan.nodeIp;
-  const own = {
-    nodeIp,
-    labels: options.labels ?? plan.nodeLabels,
-    taints: options.taints ?? plan.nodeTaints,
-    secretsOnDisk: options.secretsOnDisk ?? plan.secretsOnDisk,
-  };
+  const own = agentSettings(plan, options);
   if ((options.runtime ?? plan.runtime) === 'simulated')
-    return startSimulatedAgent({ ...options, ...own, limits }, paths.node);
+    return startSimulatedAgent({ ...options, ...own }, paths.node);
   if (!(await protectFromOomKiller()))
     world.trace.log('info', 'the node is not protected from the OOM killer: CAP_SYS_RESOURCE is missing');
-  const node = await startRealNode({
-    ...nodeResourceNames(paths.directory),
-    directory: paths.node,
-    criSocket: options.criSocket ?? plan.criSocket,
-    ...own,
-    newAddress: options.newAddress,
-    podNetwork: options.podNetwork,
-    capacity: plan.capacity,
-    volumeDirectory: options.volumeDirectory ?? plan.volumeDirectory,
-    registryMirrors: options.registryMirrors ?? plan.registryMirrors,
-    registriesFile: options.registriesFile ?? plan.registriesFile,
-    sandboxImage: options.sandboxImage ?? plan.sandboxImage,
-    cluster,
+  const node = await startPlannedNode(paths, plan, {
+    ...options,
     node: name,
-    world,
-    shards,
-    recordEvent,
-    version,
-    limits,
-    imageThresholds: options.imageThresholds ?? plan.imageThresholds,
-    evictionHard: options.evictionHard ?? plan.evictionHard,
-    reserved: options.reserved ?? plan.reserved,
-    proxy: options.proxy ?? plan.proxy,
     // Servers that the user chose may be a leaf node, which says nothing about reaching the cluster.
     natsServers: connection.chosen ? undefined : () => savedServers(options.contextFile),
   });
   const isAlone = plan.privateServer === true && !plan.listen;
-  superviseAgent(node, options, { isFixed: nodeIp !== undefined, isAlone });
+  superviseAgent(node, options, { isFixed: own.nodeIp !== undefined, isAlone });
   return { ready: node.agent.ready, stop: (drain) => node.stop({ drain }) };
 }
 
@@ -294,23 +256,18 @@ function superviseAgent(
  */
 async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
   const { cluster, name, world, shards, recordEvent, version, limits, nodeIp, labels, taints } = options;
-  const { clock, random } = world;
   const computer = await readComputerInfo(nodeIp);
-  const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
-    exitAfterMs: completionMs(agent.pod(labels[LABEL.podUid]!), name),
+  const simulated: SimulatedComputer = simulatedComputer({
+    world,
+    recreatesVolumes: true,
+    completingPod: (uid) => agent.pod(uid),
   });
-  const describeImage = (reference: string) => ({ ...defaultImage(reference), run });
-  const runtime = new SimulatedRuntime({ clock, random, podCIDR: '10.244.0.0/24', describeImage });
-  const volumes = new MemoryVolumes();
   const agent = await startAgent({
+    ...driversOf(simulated, world.clock),
     world,
     cluster,
     node: name,
-    runtime,
-    prober: runtime.prober,
     files: await openFiles(realNodePaths(directory).files),
-    volumes,
-    storage: new MemoryStorage(volumes, { recreatesVolumes: true, now: Date.now }),
     shards,
     recordEvent,
     limits,
@@ -322,13 +279,12 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     addresses: [{ type: 'InternalIP', address: computer.address }],
     info: { ...computer.info, kubeletVersion: version },
     identity: { boot: computer.info.bootID },
-    onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   });
   return {
     ready: agent.ready,
     async stop(drain) {
       await agent.stop({ leavePods: !drain });
-      runtime.close();
+      simulated.runtime.close();
     },
   };
 }

@@ -50,7 +50,7 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
 }
 
 /** Returns true if containers may still be running, since they outlive Troupe's own processes. */
-function mayHaveContainers({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
+export function mayHaveContainers({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
   if (runtime !== 'containerd') return false;
   return (
     criSocket !== undefined || shimsOf(containerdPaths(realNodePaths(node).containerd).socket).length > 0

@@ -11,6 +11,7 @@ import { readSigningKey } from './application-signing.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
+import { checkSameServerPath } from './directory-lock.ts';
 import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
 import { isReplicated, ownEntry, readMembership, removedError } from './members/list.ts';
@@ -89,6 +90,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
   const plan = buildClusterPlan({ ...options, syncAlways }, previous);
   checkPlan(paths, plan, previous);
+  checkSameServerPath(paths.nats);
   if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
   if (previous)
     await recoverStoreChange({ directory: paths.nats, cluster: plan.cluster, clock: options.clock });
@@ -96,6 +98,8 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(paths))) : undefined;
   if (plan.natsSigner) readSigningKey(plan.natsSigner, external);
   logWarnings(options.progress, await preflight(options.directory, plan, options.clock));
+  // Another program may have taken the directory during the checks.
+  checkPlan(paths, plan, readPlan(paths));
   createStateDirectory(paths.directory);
   // A member keeps running after a failed start, because the others may be waiting for it to form a quorum.
   const rollBack = isReplicated(paths.nats) ? undefined : await prepareRollback(options);

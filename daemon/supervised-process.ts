@@ -12,6 +12,7 @@ import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { readMembership } from './members/list.ts';
 import type { MemberSupervision } from './members/supervision.ts';
 import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
+import { type SupervisedProcess, UNEXPECTED_EXIT } from './restart-loop.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 import { DiskGuard } from './store/disk-guard.ts';
@@ -22,17 +23,6 @@ import { CheckpointRecorder } from './store/recorder.ts';
 const POLL_MS = 200;
 /** How often the server's certificate is checked for renewal. */
 const RENEW_MS = 86_400_000;
-
-export interface SupervisedProcess {
-  readonly name: string;
-  readonly pid: number | undefined;
-  /** Starts the process, or adopts the running one. */
-  start(): Promise<void>;
-  /** Resolves to the reason when the process exits, or earlier if `signal` is aborted. */
-  waitForExit(signal: AbortSignal): Promise<string>;
-}
-
-const UNEXPECTED_EXIT = 'exited unexpectedly';
 
 /** A Troupe host or agent, in its own process group and with its own log file. */
 export class SupervisedRole implements SupervisedProcess {

@@ -5,37 +5,22 @@
 import { join } from 'node:path';
 import { protectFromOomKiller } from '../actors/node/drivers/runtime/oom-score.ts';
 import type { Clock } from '../messaging/ports.ts';
-import { backOff } from '../schemas/back-off.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { saveContext } from './context.ts';
 import { keepLogsBounded } from './log-rotation.ts';
 import { MemberSupervision } from './members/supervision.ts';
 import { prepareTrust, serverPaths } from './nats-server/index.ts';
 import type { Output } from './reporting.ts';
+import { keepRunning, type RestartOptions, type SupervisedProcess } from './restart-loop.ts';
 import { roleProcesses } from './roles.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from './state-directory.ts';
 import { checkIsNotErasing } from './state-files.ts';
 import { backUpInChildProcess, backupSeries, runBackupSchedule } from './store/backup-schedule.ts';
-import {
-  localMembers,
-  SupervisedNatsServer,
-  type SupervisedProcess,
-  SupervisedRole,
-} from './supervised-process.ts';
+import { localMembers, SupervisedNatsServer, SupervisedRole } from './supervised-process.ts';
 
-const FIRST_DELAY_MS = 100;
-const MAX_DELAY_MS = 15_000;
-/** A process that ran for this long resets its backoff. */
-const STABLE_MS = 10_000;
-
-export interface SupervisorOptions {
+export interface SupervisorOptions extends RestartOptions {
   readonly paths: StateDirectory;
   readonly plan: ClusterPlan;
-  readonly clock: Clock;
-  /** Receives a log line for each process start and exit. */
-  readonly log: (line: string) => void;
-  /** Aborted to stop supervising. The supervised processes keep running. */
-  readonly signal: AbortSignal;
 }
 
 /**
@@ -142,38 +127,4 @@ async function saveContexts(
   }
   // Written last, because other commands wait for this file.
   await saveContext(paths.context, { ...shared, creds: creds('admin') });
-}
-
-async function keepRunning(
-  child: SupervisedProcess,
-  options: SupervisorOptions,
-  started: boolean,
-  untilAllowed?: () => Promise<void>,
-): Promise<void> {
-  const { clock, signal, log } = options;
-  let failures = 0;
-  let running = started;
-  // Not retry(): it logs each delay, also after an exit without an error.
-  while (!signal.aborted) {
-    const since = clock.monotonic();
-    try {
-      if (!running) {
-        await untilAllowed?.();
-        if (signal.aborted) return;
-        await child.start();
-        log(`${child.name} runs as process ${child.pid}`);
-      }
-      running = false;
-      const reason = await child.waitForExit(signal);
-      if (signal.aborted) return;
-      log(`${child.name}, process ${child.pid}, ${reason}`);
-    } catch (error) {
-      running = false;
-      log(`${child.name} cannot be started: ${(error as Error).message}`);
-    }
-    failures = clock.monotonic() - since >= STABLE_MS ? 1 : failures + 1;
-    const delayMs = backOff(failures - 1, FIRST_DELAY_MS, MAX_DELAY_MS);
-    log(`restarting ${child.name} in ${delayMs / 1_000} s`);
-    await clock.sleep(delayMs, signal);
-  }
 }

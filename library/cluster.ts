@@ -9,7 +9,7 @@ import { shareRepositories } from '../actors/node/drivers/storage/memory-snapsho
 import type { View } from '../actors/runtime/index.ts';
 import { type Client, type ClientOptions, clientOf } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
-import type { EmbeddedComputer } from '../daemon/embedded-computer.ts';
+import type { ComputerOptions, EmbeddedComputer } from '../daemon/embedded-computer.ts';
 import { withinAccount } from '../messaging/account-needs.ts';
 import { keyOf } from '../messaging/identity.ts';
 import type { JetStream } from '../messaging/jetstream.ts';
@@ -20,9 +20,10 @@ import type { Clock, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { scrape } from '../messaging/telemetry/scrape.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
-import { TroupeError } from '../schemas/errors.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
 import { refuse } from '../schemas/options.ts';
+import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { ClusterStreams, createStreams } from './cluster-streams.ts';
@@ -32,7 +33,12 @@ import { freeName } from './host-name.ts';
 import { traceOf, warningHandler } from './logger.ts';
 import { capacityOf, numberedNodes, readNodeGroups } from './node-groups.ts';
 import { scopedClock } from './scoped-clock.ts';
-import { type SimulatedNode, type SimulatedNodeOptions, startSimulatedNode } from './simulated-node.ts';
+import {
+  createSimulatedComputer,
+  type SimulatedNode,
+  type SimulatedNodeOptions,
+  startSimulatedNode,
+} from './simulated-node.ts';
 import { applicationTracing } from './tracing.ts';
 import { openTransport } from './transport.ts';
 import { VirtualTime } from './virtual-time.ts';
@@ -145,7 +151,8 @@ async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Pro
 
 /**
  * Starts a cluster in this process and resolves when it accepts pods. Errors: `BAD_REQUEST` for an invalid or
- * unknown option; `SETUP` if nats-server or containerd cannot be started; `UNAVAILABLE` if NATS does not respond.
+ * unknown option; `SETUP` if nats-server or containerd cannot be started, or `directory` is in use;
+ * `UNAVAILABLE` if NATS does not respond.
  *
  * @example
  * ```ts
@@ -164,20 +171,11 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const random = options.random ?? (seed === undefined ? systemRandom() : seededRandom(seed));
   const closers: Closer[] = [];
   try {
-    let computer: EmbeddedComputer | undefined;
-    if (options.runtime === 'containerd') {
-      const { openComputer } = await import('../daemon/embedded-computer.ts');
-      const isEphemeral = (options.nats ?? 'memory') === 'memory';
-      computer = await openComputer({
-        ...options,
-        directory: options.directory!,
-        cluster,
-        isEphemeral,
-        clock,
-        trace,
-      });
-      closers.push(computer.close);
-    }
+    const computer =
+      options.runtime === 'containerd'
+        ? await openRealComputer(options, { cluster, clock, trace })
+        : undefined;
+    if (computer) closers.push(computer.close);
     const directory = computer?.natsDirectory ?? options.directory;
     const transport = await openTransport({ ...options, directory }, { clock, random, trace });
     closers.push(() => transport.close());
@@ -203,13 +201,21 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     if (options.api || options.apiOnly) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
       if (time) closers.push(time.followRealTime());
-      const api = await serveOnLoopback(cluster, await worldOf('gateway'), options.apiOnly);
+      const api = await serveOnLoopback(
+        cluster,
+        await worldOf('gateway'),
+        options.apiOnly,
+        computer?.apiSecret(),
+      );
       closers.push(api.close);
       kubeconfigPath = api.kubeconfigPath;
     }
     const onWarning = warningHandler(trace, options.onWarning);
     const client = await worldOf('client');
     const streams = { jetStream: jetStreamOf(client.store), definitions: options.definitions };
+    if (options.defaultStorageClass && isDurable(options)) await ensureBuiltInClass(client, cluster);
+    transport.takeOver?.();
+    computer?.takeOver();
     return new Cluster(
       { ...client, cluster, onWarning, traceparent: tracing?.traceparent },
       { ...members, faults, closers, time, kubeconfigPath, worldOf, streams },
@@ -218,6 +224,31 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     await closeAll({ closers, time }).catch(() => {});
     throw error;
   }
+}
+
+async function openRealComputer(
+  options: ClusterOptions,
+  resolved: Pick<ComputerOptions, 'cluster' | 'clock' | 'trace'>,
+): Promise<EmbeddedComputer> {
+  const { openComputer } = await import('../daemon/embedded-computer.ts');
+  return openComputer({
+    ...options,
+    ...resolved,
+    directory: options.directory!,
+    isEphemeral: !isDurable(options),
+  });
+}
+
+function isDurable({ nats = 'memory' }: ClusterOptions): boolean {
+  return nats !== 'memory';
+}
+
+/** A host gives the class only to a new cluster, and a program may add the option later. */
+async function ensureBuiltInClass(world: World, cluster: string): Promise<void> {
+  await using client = clientOf({ ...world, cluster });
+  await client.create(FALLBACK_CLASS).catch((error: unknown) => {
+    if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
+  });
 }
 
 function createGivenStreams(world: World, options: ClusterOptions & { cluster: string }): Promise<void> {
@@ -311,11 +342,13 @@ async function startSimulatedNodes(
     if (targets.has(node)) refuse('options.nodes', `"${node}" is the name of a host`);
     const world = await worldOf(node);
     const clock = scopedClock(world.clock);
+    const nodeOptions = { world: { ...world, clock }, node, images };
+    const machine = createSimulatedComputer({ ...nodeOptions, recreatesVolumes: isDurable(options) });
     const start = async (): Promise<void> => {
-      const nodeOptions = { world: { ...world, clock }, node, images, machine: nodes[index]?.machine };
       nodes[index] = await startSimulatedNode({
         ...shared,
         ...nodeOptions,
+        machine,
         labels,
         taints,
         capacity: capacityOf(layout),

@@ -1,26 +1,18 @@
 // A simulated node: the real agent on an in-memory container runtime and disk. Only the computer is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
-import { LABEL, type RecordEvent } from '../actors/node/agent/scope.ts';
-import { MemoryDnsSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
-import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
+import type { RecordEvent } from '../actors/node/agent/scope.ts';
 import { memoryRequests } from '../actors/node/drivers/nats-proxy/memory.ts';
-import { completionMs, isHookPod } from '../actors/node/drivers/simulated/completion.ts';
-import {
-  type RuntimeCall,
-  type SimulatedFault,
+import { isHookPod } from '../actors/node/drivers/simulated/completion.ts';
+import type {
+  RuntimeCall,
+  SimulatedFault,
   SimulatedRuntime,
 } from '../actors/node/drivers/simulated/runtime.ts';
-import {
-  defaultImage,
-  type SimulatedImage,
-  type SimulatedRun,
-} from '../actors/node/drivers/simulated/runtime-images.ts';
-import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
-import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
+import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
-import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
+import { driversOf, type SimulatedComputer, simulatedComputer } from '../daemon/simulated-computer.ts';
 import type { World } from '../messaging/ports.ts';
 import type { Taint } from '../schemas/pod/affinity.ts';
 import type { NodeGroup } from './node-groups.ts';
@@ -60,14 +52,7 @@ export interface SimulatedNodeOptions {
   readonly machine?: SimulatedComputer;
 }
 
-/** The state that survives an agent restart: containers and disk. */
-export interface SimulatedComputer {
-  readonly runtime: SimulatedRuntime;
-  readonly files: MemoryFiles;
-  readonly volumes: MemoryVolumes;
-  /** The simulated network on which the node's DNS server listens. */
-  readonly names: MemoryDnsSockets;
-}
+export type { SimulatedComputer };
 
 export interface SimulatedNode {
   readonly agent: Agent;
@@ -108,14 +93,11 @@ export function simulatedDrivers(
   options: DriverOptions,
 ): Omit<AgentOptions, 'world' | 'cluster' | 'node' | 'shards'> {
   const { world, node } = options;
-  const { runtime, files, volumes, names } = options.machine ?? createSimulatedComputer(options);
+  const computer = options.machine ?? createSimulatedComputer(options);
+  const { runtime, names } = computer;
   const address = options.address ?? '127.0.0.1';
   return {
-    runtime,
-    files,
-    volumes,
-    storage: new MemoryStorage(volumes, { now: () => world.clock.now() }),
-    prober: runtime.prober,
+    ...driversOf(computer, world.clock),
     names,
     requests: memoryRequests(world.clock, (request) => simulatedResponse(runtime.prober, request)),
     capacity: options.capacity ?? SIMULATED_CAPACITY,
@@ -125,7 +107,6 @@ export function simulatedDrivers(
     ],
     // Its containers exit with this process, so a restarted node can safely reuse the same computer identity.
     identity: { id: `simulated/${node}` },
-    onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   };
 }
 
@@ -137,32 +118,15 @@ async function simulatedResponse(prober: Prober, request: PodRequest): Promise<P
   return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
 }
 
-export function createSimulatedComputer({
-  world,
-  images,
-  latencyMs,
-  fault,
-}: DriverOptions): SimulatedComputer {
-  const { clock, random } = world;
-  const files = new MemoryFiles();
-  const volumes = new MemoryVolumes();
-  const writeLog = (path: string, line: string) => files.append(path, line);
-  const writeFile = (...file: Parameters<MemoryVolumes['write']>) => volumes.write(...file);
-  const podCIDR = '10.244.0.0/24';
-  const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => {
-    const pod = agents.get(runtime)?.pod(labels[LABEL.podUid]!);
-    return isHookPod(pod) ? { exitAfterMs: completionMs(pod, name) } : {};
-  };
-  const runtime: SimulatedRuntime = new SimulatedRuntime({
-    describeImage: (reference) => ({ ...defaultImage(reference), run }),
-    clock,
-    random,
-    podCIDR,
-    images,
-    latencyMs,
-    fault,
-    writeLog,
-    writeFile,
+export function createSimulatedComputer(
+  options: DriverOptions & Pick<SimulatedComputer, 'recreatesVolumes'>,
+): SimulatedComputer {
+  const computer: SimulatedComputer = simulatedComputer({
+    ...options,
+    completingPod(uid) {
+      const pod = agents.get(computer.runtime)?.pod(uid);
+      return isHookPod(pod) ? pod : undefined;
+    },
   });
-  return { runtime, files, volumes, names: new MemoryDnsSockets(clock) };
+  return computer;
 }

@@ -1,6 +1,6 @@
 // Connects the parts of an embedded cluster to its bus and store: in memory, on a private nats-server or on the user's.
 
-import { startNatsServer, syncsByDefault } from '../daemon/nats-server/index.ts';
+import { type EmbeddedStore, openEmbeddedStore } from '../daemon/embedded-store.ts';
 import { type MemoryNetwork, memoryNetwork } from '../messaging/memory/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Bus, Clock, Random, Store, Trace } from '../messaging/ports.ts';
@@ -8,7 +8,7 @@ import type { ClusterOptions } from './cluster-options.ts';
 import { resolveTarget } from './nats-target.ts';
 
 /** Gives each part of the cluster its own connection. */
-interface Transport {
+interface Transport extends Partial<Pick<EmbeddedStore, 'takeOver'>> {
   readonly network?: MemoryNetwork;
   connect(name: string): Promise<{ bus: Bus; store: Store; close(): Promise<void> }>;
   close(): Promise<void>;
@@ -33,8 +33,7 @@ export async function openTransport(
   }
   if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
   const { directory, cluster = 'dev' } = options;
-  const syncAlways = await syncsByDefault(directory);
-  const server = await startNatsServer({ directory, name: `troupe-${cluster}`, syncAlways, ...ports });
-  const target = { servers: server.url, ...server.credentials };
-  return { connect: (name) => connectNats({ ...target, ...ports, name }), close: () => server.stop() };
+  const { url, credentials, takeOver, close } = await openEmbeddedStore({ ...ports, directory, cluster });
+  const target = { servers: url, ...credentials };
+  return { connect: (name) => connectNats({ ...target, ...ports, name }), takeOver, close };
 }

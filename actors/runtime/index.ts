@@ -59,7 +59,7 @@ export type { OldestRelease } from './sharding/peer-releases.ts';
 export { ReplicaMail } from './sharding/replica-mail.ts';
 export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
-export { isHostResponding } from './sharding/unique-name.ts';
+export { isHostResponding, untilNameIsFree } from './sharding/unique-name.ts';
 export { OUTSIDE_WRITE } from './sharding/unseen-writes.ts';
 export { Waker } from './sharding/waker.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';

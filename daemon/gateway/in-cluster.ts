@@ -21,7 +21,7 @@ const REPUBLISH_MS = 365 * 86_400_000;
 
 type Authority = {
   readonly certificate: string;
-  /** True for an embedded cluster's authority, which lasts only as long as its process. */
+  /** True for an embedded cluster's authority. */
   readonly isTemporary: boolean;
 };
 

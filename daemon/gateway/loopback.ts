@@ -1,4 +1,4 @@
-// The Kubernetes API of an embedded cluster: a gateway on a free loopback port, with a new certificate authority and
+// The Kubernetes API of an embedded cluster: a gateway on a free loopback port, with its own certificate authority and
 // a kubeconfig in a private temporary directory.
 
 import { randomBytes } from 'node:crypto';
@@ -11,7 +11,7 @@ import { type Gateway, startGateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import { issueApiCertificates } from './certificates.ts';
+import { type ApiSecret, issueApiCertificates } from './certificates.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
@@ -22,7 +22,13 @@ export interface LoopbackApi {
   close(): Promise<void>;
 }
 
-export async function serveOnLoopback(cluster: string, world: World, apiOnly = false): Promise<LoopbackApi> {
+/** The authority is derived from `secret`. */
+export async function serveOnLoopback(
+  cluster: string,
+  world: World,
+  apiOnly = false,
+  secret: ApiSecret = randomBytes(32).toString('hex'),
+): Promise<LoopbackApi> {
   const { bus, random, trace } = world;
   // Keys never come from the seed. Certificates and timeouts use real time; only ages use the cluster's clock.
   const clock = { ...systemClock(), now: () => world.clock.now() };
@@ -40,12 +46,7 @@ export async function serveOnLoopback(cluster: string, world: World, apiOnly = f
   };
   try {
     const addresses = await serviceAddresses(client);
-    const certificates = await issueApiCertificates(
-      randomBytes(32).toString('hex'),
-      cluster,
-      addresses,
-      Date.now(),
-    );
+    const certificates = await issueApiCertificates(secret, cluster, addresses, Date.now());
     const tls = {
       ...certificates.server,
       proxyClient: certificates.proxyClient,

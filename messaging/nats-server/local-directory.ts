@@ -29,6 +29,11 @@ export function isLocalStore(directory: string): boolean {
   }
 }
 
+/** True for the private folder of a local store. */
+export function isLocalStoreFolder(folder: string): boolean {
+  return existsSync(join(folder, MARKER));
+}
+
 export function isOwnLocalStore(directory: string): boolean {
   return isLocalStore(directory) && statSync(join(directory, FOLDER)).uid === process.geteuid?.();
 }

@@ -1,8 +1,9 @@
 // `startCluster({ runtime: 'containerd' })` with real containers, from a registry on loopback.
 import { execFile } from 'node:child_process';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { serverProcesses } from '../../daemon/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
 import { busybox, containerPids, leftovers, startMirror, troupe } from '../support/real-cluster.ts';
 
@@ -56,10 +57,15 @@ test('close leaves only the state directory, which can be reused by one cluster 
   expect(await compute(cluster)).toBe('42\n');
 }, 180_000);
 
-test('with a persistent store, the next start adopts the containers of a crashed program', async () => {
+test('with a persistent store, the containers of a crashed program outlast a failed start, and are adopted', async () => {
   const uid = await program({ ...options, nats: 'embedded' }, 'crash');
   const pids = await containerPids(directory, uid);
   expect(pids).not.toEqual([]);
+  const [server] = serverProcesses(join(directory, 'nats'));
+  // This start fails after its node has adopted the containers, because it cannot read the key of the API.
+  await mkdir(join(directory, 'api.key'));
+  await expect(startCluster({ ...options, nats: 'embedded', api: true })).rejects.toThrow('EISDIR');
+  expect(serverProcesses(join(directory, 'nats'))).toEqual([server]);
   await using cluster = await startCluster({ ...options, nats: 'embedded' });
   expect(await compute(cluster)).toBe('42\n');
   expect(await containerPids(directory, uid)).toEqual(pids);

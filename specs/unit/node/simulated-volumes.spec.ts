@@ -13,6 +13,7 @@ test('a provisioned volume can be used again, and any other missing path is stil
   };
   const { source } = await new MemoryStorage(new MemoryVolumes()).provision(request as never);
   const restarted = new MemoryStorage(new MemoryVolumes(), { recreatesVolumes: true });
+  expect(await restarted.expand({ ...request, sizeBytes: 2 } as never)).toMatchObject({ capacityBytes: 2 });
   await expect(restarted.stage({ name: 'data', source } as never)).resolves.toBeUndefined();
   const other = { name: 'other', source: { local: { path: '/mnt/none' } } };
   await expect(restarted.stage(other as never)).rejects.toThrow('does not exist');

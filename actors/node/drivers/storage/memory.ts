@@ -69,8 +69,8 @@ export class MemoryStorage implements Storage {
     this.checkProvisioner(request.provisioner);
     const path = pathOf(request);
     const found = this.tree.lstat(path);
-    if (!found) throw missingPath(path);
-    if (found.kind === 'directory' && found.limitBytes !== undefined) {
+    if (this.isMissing(path)) throw missingPath(path);
+    if (found?.kind === 'directory' && found.limitBytes !== undefined) {
       this.tree.put(path, { ...found, limitBytes: Math.max(found.limitBytes, request.sizeBytes) });
     }
     return { done: true as const, capacityBytes: request.sizeBytes };
@@ -80,11 +80,9 @@ export class MemoryStorage implements Storage {
     const { driver, source, secrets } = request;
     if (driver !== LOCAL_PATH) throw unknownDriver(driver);
     if ('snapshotHandle' in source) return this.snapshots.describe(source.snapshotHandle, secrets);
-    return this.snapshots.take(
-      request,
-      pathOf({ name: source.volumeHandle, provisioner: driver }),
-      pausePods,
-    );
+    const path = pathOf({ name: source.volumeHandle, provisioner: driver });
+    this.recreate(path, false);
+    return this.snapshots.take(request, path, pausePods);
   }
 
   async unsnapshot({ driver, handle }: Parameters<Storage['unsnapshot']>[0]): Promise<void> {
@@ -104,8 +102,7 @@ export class MemoryStorage implements Storage {
 
   async stage({ name, source, isBlock }: NodeVolume): Promise<void> {
     const path = this.sourcePathOf(source);
-    if (this.recreatesVolumes && path.startsWith(`${ROOT}/`) && !this.tree.lstat(path))
-      this.tree.put(path, isBlock ? { kind: 'blockDevice' } : { kind: 'directory', mode: 0o777, group: 0 });
+    this.recreate(path, isBlock);
     const type = source.hostPath && ((source.hostPath.type || 'DirectoryOrCreate') as HostPathType);
     if (type && !(type === 'DirectoryOrCreate' && this.tree.stat(path)))
       await this.volumes.checkHostPath(path, type);
@@ -159,6 +156,11 @@ export class MemoryStorage implements Storage {
 
   private get tree() {
     return this.volumes.tree;
+  }
+
+  private recreate(path: string, isBlock: boolean | undefined): void {
+    if (this.recreatesVolumes && path.startsWith(`${ROOT}/`) && !this.tree.lstat(path))
+      this.tree.put(path, isBlock ? { kind: 'blockDevice' } : { kind: 'directory', mode: 0o777, group: 0 });
   }
 
   private stagedAt(name: string): string {
