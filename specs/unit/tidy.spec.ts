@@ -176,6 +176,7 @@ const PRINTERS = [
   'examples/assistant/',
   'examples/booking/',
   'examples/kinds/',
+  'examples/previews/main.ts',
   'cli/',
   'bench/',
   'specs/',
@@ -217,6 +218,7 @@ const ENTRY_POINTS = [
   'examples/kinds/sandbox-demo.ts',
   'examples/kinds/service.ts',
   'examples/nats-volumes.ts',
+  'examples/previews/main.ts',
   'examples/simulation/payment.ts',
 ];
 

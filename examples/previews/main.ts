@@ -1,0 +1,12 @@
+// Runs the preview service on real containers, as root. Ctrl-C stops the previews until the next start. After any other
+// exit they keep running, and the next start adopts them.
+import { startPreviews } from './previews.ts';
+
+const { DIRECTORY: directory = '/var/lib/previews', PORT = '3000', MIRROR } = process.env;
+const registryMirrors = MIRROR ? { _default: MIRROR } : undefined;
+const previews = await startPreviews(
+  { runtime: 'containerd', nats: 'embedded', directory, registryMirrors },
+  Number(PORT),
+);
+process.once('SIGINT', previews.close);
+console.log(previews.url);
