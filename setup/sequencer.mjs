@@ -40,6 +40,7 @@ const FIRST = [
   'lab-run-temporary',
   'machines',
   'embedded-api',
+  'embedded-parity',
   'lab-start',
   'differential',
   'member-failed-join',

@@ -83,7 +83,7 @@ test('all programs compile', async () => {
     const programs = programsOf(document);
     expect(programs).toHaveLength(
       {
-        'docs/guides/embedding.md': 8,
+        'docs/guides/embedding.md': 9,
         'README.md': 2,
         'docs/guides/presence.md': 2,
         'docs/guides/handlers.md': 3,
