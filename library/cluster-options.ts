@@ -181,6 +181,14 @@ function checkNodeGroups(groups: unknown, path: string): void {
   for (const { field, message } of findings.causes) refuse(field, message);
 }
 
+function checkNodeNames({ nodes, hosts = 1 }: ClusterOptions): void {
+  if (!Array.isArray(nodes)) return;
+  for (const { name } of readNodeGroups(nodes, '', new Findings())) {
+    if (/^h[1-9]\d*$/.test(name) && Number(name.slice(1)) <= hosts)
+      refuse('options.nodes', `"${name}" is the name of a host`);
+  }
+}
+
 export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   cluster: must(CLUSTER_NAME_RULE, isClusterName),
   nodes: described({ expected: 'a number or an array of groups' }, (value, path, findings) =>
@@ -240,6 +248,7 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
 export function checkClusterOptions(options: ClusterOptions): void {
   checkArgument(CLUSTER_OPTIONS, options, 'options');
   if (isPlainObject(options.nats)) checkArgument(NATS_OPTIONS, options.nats, 'startCluster: options.nats');
+  checkNodeNames(options);
   initialRanges(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
   const { time, clock, seed, nats = 'memory', nodes = 1 } = options;

@@ -22,7 +22,6 @@ import { scrape } from '../messaging/telemetry/scrape.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
-import { refuse } from '../schemas/options.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
@@ -339,7 +338,6 @@ async function startSimulatedNodes(
     typeof given === 'number' ? numberedNodes(given) : readNodeGroups(given, '', new Findings());
   for (const [index, layout] of layouts.entries()) {
     const { name: node, labels, taints } = layout;
-    if (targets.has(node)) refuse('options.nodes', `"${node}" is the name of a host`);
     const world = await worldOf(node);
     const clock = scopedClock(world.clock);
     const nodeOptions = { world: { ...world, clock }, node, images };

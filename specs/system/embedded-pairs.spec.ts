@@ -1,7 +1,7 @@
 // A second start beside a running `startCluster`, `serve` or `troupe up`. Whether it is refused or not, the first keeps
 // its nats-server and goes on writing.
 import { randomUUID } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { createMachine } from 'xstate';
 import { clusterId } from '../../actors/runtime/store/retention.ts';
@@ -180,6 +180,11 @@ test('a start that is refused for its host name changes neither the server nor t
 
 test('a failed start stops the server that it has spawned, and the next start succeeds', async () => {
   await expect(embed({ directory, nodes: [{ name: 'h1' }] })).rejects.toThrow('is the name of a host');
+  expect(readdirSync(directory)).toEqual([]);
+  await (await embed({ directory })).close();
+  await expect(embed({ directory, services: { network: '10.114.0.0/24' } })).rejects.toMatchObject({
+    code: 'CONFLICT',
+  });
   expect(serverProcesses(directory)).toEqual([]);
   await (await embed({ directory })).close();
 });
