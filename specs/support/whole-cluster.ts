@@ -1,7 +1,8 @@
 // One interface for the clusters of `troupe up` and of `startCluster`, and an application that uses most of a cluster.
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { type Client, type ClusterOptions, type SimulatedNode, startCluster } from '../../index.ts';
+import { type Client, type ClusterOptions, startCluster } from '../../index.ts';
+import type { SimulatedNode } from '../../library/simulated-node.ts';
 import { kubectl } from './kubectl.ts';
 import { leftovers, startMirror, startRealCluster, troupe } from './real-cluster.ts';
 
