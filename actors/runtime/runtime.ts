@@ -194,7 +194,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   }
 
   private createRouter(listener: MailboxListener): Router {
-    const { world, subjects, limits, view, mail } = this;
+    const { world, subjects, limits, view, mail, stopped } = this;
     const newId = () => this.nextId();
     const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
     const local: LocalState = {
@@ -204,7 +204,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       roundTripMs: () => this.hosts.roundTripMs,
       leaseChanges: () => this.leases.changes,
     };
-    return new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local, mail });
+    return new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local, mail, stopped });
   }
 
   private createShards(): Shards {

@@ -43,6 +43,8 @@ export interface RouterOptions {
   readonly bus: Bus;
   /** @internal Sends in place of `bus`. */
   readonly mail?: Pick<Bus, 'request'>;
+  /** @internal Ends the retries, whose timers would keep the process of a stopped host alive. */
+  readonly stopped?: AbortSignal;
   readonly clock: Clock;
   readonly subjects: Subjects;
   readonly limits: RuntimeLimits;
@@ -162,7 +164,7 @@ export class Router {
     recipient: string,
     { attempts, stamp, isForNode }: RequestState,
   ): Promise<ActorResponse> {
-    const { bus, clock, limits, newId, local } = this.options;
+    const { bus, clock, limits, newId, local, stopped } = this.options;
     const pauseOfSender = () => sender.shouldContinue && local?.untilResumed(sender.from);
     while (pauseOfSender()) await pauseOfSender();
     const slackMs = ROUND_TRIPS * Math.max(0, (local?.roundTripMs() ?? 0) - USUAL_ROUND_TRIP_MS);
@@ -205,7 +207,8 @@ export class Router {
           if (isFinalAttempt) throw noReplyError(error, recipient, withinMs);
         }
       }
-      await clock.sleep(pauseMs);
+      await clock.sleep(pauseMs, stopped);
+      if (stopped?.aborted) throw new TroupeError('UNAVAILABLE', 'the host is stopping');
       if (!pauseOfSender()) continue;
       while (pauseOfSender()) await pauseOfSender();
       // The actor remembers the earlier attempts only for a limited time.

@@ -203,3 +203,15 @@ test.each([
     expect(await count()).toBe(3);
   },
 );
+
+test.each(['stop', 'crash'] as const)('a %s ends the retries of a host at once', async (end) => {
+  const world = new RuntimeWorld();
+  const host = await world.host('h1');
+  const failed = jest.fn();
+  // No process runs this shard group.
+  host.router.ask(idOf('c'), ADD, { from: 'host', hasShardGroup: true }).catch(failed);
+  await world.clock.advance(1_500);
+  await world.clock.until(Promise.resolve(host[end]()));
+  await world.clock.advance(0);
+  expect(failed.mock.calls).toMatchObject([[{ code: 'UNAVAILABLE', message: 'the host is stopping' }]]);
+});

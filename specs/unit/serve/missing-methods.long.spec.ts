@@ -132,3 +132,17 @@ test('serve with hotReload starts after a rename, and its warning names the work
     expect.stringContaining('this release lacks'),
   );
 });
+
+test.each([0, 5, 50, 500])('a replica that stops %i ms after a deploy leaves no retry', async (afterMs) => {
+  const { start, stop, run, client, clock } = meteredService();
+  await run(start([Seat, Desk]));
+  await run(send(client, 'touch'));
+  await run(client.close().then(stop));
+  await clock.until(
+    start(release({ renamed: count }))
+      .then(() => (afterMs > 0 ? clock.sleep(afterMs) : undefined))
+      .then(stop),
+  );
+  await clock.advance(100);
+  expect(clock.untilNextMs).toBeUndefined();
+});
