@@ -10,9 +10,10 @@ import { readPlainRecord } from '../../actors/runtime/index.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
+import { ADMINISTRATORS } from '../../schemas/access/user.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { writePrivate } from '../nats-server/index.ts';
-import { parseCertificates, validityOf } from '../nats-server/pem.ts';
+import { CLOCK_SKEW_MS, parseCertificates, REQUESTED_BACKDATE_MS, validityOf } from '../nats-server/pem.ts';
 import { expiresSoon } from '../rotation/expiry.ts';
 import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
 import { type HostNames, shareNames } from './alternative-names.ts';
@@ -94,8 +95,10 @@ export function clientCheck(
   const authorities = parseCertificates(trusted);
   return (der) => {
     const certificate = new X509Certificate(der);
-    const validity = validityOf(certificate);
-    const user = certificate.toLegacyObject().subject.CN;
+    const { CN: user, O: groups } = certificate.toLegacyObject().subject;
+    // The signer refuses this group, and only the administrator's certificate is issued without a request.
+    const isRequested = ![groups].flat().includes(ADMINISTRATORS);
+    const validity = validityOf(certificate, isRequested ? REQUESTED_BACKDATE_MS : CLOCK_SKEW_MS);
     const isRefused =
       validity.expiresAt <= clock.now() ||
       revoked.some(({ username, upTo }) => username === user && validity.issuedAt <= upTo) ||

@@ -14,11 +14,10 @@ import { toBase64 } from '../../schemas/base64.ts';
 import { isConditionTrue } from '../../schemas/conditions.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { type CertificateWithKey, signClientKey } from '../nats-server/certificate.ts';
+import { REQUESTED_BACKDATE_MS } from '../nats-server/pem.ts';
 
 const RETRY_MS = 10_000;
 const MAX_SECONDS = 365 * 86_400;
-/** As in Kubernetes. Clients derive a certificate's lifetime from its dates. */
-const BACKDATE_MS = 5 * 60_000;
 const USAGES = ['client auth', 'digital signature', 'key encipherment'];
 const { plural } = signingRequestKind;
 
@@ -102,7 +101,7 @@ async function issue({ spec }: SigningRequest, { authority, now }: SignerOptions
   const validForMs = Math.min(expirationSeconds, MAX_SECONDS) * 1_000;
   return signClientKey(
     authority(),
-    { name, groups, now: now(), validForMs, backdateMs: BACKDATE_MS },
+    { name, groups, now: now(), validForMs, backdateMs: REQUESTED_BACKDATE_MS },
     publicKey,
   );
 }

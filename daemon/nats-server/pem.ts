@@ -3,6 +3,8 @@ import { X509Certificate } from 'node:crypto';
 
 /** Certificates are backdated by this much, for computers whose clocks are behind. */
 export const CLOCK_SKEW_MS = 3_600_000;
+/** For a CertificateSigningRequest it is less, as in Kubernetes, since clients derive the lifetime from the dates. */
+export const REQUESTED_BACKDATE_MS = 5 * 60_000;
 
 export function splitCertificates(bundle: string): string[] {
   return bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
@@ -24,6 +26,6 @@ export interface Validity {
   readonly expiresAt: number;
 }
 
-export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
-  return { issuedAt: Date.parse(validFrom) + CLOCK_SKEW_MS, expiresAt: Date.parse(validTo) };
+export function validityOf({ validFrom, validTo }: X509Certificate, backdateMs = CLOCK_SKEW_MS): Validity {
+  return { issuedAt: Date.parse(validFrom) + backdateMs, expiresAt: Date.parse(validTo) };
 }

@@ -158,7 +158,9 @@ export class KeyHolder {
     const server = serverPaths(paths.nats);
     const keyring = this.#keyring();
     const validity = (file: string) =>
-      existsSync(file) ? parseCertificates(readFileSync(file, 'utf8')).map(validityOf)[0] : undefined;
+      existsSync(file)
+        ? parseCertificates(readFileSync(file, 'utf8')).map((one) => validityOf(one))[0]
+        : undefined;
     return {
       host: this.#options.host,
       version: keyring.version ?? 0,

@@ -1,11 +1,13 @@
 // Expiry and revocation of certificates and credentials, on a manual clock.
-import { X509Certificate } from 'node:crypto';
+import { createPublicKey, X509Certificate } from 'node:crypto';
 import { credentialKey, credentialRecord } from '../../../actors/access/credentials.ts';
 import { memberKey, memberRecord } from '../../../actors/cluster/joining/member.ts';
 import { issueTimeAfter, withCertificatesRevoked } from '../../../actors/cluster/joining/revocation.ts';
 import { writePlainRecord } from '../../../actors/runtime/index.ts';
 import { issueApiCertificates } from '../../../daemon/gateway/certificates.ts';
 import { clientCheck } from '../../../daemon/gateway/renewer.ts';
+import { signClientKey } from '../../../daemon/nats-server/certificate.ts';
+import { REQUESTED_BACKDATE_MS } from '../../../daemon/nats-server/pem.ts';
 import { certificateWarnings, credentialWarnings } from '../../../daemon/rotation/expiry.ts';
 import { startGateway } from '../../../gateway/index.ts';
 import { startCluster } from '../../../library/cluster.ts';
@@ -68,6 +70,26 @@ test('each revocation covers the certificates issued so far and none after it, e
   }
   expect(withCertificatesRevoked(record, 'bob', day(367)).object.spec!.certificates).toHaveLength(1);
 });
+
+test.each([
+  ['jane', []],
+  ['jane', ['dev', 'ops']],
+  ['admin', ['not-system:masters']],
+])(
+  'a revocation covers the certificate that %s of %j has just requested, but not the next',
+  async (name, groups) => {
+    const { authority, signer, administrator } = await issueApiCertificates('secret', 'dev', [], START);
+    const revoked = withCertificatesRevoked(undefined, name, START).object.spec!.certificates!;
+    const check = clientCheck(authority, revoked, { now: () => START });
+    const isRefused = async (now: number) => {
+      const request = { name, groups, now, validForMs: DAY_MS, backdateMs: REQUESTED_BACKDATE_MS };
+      const pem = await signClientKey(signer, request, createPublicKey(administrator.key));
+      return check(new X509Certificate(pem).raw).isRefused;
+    };
+    expect(await isRefused(START)).toBe(true);
+    expect(await isRefused(issueTimeAfter(revoked, START))).toBe(false);
+  },
+);
 
 test('the NATS authority is reported 90 days ahead, and a server certificate once its renewal is overdue', () => {
   const natsCa = { issuedAt: START, expiresAt: day(3_650) };
