@@ -205,7 +205,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'demo',
-    summary: 'Run an nginx pod on a temporary cluster',
+    summary: 'Show pods, a Service and a volume surviving failures',
     load: () => import('./commands/demo.ts'),
   },
   {

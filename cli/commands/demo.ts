@@ -1,8 +1,8 @@
-// `troupe demo`: starts a temporary cluster, runs one pod, fetches its web page and removes everything again.
+// `troupe demo`: starts a temporary cluster, runs an application through failures, and removes everything again.
 import type { Command } from 'commander';
 import type { CommandDefinition } from '../command.ts';
+import { serveDemoDashboard, serveImages } from '../demo/background.ts';
 import { demo } from '../demo/demo.ts';
-import { runMirror } from '../demo/images.ts';
 import { Progress } from '../up/progress.ts';
 import { guardCleanup } from '../up/signals.ts';
 import { commandName } from '../up/summary.ts';
@@ -11,19 +11,22 @@ interface DemoFlags {
   readonly keep?: boolean;
   readonly directory?: string;
   readonly serveImages?: boolean;
+  readonly serveDashboard?: boolean;
 }
 
 export const command: CommandDefinition<DemoFlags> = {
   declare: (on: Command) =>
     on
-      .option('--keep', 'leave the cluster running')
+      .option('--keep', 'leave the cluster running, with a dashboard and a kubeconfig')
       .addOption(on.createOption('--directory <path>').hideHelp())
-      .addOption(on.createOption('--serve-images').hideHelp()),
+      .addOption(on.createOption('--serve-images').hideHelp())
+      .addOption(on.createOption('--serve-dashboard').hideHelp()),
   run: async ({ io, clock }, _args, flags) => {
     const { signal } = io;
-    if (flags.serveImages && flags.directory) {
+    if ((flags.serveImages || flags.serveDashboard) && flags.directory) {
       const log = (line: string) => io.stderr.write(`${line}\n`);
-      await runMirror({ directory: flags.directory, signal, log });
+      const serve = flags.serveImages ? serveImages : serveDemoDashboard;
+      await serve({ directory: flags.directory, clock, signal, log });
       return 0;
     }
     const progress = new Progress(io.stderr, clock);

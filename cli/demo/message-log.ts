@@ -1,61 +1,67 @@
-// Subscribes to all subjects of a cluster and summarizes the messages about one pod, in order: sender, receiver, time
-// and a short description. It shows only real messages, and counts the unrelated ones.
-
+// Records messages as they pass on the bus, and prints them as a conversation between actors.
 import { decode, HEADER } from '../../messaging/envelope.ts';
-import type { Bus, Clock, Message } from '../../messaging/ports.ts';
+import type { Message } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
-import type { ObjectMeta } from '../../schemas/object.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
-import type { PodStatus } from '../../schemas/pod/pod-status.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { check, type Demo, waitFor } from './context.ts';
 
 export interface MessageSummary {
-  readonly atMs: number;
   readonly from: string;
   readonly to: string;
   readonly description: string;
 }
 
-/** Maximum number of messages kept. */
-const MAX_LINES = 500;
-
-export interface PodMessageLogOptions {
-  readonly bus: Bus;
-  readonly clock: Clock;
-  readonly cluster: string;
-  readonly namespace: string;
-  readonly name: string;
+export interface TimedSummary extends MessageSummary {
+  readonly atMs: number;
 }
 
-export class PodMessageLog {
-  readonly lines: MessageSummary[] = [];
-  /** Number of messages unrelated to the pod, such as heartbeats. */
-  unrelatedCount = 0;
-  readonly #options: PodMessageLogOptions;
-  readonly #startedMs: number;
+const MAX_LINES = 500;
+const READS = ['get', 'list', 'watch', 'inspect', 'exec'];
+/** Progress reports, of which a slow pull sends many. */
+const PROGRESS = /^(fact: pulling|reports Pending)/;
+const NOUNS: Readonly<Record<string, string>> = { endpoints: 'endpoints', persistentvolumes: 'volume' };
+
+export class MessageLog implements Disposable {
+  readonly #demo: Demo;
+  readonly #lines: TimedSummary[] = [];
   readonly #stop: () => void;
 
-  constructor(options: PodMessageLogOptions) {
-    this.#options = options;
-    this.#startedMs = options.clock.monotonic();
-    const onMessage = (message: Message) => this.#record(message);
-    const subscription = options.bus.subscribe(subjectsOf(options.cluster).all, onMessage);
+  /** Starts recording the messages that `isShown` selects. */
+  static async open(demo: Demo, isShown: (message: MessageSummary) => boolean): Promise<MessageLog> {
+    const log = new MessageLog(demo, isShown);
+    await demo.world.bus.flush();
+    return log;
+  }
+
+  private constructor(demo: Demo, isShown: (message: MessageSummary) => boolean) {
+    this.#demo = demo;
+    const { bus, clock } = demo.world;
+    const startedAt = clock.monotonic();
+    const subscription = bus.subscribe(subjectsOf(demo.client.cluster).all, (message) => {
+      const line = summarizeMessage(message);
+      if (!line || PROGRESS.test(line.description) || !isShown(line)) return;
+      if (this.#lines.length < MAX_LINES) this.#lines.push({ ...line, atMs: clock.monotonic() - startedAt });
+    });
     this.#stop = () => subscription.unsubscribe();
   }
 
-  close(): void {
+  /** Waits until messages with these descriptions have passed in this order, and prints the log up to the last. */
+  async printThrough(...expected: readonly RegExp[]): Promise<void> {
+    const lines = await waitFor(this.#demo, 'the messages', () => {
+      let last = -1;
+      for (const pattern of expected) {
+        last = this.#lines.findIndex(({ description }, index) => index > last && pattern.test(description));
+        check(last >= 0, `no message matches ${pattern}`);
+      }
+      return this.#lines.slice(0, last + 1);
+    });
+    for (const line of formatMessageLog(lines)) this.#demo.print(line);
+  }
+
+  [Symbol.dispose](): void {
     this.#stop();
   }
-
-  #record(message: Message): void {
-    const line = summarizeMessage(message, this.#options);
-    if (!line) this.unrelatedCount += 1;
-    else if (this.lines.length < MAX_LINES) {
-      this.lines.push({ ...line, atMs: this.#options.clock.monotonic() - this.#startedMs });
-    }
-  }
 }
-
-type Pod = Pick<PodMessageLogOptions, 'namespace' | 'name'>;
 
 /**
  * Returns a subject's tokens from the family on, without the `from.<node>` prefix of a node's messages. Skips a node's
@@ -67,26 +73,19 @@ function subjectTokens(subject: string): string[] {
   return subject.split('.').slice(2);
 }
 
-/** Summarizes a message about the pod. Returns undefined for any other message. */
-export function summarizeMessage(message: Message, pod: Pod): Omit<MessageSummary, 'atMs'> | undefined {
-  const [family, ...rest] = subjectTokens(message.subject);
-  const path = `pods.${pod.namespace}.${pod.name}`;
-  const body = bodyOf(message);
+/** Summarizes a write, a message to an actor or a node, or a fact. Returns undefined for reads and heartbeats. */
+export function summarizeMessage(message: Message): MessageSummary | undefined {
+  const [family, first = '', ...rest] = subjectTokens(message.subject);
   const from = senderName(message.headers[HEADER.from]);
-  const isAbout = rest.join('.').includes(path);
   switch (family) {
     case 'api':
-      if (!isAbout || rest[0] === 'get') return undefined;
-      return { from, to: 'the API', description: `${rest[0]} ${path}` };
+      return READS.includes(first) ? undefined : { from, to: actorName(rest), description: first };
     case 'mail':
-      return isAbout ? { from, to: `pod ${pod.name}`, description: actorMessageText(body) } : undefined;
+      return { from, to: actorName(rest), description: actorMessageText(bodyOf(message)) };
     case 'node':
-      if (nameOf(body) !== pod.name) return undefined;
-      return { from, to: `node ${rest[0]}`, description: nodeRequestText(rest[1] ?? '', body) };
+      return { from, to: `node ${first}`, description: nodeRequestText(rest[0] ?? '', bodyOf(message)) };
     case 'fact':
-      return isAbout
-        ? { from: `pod ${pod.name}`, to: 'subscribers', description: `fact: ${rest.at(-1)}` }
-        : undefined;
+      return { from: actorName([first, ...rest]), to: 'subscribers', description: `fact: ${rest.at(-1)}` };
     default:
       return undefined;
   }
@@ -95,10 +94,9 @@ export function summarizeMessage(message: Message, pod: Pod): Omit<MessageSummar
 /** The fields that the log shows, of the requests to nodes and the events for actors. */
 interface Body {
   readonly type?: string;
-  readonly name?: string;
-  readonly pod?: { readonly metadata?: ObjectMeta; readonly spec?: PodSpec };
+  readonly pod?: Pod;
   readonly graceSeconds?: number;
-  readonly status?: PodStatus;
+  readonly status?: Pod['status'];
   readonly gone?: boolean;
 }
 
@@ -113,14 +111,12 @@ function bodyOf(message: Message): Body {
 /** `node/n1` → `node n1`; `pods.default.web` → `pod web`. */
 function senderName(from: string | undefined): string {
   if (from === undefined || from === 'client') return 'you';
-  const node = /^(node|host)\/(.+)$/.exec(from);
-  if (node) return `${node[1]} ${node[2]}`;
-  const object = /^([a-z]+?)s\.[^.]*\.(.+)$/.exec(from);
-  return object ? `${object[1]} ${object[2]}` : from === 'api' ? 'the API' : from;
+  return /^\w+\./.test(from) ? actorName(from.split('.')) : from.replace('/', ' ');
 }
 
-function nameOf(body: Body): string | undefined {
-  return body.name ?? body.pod?.metadata?.name;
+/** Shortens the UID in the name of a volume, so that a line fits a terminal. */
+function actorName([plural = '', , name = '']: readonly string[]): string {
+  return `${NOUNS[plural] ?? plural.replace(/s$/, '')} ${name.replace(/^(pvc-\w{8})-.*/, '$1…')}`;
 }
 
 function nodeRequestText(verb: string, body: Body): string {
@@ -141,12 +137,11 @@ function actorMessageText(body: Body): string {
   const { phase, podIP, containerStatuses = [] } = body.status ?? {};
   const reasons = containerStatuses.map(({ state }) => state?.waiting?.reason).filter(Boolean);
   const details = [body.gone ? 'removed' : phase, podIP, ...reasons].filter(Boolean);
-  return `it is ${details.join(', ')}`;
+  return `reports ${details.join(', ')}`;
 }
 
 /** Formats the messages as aligned lines. Consecutive duplicates are collapsed into a count. */
-export function formatMessageLog(lines: readonly MessageSummary[]): string[] {
-  const first = lines[0]?.atMs ?? 0;
+export function formatMessageLog(lines: readonly TimedSummary[]): string[] {
   const widest = (pick: (line: MessageSummary) => string) =>
     Math.max(0, ...lines.map((line) => pick(line).length));
   const from = widest((line) => line.from);
@@ -163,7 +158,7 @@ export function formatMessageLog(lines: readonly MessageSummary[]): string[] {
     }
     last = text;
     times = 1;
-    shown.push(`  ${((line.atMs - first) / 1_000).toFixed(3).padStart(7)} s  ${text}`);
+    shown.push(`  ${(line.atMs / 1_000).toFixed(2).padStart(5)} s  ${text}`);
   }
   return shown;
 }

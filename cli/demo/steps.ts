@@ -1,141 +1,146 @@
-// The demo's steps on a running cluster: applies the manifest, prints facts as they arrive, waits until the pod runs
-// and has an IP, fetches its web page, and prints the pod table and the messages about the pod. The caller starts and
-// stops the cluster.
-
-import { type Client, clientOf, type Fact, kindNamed } from '../../client/index.ts';
-import { connectWithContext } from '../../daemon/connect.ts';
-import type { StartedCluster } from '../../daemon/start.ts';
-import type { Bus, Clock } from '../../messaging/ports.ts';
-import { silentTrace } from '../../messaging/system/index.ts';
-import { columnsOf } from '../../schemas/columns/columns.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+// The demo's steps on a running cluster. Each prints what it has observed, and throws if that is not what must hold.
+import { readFileSync } from 'node:fs';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { packageFile } from '../../messaging/system/index.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { Table } from '../print/table.ts';
-import type { Progress } from '../up/progress.ts';
-import { formatMessageLog, PodMessageLog } from './message-log.ts';
-import { fetchPage, pageTitle } from './page.ts';
+import { alignRows } from '../print/table.ts';
+import {
+  MANIFEST,
+  nameOf,
+  readyPods,
+  SERVICE_URL,
+  showService,
+  storedActors,
+  WEB_ROOT,
+} from './application.ts';
+import { check, type Demo, waitFor } from './context.ts';
+import { runFirstPod } from './first-pod.ts';
+import { MessageLog, type MessageSummary } from './message-log.ts';
 
-/** The first pull from the public registry can be slow. */
-const RUNNING_WITHIN_MS = 180_000;
-/** Time allowed for facts that are still in flight once the pod is running. */
-const FACT_DRAIN_MS = 150;
+const CLIENT_MANIFEST = 'examples/demo/client.yaml';
+const FILE = 'data/note.txt';
+/** A node is lost after 40 s without a heartbeat, tainted within 10 s, and the client leaves it 5 s later. */
+export const NODE_LOSS_MS = 60_000;
 
-export interface DemoStepOptions {
-  /** A simulated pod serves no page. */
-  readonly isSimulated?: boolean;
-  readonly manifest: string;
-  readonly clock: Clock;
-  readonly progress: Progress;
-  readonly print: (line: string) => void;
-  readonly signal: AbortSignal;
+export async function runDemoSteps(demo: Demo): Promise<void> {
+  await runFirstPod(demo);
+  const writer = await deploy(demo);
+  await showActors(demo, writer);
+  await killPod(demo, writer);
+  await showFile(demo, writer);
+  await killHost(demo);
+  await showFile(demo, writer);
+  await loseNode(demo, writer);
 }
 
-export async function connectAndRunDemo(
-  options: DemoStepOptions & { readonly up: StartedCluster },
-): Promise<void> {
-  const { up, clock, signal } = options;
-  const { cluster } = up.plan;
-  const connection = {
-    contextFile: up.paths.context,
-    name: 'troupe demo',
-    clock,
-    trace: silentTrace,
-    signal,
-  };
-  const { world, nats } = await connectWithContext({ ...connection, withinMs: 5_000 });
-  try {
-    await using client = clientOf({ ...world, cluster });
-    await runDemoSteps(client, world.bus, options);
-  } finally {
-    await nats.close();
-  }
+async function loseNode(demo: Demo, writer: Pod): Promise<void> {
+  if (!demo.loseNode) return;
+  const [client] = await readyPods(demo, 'client', 1);
+  const node = client!.spec!.nodeName!;
+  demo.print(`\n6. Power off node ${node}, which runs the client, and skip ${NODE_LOSS_MS / 1_000} s`);
+  using log = await MessageLog.open(demo, isAboutLostNode);
+  await using _lost = await demo.loseNode(node, NODE_LOSS_MS);
+  await log.printThrough(/object\.create/, /fact: ready/);
+  const [moved] = await readyPods(demo, 'client', 1);
+  check(moved!.spec!.nodeName !== node, `the client is still on node ${node}`);
+  demo.print(`the client now runs on node ${moved!.spec!.nodeName}`);
+  await showFile(demo, writer);
 }
 
-/** Applies the manifest and prints the pod's facts, status and messages. */
-export async function runDemoSteps(client: Client, bus: Bus, options: DemoStepOptions): Promise<void> {
-  const pod = { namespace: 'default', name: 'nginx-pod' };
-  const messageLog = new PodMessageLog({ bus, clock: options.clock, cluster: client.cluster, ...pod });
-  const facts = showFacts(client, options);
-  await bus.flush();
-  await runPod(client, messageLog, options);
-  await facts.stop();
+/** Resolves to the pod that has written the file. */
+async function deploy(demo: Demo): Promise<Pod> {
+  const { client, print } = demo;
+  print(`\n2. Run a Deployment behind a Service, with a volume: ${MANIFEST}`);
+  const applied = await client.apply(readFileSync(packageFile(MANIFEST), 'utf8'));
+  const names = applied.map(({ object }) => `${object.kind.toLowerCase()}/${object.metadata.name}`);
+  print(`created ${names.join(', ')}`);
+  const pods = await readyPods(demo, 'web', 2);
+  // The client avoids the node of the servers, so they must have one first.
+  await client.apply(readFileSync(packageFile(CLIENT_MANIFEST), 'utf8'));
+  await showService(demo, pods);
+  const writer = pods[0]!;
+  await demo.writeFile(writer, `${WEB_ROOT}/${FILE}`, noteOf(writer));
+  await showFile(demo, writer, 'a file is on the volume');
+  return writer;
 }
 
-async function runPod(client: Client, messageLog: PodMessageLog, options: DemoStepOptions): Promise<void> {
-  const { clock, print, signal } = options;
-  const startedAt = clock.monotonic();
-  for (const { object, result } of await client.apply(options.manifest)) {
-    print(`${object.kind.toLowerCase()}/${object.metadata.name} ${result}`);
-  }
-  const pod = await waitUntilRunning(client, options);
-  await clock.sleep(FACT_DRAIN_MS, signal);
-  messageLog.close();
-  if (!options.isSimulated) await showPage(pod, startedAt, options);
-  print('');
-  const table = new Table({ columns: columnsOf(kindNamed('pods'), true) });
-  print(table.rows([await client.get('pods', 'nginx-pod')], clock.now()).trimEnd());
-  print('');
-  print(`Messages about the pod on ${options.isSimulated ? 'the in-memory bus' : 'NATS'}:`);
-  for (const line of formatMessageLog(messageLog.lines)) print(line);
-  const hint = options.isSimulated ? '' : ` nats sub 'troupe.${client.cluster}.>' shows all.`;
-  print(`  and ${messageLog.unrelatedCount} other messages, such as heartbeats.${hint}`);
-  print('');
+function noteOf(writer: Pod): string {
+  return `written by ${nameOf(writer)}`;
 }
 
-async function showPage(
-  pod: Pod,
-  startedAt: number,
-  { clock, print, signal }: DemoStepOptions,
-): Promise<void> {
-  const { podIP } = pod.status!;
-  const page = await fetchPage(`http://${podIP}/`, clock, signal);
-  if (page.status !== 200) throw new TroupeError('INTERNAL', `http://${podIP}/ answers ${page.status}`);
-  const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(1);
-  print(`http://${podIP}/ answers 200, "${pageTitle(page)}" from ${page.server}, ${seconds} s after apply`);
+async function showFile(demo: Demo, writer: Pod, claim = 'the file is still there'): Promise<void> {
+  const [from] = await readyPods(demo, 'client', 1);
+  const url = `${SERVICE_URL}${FILE}`;
+  const text = await waitFor(demo, url, () => demo.request(from!, url));
+  check(text === noteOf(writer), `${url} answers "${text}" instead of "${noteOf(writer)}"`);
+  demo.print(`${claim}: ${url} answers "${text}"`);
 }
 
-async function waitUntilRunning(client: Client, { progress, signal }: DemoStepOptions): Promise<Pod> {
-  const step = progress.step('waiting for pod nginx-pod to run');
-  try {
-    return await client
-      .pod('default/nginx-pod')
-      .until(({ status }) => status?.phase === 'Running' && Boolean(status.podIP), {
-        withinMs: RUNNING_WITHIN_MS,
-        expected: 'Running with an address',
-        signal,
-      });
-  } finally {
-    step.done();
-  }
-}
-
-/** Prints one line per fact, in arrival order. */
-function showFacts(client: Client, { clock, print }: DemoStepOptions): { stop(): Promise<void> } {
-  const startedAt = clock.monotonic();
-  const facts = client.facts('pods.default.nginx-pod');
-  const show = async () => {
-    for await (const fact of facts) {
-      const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(3);
-      print(`  ${seconds.padStart(7)} s  ${formatDemoFact(fact)}`);
-    }
-  };
-  const shown = show();
-  return {
-    async stop() {
-      await facts.return?.();
-      await shown;
-    },
-  };
-}
-
-/** Formats a fact as `pod default/nginx-pod scheduled (node=n1)`. */
-export function formatDemoFact({ type, subject, data }: Fact): string {
-  const [, , kind = '', ...words] = type.split('.');
-  const [, namespace, name] = subject.split('.');
-  const { uid: _uid, revision: _revision, state: _state, ...more } = data ?? {};
-  const details = Object.entries(more).filter(([, value]) => value !== undefined && value !== '');
-  const text = details.map(
-    ([key, value]) => `${key}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
+async function showActors(demo: Demo, pod: Pod): Promise<void> {
+  demo.print(
+    `\n3. Each is an xstate actor, stored in the KV bucket ${bucketsOf(demo.client.cluster).objects}`,
   );
-  return `${kind} ${namespace}/${name} ${words.join('.')}${text.length > 0 ? ` (${text.join(', ')})` : ''}`;
+  const actors = await storedActors(demo, pod);
+  const rows = actors.map(({ kind, state, revision, key }) => [kind, state, revision, key]);
+  demo.print(alignRows([['ACTOR', 'STATE', 'REVISION', 'KEY'], ...rows]).trimEnd());
+}
+
+async function killPod(demo: Demo, pod: Pod): Promise<void> {
+  demo.print('\n4. Kill the pod that wrote the file');
+  using log = await MessageLog.open(demo, isAboutReplacement);
+  await demo.client.delete('pods', nameOf(pod));
+  await waitFor(demo, 'the pod to be gone', async () => {
+    const { items } = await demo.client.list('pods');
+    check(!items.some(({ metadata }) => metadata.uid === pod.metadata.uid), `${nameOf(pod)} still exists`);
+  });
+  const pods = await readyPods(demo, 'web', 2);
+  await log.printThrough(/object\.create/, /fact: ready/, /fact: changed/);
+  await showService(demo, pods);
+}
+
+async function killHost(demo: Demo): Promise<void> {
+  const { client, print } = demo;
+  print('\n5. Kill the host of all these actors, and then scale web to 3');
+  const before = await readyPods(demo, 'web', 2);
+  print(await demo.killHost());
+  using log = await MessageLog.open(demo, isAboutScaling);
+  await waitFor(demo, 'the new host', () => client.scale('deployments', 'web', 3));
+  const after = await readyPods(demo, 'web', 3);
+  await log.printThrough(/object\.create/, /fact: ready/, /fact: changed/);
+  const containerOf = ({ status }: Pod): string | undefined => status?.containerStatuses?.[0]?.containerID;
+  for (const pod of before)
+    check(after.map(containerOf).includes(containerOf(pod)), `the container of ${nameOf(pod)} was restarted`);
+  print(
+    `the actors went on from their stored state, and the ${before.length} earlier containers kept running`,
+  );
+  await showService(demo, after);
+}
+
+/** The creation of a pod, and its start on a node. */
+function isAboutNewPod({ from, to, description }: MessageSummary): boolean {
+  if (to.startsWith('pod ') && description === 'object.create') return true;
+  return from.startsWith('pod ') && /^(run: |fact: ready)/.test(description);
+}
+
+function isAboutEndpoints({ from, to }: MessageSummary): boolean {
+  return (
+    (from.startsWith('pod ') && to === 'endpoints web') || (from === 'endpoints web' && to === 'subscribers')
+  );
+}
+
+function isAboutReplacement(message: MessageSummary): boolean {
+  const isStopOrMount = /^(delete|terminate|volume\.attach)/.test(message.description);
+  return isStopOrMount || isAboutNewPod(message) || isAboutEndpoints(message);
+}
+
+function isAboutScaling(message: MessageSummary): boolean {
+  const { from, to } = message;
+  const isRequest = from === 'you' || (from === 'deployment web' && to.startsWith('replicaset '));
+  return isRequest || isAboutNewPod(message) || isAboutEndpoints(message);
+}
+
+function isAboutLostNode(message: MessageSummary): boolean {
+  const { from, to, description } = message;
+  const isFromNode = from.startsWith('node ') && to === 'subscribers';
+  return isFromNode || description === 'fact: evicted' || isAboutNewPod(message);
 }

@@ -1,25 +1,18 @@
-// `npm run demo` without its bootstrap step. It starts a cluster on a real containerd, runs examples/nginx-pod.yaml,
-// fetches the pod's page and cleans up.
+// `npm run demo` without its bootstrap step. It runs on a real containerd and nats-server.
+import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
+import { expectDemoSteps } from '../support/demo.ts';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';
 
 const demoDirectories = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
 
-test('the demo prints facts, the page, the pod table and the messages, and leaves the machine unchanged', async () => {
+test('the demo shows each step, and leaves the machine unchanged', async () => {
   const before = demoDirectories();
   const { code, stdout, stderr } = await troupe(['demo']);
   expect({ code, output: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, output: '' });
-  const lines = stdout.split('\n');
-  const countLines = (pattern: RegExp) => lines.filter((line) => pattern.test(line)).length;
-  expect(countLines(/^\s+[\d.]+ s {2}pod default\/nginx-pod scheduled \(node=/)).toBe(1);
-  expect(countLines(/^http:\/\/10\.244\.\d+\.\d+\/ answers 200, "Welcome to nginx!" from nginx/)).toBe(1);
-  expect(countLines(/^NAME {6,}READY {3}STATUS {4}RESTARTS {3}AGE {3}IP {5,}NODE/)).toBe(1);
-  expect(countLines(/^nginx-pod {3}1\/1 {5}Running {3}0 .*10\.244\.\d+\.\d+/)).toBe(1);
-  expect(countLines(/you +→ the API +apply pods\.default\.nginx-pod/)).toBe(1);
-  expect(countLines(/pod nginx-pod → node .* run: nginx/)).toBe(1);
-  expect(countLines(/node .* → pod nginx-pod +it is Running, 10\.244\./)).toBeGreaterThanOrEqual(1);
-  expect(lines.at(-2)).toMatch(/^the machine is unchanged: /);
+  expectDemoSteps(stdout, 'real');
+  expect(stdout).toMatch(/^the machine is unchanged: .*\n\nTry next:/m);
   const directory = /a cluster is up: .* in (\S+)$/m.exec(stdout)![1]!;
   expect(await leftovers(directory)).toEqual([]);
   expect(demoDirectories()).toEqual(before);
@@ -43,9 +36,9 @@ test('Ctrl-C during the demo cleans up everything', async () => {
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);
 
-test('--keep leaves the cluster running, and down --directory removes it', async () => {
+test('--keep leaves the cluster running with a dashboard and a kubeconfig, and down removes it', async () => {
   const { code, stdout } = await troupe(['demo', '--keep']);
-  const directory = /down --directory (\S+)$/m.exec(stdout)?.[1] ?? '';
+  const directory = /down --directory (\S+) --volumes$/m.exec(stdout)?.[1] ?? '';
   try {
     expect(code).toBe(0);
     const got = await troupe([
@@ -58,8 +51,16 @@ test('--keep leaves the cluster running, and down --directory removes it', async
       'name',
     ]);
     expect(got.stdout).toBe('pod/nginx-pod\n');
+    const kubeconfig = /KUBECONFIG=(\S+)/.exec(stdout)![1]!;
+    const hint = /kubectl (.*)/.exec(stdout)![1]!.split(' ');
+    const flags = ['--kubeconfig', kubeconfig, '--cache-dir', ''];
+    expect(String(execFileSync('kubectl', [...flags, ...hint]))).toBe('deployment.apps/web scaled\n');
+    const [, origin, token] = /(http:\S+)#\/conversation\S+token=(\S+)/.exec(stdout)!;
+    const headers = { authorization: `Bearer ${token}` };
+    const actor = await fetch(`${origin}api/actor?key=services.default.web`, { headers });
+    expect(await actor.json()).toMatchObject({ actor: { state: 'active' } });
   } finally {
-    expect((await troupe(['down', '--directory', directory])).code).toBe(0);
+    expect((await troupe(['down', '--directory', directory, '--volumes'])).code).toBe(0);
   }
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);

@@ -93,7 +93,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   ],
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',
-    'cli/demo/demo.ts',
+    'cli/demo/real.ts',
     'daemon/image-delivery.ts: image import',
   ],
   'It depends on whether this computer has systemd, root or programs.': [

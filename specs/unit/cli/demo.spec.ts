@@ -3,7 +3,6 @@
 import { diffComputerState, parseRuleset } from '../../../cli/demo/computer-state.ts';
 import { formatMessageLog, summarizeMessage } from '../../../cli/demo/message-log.ts';
 import { pageTitle } from '../../../cli/demo/page.ts';
-import { formatDemoFact } from '../../../cli/demo/steps.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 
@@ -14,10 +13,9 @@ const message = (subject: string, body: object, from?: string): Message => ({
   reply: undefined,
   respond: () => {},
 });
-const pod = { namespace: 'default', name: 'web' };
 
 test.each<[Message, string]>([
-  [message('troupe.t.api.apply.pods.default.web', {}, 'client'), 'you → the API: apply pods.default.web'],
+  [message('troupe.t.api.apply.pods.default.web', {}, 'client'), 'you → pod web: apply'],
   [
     message('troupe.t.node.n1.offer', { name: 'web' }, 'pods.default.web'),
     'pod web → node n1: reserve resources',
@@ -43,28 +41,39 @@ test.each<[Message, string]>([
       },
       'node/n1',
     ),
-    'node n1 → pod web: it is Pending, 10.0.0.2, ErrImagePull',
+    'node n1 → pod web: reports Pending, 10.0.0.2, ErrImagePull',
   ],
   [message('troupe.t.fact.pods.default.web.ready', {}), 'pod web → subscribers: fact: ready'],
-])('formats a message about the pod: %#', (given, expected) => {
-  const line = summarizeMessage(given, pod)!;
+  [
+    message('troupe.t.mail.3.endpoints.default.web', { type: 'actor.reconcile' }, 'pods.default.a'),
+    'pod a → endpoints web: actor.reconcile',
+  ],
+  [
+    message(
+      'troupe.t.from.n1.mail.3.persistentvolumes._.pvc-012f975c-4076',
+      { type: 'volume.attach' },
+      'node/n1',
+    ),
+    'node n1 → volume pvc-012f975c…: volume.attach',
+  ],
+])('formats a message: %#', (given, expected) => {
+  const line = summarizeMessage(given)!;
   expect(`${line.from} → ${line.to}: ${line.description}`).toBe(expected);
 });
 
 test.each([
   message('troupe.t.beat.n1', { node: 'n1' }),
   message('troupe.t.api.get.pods.default.web', {}),
-  message('troupe.t.node.n1.run', { pod: { metadata: { name: 'other' } } }),
-  message('troupe.t.mail.3.pods.default.other', { type: 'node.reported' }),
-])('ignores a message that is not about the pod: %#', (given) => {
-  expect(summarizeMessage(given, pod)).toBeUndefined();
+  message('troupe.t.from.n1.fact.pods.default.web.pulling', {}),
+])('ignores heartbeats, reads and facts that are published again: %#', (given) => {
+  expect(summarizeMessage(given)).toBeUndefined();
 });
 
-test('aligns lines, shows times relative to the first, and counts repeats', () => {
+test('aligns lines and counts repeats', () => {
   const line = (atMs: number, description: string) => ({ atMs, from: 'you', to: 'the API', description });
   expect(formatMessageLog([line(500, 'a'), line(510, 'a'), line(520, 'a'), line(1_512, 'b')])).toEqual([
-    '    0.000 s  you → the API  a (3 times)',
-    '    1.012 s  you → the API  b',
+    '   0.50 s  you → the API  a (3 times)',
+    '   1.51 s  you → the API  b',
   ]);
 });
 
@@ -90,9 +99,6 @@ test('reports resources that were added or removed', () => {
   expect(diffComputerState(before, before)).toEqual([]);
 });
 
-test("formats a fact, and extracts a page's title", () => {
-  const data = { uid: 'u', revision: 4, state: 'bound', node: 'n1' };
-  const fact = { type: 'dev.troupe.pod.scheduled', subject: 'pods.default.web', data };
-  expect(formatDemoFact(fact as never)).toBe('pod default/web scheduled (node=n1)');
+test("extracts a page's title", () => {
   expect(pageTitle({ status: 200, server: '', body: '<title>\n Welcome  you</title>' })).toBe('Welcome you');
 });

@@ -1,9 +1,14 @@
-import { readFileSync } from 'node:fs';
-import { containerProblem, simulatedDemo } from '../../../cli/demo/simulated.ts';
+import { existsSync } from 'node:fs';
+import type { DemoCluster, DemoOptions } from '../../../cli/demo/context.ts';
+import { containerProblem } from '../../../cli/demo/demo.ts';
+import { simulatedCluster, simulatedDemo } from '../../../cli/demo/simulated.ts';
+import { runDemoSteps } from '../../../cli/demo/steps.ts';
 import { Progress } from '../../../cli/up/progress.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { realProbe } from '../../../daemon/checks/probe.ts';
-import { packageFile, systemClock } from '../../../messaging/system/index.ts';
+import { startCluster } from '../../../library/cluster.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { expectDemoSteps } from '../../support/demo.ts';
 
 function machine(capabilities: string, absent?: string): ComputerProbe {
   const files: Record<string, string> = {
@@ -29,19 +34,61 @@ test.each([
   expect(await containerProblem(probe, platform, uid)).toBe(expected);
 });
 
-test('the simulated demo prints facts, status and messages, and fetches no page', async () => {
-  const lines: string[] = [];
+function optionsOf(lines: string[], more: Partial<DemoOptions>): DemoOptions {
   const clock = systemClock();
-  await simulatedDemo({
-    manifest: readFileSync(packageFile('examples/nginx-pod.yaml'), 'utf8'),
+  const progress = new Progress({ write: () => true, drained: async () => {}, isTty: false }, clock);
+  const { signal } = new AbortController();
+  return {
+    keep: false,
+    command: 'troupe',
     clock,
-    progress: new Progress({ write: () => true, drained: async () => {}, isTty: false }, clock),
+    progress,
     print: (line) => lines.push(line),
-    signal: new AbortController().signal,
+    signal,
+    ...more,
+  };
+}
+
+test('the simulated demo also loses a node, and with --keep serves until it is interrupted [long]', async () => {
+  const lines: string[] = [];
+  const interrupt = new AbortController();
+  let finished: Promise<void> | undefined;
+  await new Promise((resolve, reject) => {
+    const print = (line: string) => (line.includes('Ctrl-C') ? resolve(line) : lines.push(line));
+    finished = simulatedDemo(optionsOf(lines, { keep: true, print, signal: interrupt.signal })).catch(reject);
   });
   const output = lines.join('\n');
-  expect(output).toContain('pod default/nginx-pod scheduled (node=n1');
-  expect(output).toMatch(/^nginx-pod +1\/1 +Running /m);
-  expect(output).toMatch(/pod nginx-pod → node n1 .*nginx/);
-  expect(output).not.toMatch(/http:|nats sub/);
-});
+  const kubeconfig = /KUBECONFIG=(\S+)/.exec(output)![1]!;
+  const wasThere = existsSync(kubeconfig);
+  interrupt.abort();
+  await finished;
+  expect([wasThere, existsSync(kubeconfig)]).toEqual([true, false]);
+  expectDemoSteps(output, 'simulated');
+  expect(output).toMatch(/http:\S+#\/conversation\?object=deployments.default.web&token=/);
+}, 60_000);
+
+test.each<[string, (working: DemoCluster) => Partial<DemoCluster>]>([
+  [
+    'answers "other" instead of',
+    ({ writeFile }) => ({ writeFile: (pod, path) => writeFile(pod, path, 'other') }),
+  ],
+  ['has not answered', () => ({ request: async () => 'another pod' })],
+  [
+    'was restarted',
+    ({ client }) => ({
+      async killHost() {
+        const { items } = await client.list('pods', { labelSelector: 'app=web' });
+        return (await client.delete('pods', items[0]!.metadata.name)).kind;
+      },
+    }),
+  ],
+])(
+  'a step that does not hold fails the demo: %s [long]',
+  async (problem, broken) => {
+    await using cluster = await startCluster({ nodes: 3, defaultStorageClass: true, time: 'virtual' });
+    const working = simulatedCluster(cluster);
+    const demo = { ...optionsOf([], { clock: cluster.clock }), ...working, ...broken(working) };
+    await expect(runDemoSteps(demo)).rejects.toThrow(problem);
+  },
+  60_000,
+);

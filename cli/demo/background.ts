@@ -1,0 +1,72 @@
+// The demo's two servers that must outlive it with --keep, each in a process that `troupe down` terminates: the
+// dashboard, and a registry mirror with images from Debian's packages for when the public registry is unreachable.
+import { once } from 'node:events';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { isAlive } from '../../daemon/roles.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
+import { spawnRole } from '../../daemon/supervised-process.ts';
+import { serveDebianImages } from '../../lab/registry/mirror.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { DemoOptions } from './context.ts';
+
+/** The first build of the nginx image downloads several megabytes. */
+const SERVED_WITHIN_MS = 300_000;
+const POLL_MS = 30;
+
+type Server = 'images' | 'dashboard';
+
+export interface ServerOptions extends Pick<DemoOptions, 'clock' | 'signal'> {
+  readonly directory: string;
+  readonly log: (line: string) => void;
+}
+
+/** The file in which a server hands its URL to the demo. Only root can enter the directory. */
+const urlFile = (directory: string, server: Server): string => join(directory, `${server}.url`);
+
+export async function serveImages(options: ServerOptions): Promise<void> {
+  const served = await serveDebianImages({ directory: options.directory, progress: options.log });
+  await announceAndWait('images', served.url, options).finally(served.stop);
+}
+
+export async function serveDemoDashboard(options: ServerOptions): Promise<void> {
+  const { openDashboard } = await import('../../dashboard/server/cluster-source.ts');
+  const { connectToDemo } = await import('./real-cluster.ts');
+  await using connection = await connectToDemo(options.directory, options);
+  await using dashboard = await openDashboard(connection.client, {});
+  await announceAndWait('dashboard', dashboard.url, options);
+}
+
+async function announceAndWait(
+  server: Server,
+  url: string,
+  { directory, signal }: ServerOptions,
+): Promise<void> {
+  writeDurablySync(urlFile(directory, server), url);
+  if (!signal.aborted) await once(signal, 'abort');
+}
+
+/** Starts a server's process and resolves to its URL. Errors: `SETUP`, with the end of its log. */
+export async function startServer(server: Server, directory: string, options: DemoOptions): Promise<string> {
+  const { clock, progress, signal } = options;
+  const paths = statePaths(directory);
+  const file = urlFile(directory, server);
+  const { pid, unref } = spawnRole('demo', [`--serve-${server}`], paths);
+  unref();
+  const step = progress.step(`preparing the ${server}`);
+  try {
+    const until = clock.monotonic() + SERVED_WITHIN_MS;
+    while (!signal.aborted && clock.monotonic() < until) {
+      if (existsSync(file)) return readFileSync(file, 'utf8');
+      if (pid === undefined || !isAlive(pid)) break;
+      await clock.sleep(POLL_MS, signal);
+    }
+  } finally {
+    rmSync(file, { force: true });
+    step.done();
+  }
+  if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
+  const lastLines = readFileSync(paths.log('demo'), 'utf8').trimEnd().split('\n').slice(-4);
+  throw new TroupeError('SETUP', `failed to serve the ${server}:\n${lastLines.join('\n')}`);
+}

@@ -1,0 +1,149 @@
+// The demo on real containers: starts a cluster in a temporary directory and runs the steps. It then removes the
+// cluster and verifies that the computer is unchanged.
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { realProbe } from '../../daemon/checks/probe.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
+import { bringUp, type StartedCluster } from '../../daemon/start.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
+import { takeDown } from '../../daemon/take-down.ts';
+import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { nodeLine } from '../up/summary.ts';
+import { startServer } from './background.ts';
+import { type ComputerState, computerState, type Difference, diffComputerState } from './computer-state.ts';
+import type { DemoOptions } from './context.ts';
+import { printKeptCluster, printNextSteps } from './next-steps.ts';
+import { CLUSTER, connectToDemo, realCluster } from './real-cluster.ts';
+import { runDemoSteps } from './steps.ts';
+
+/** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
+const MAX_TMP_LENGTH = 50;
+/** Interfaces and mounts disappear shortly after their processes exit. */
+const SETTLE_MS = 3_000;
+const POLL_MS = 100;
+
+/** Resolves to the exit code. Removes the cluster even on failure; `keep` retains it only after a successful run. */
+export async function realDemo(options: DemoOptions): Promise<number> {
+  const { clock, print, keep } = options;
+  const startedAt = clock.monotonic();
+  const directory = mkdtempSync(join(temporaryDirectory(), 'troupe-demo-'));
+  const before = await computerState(realProbe(), directory);
+  let isKept = false;
+  try {
+    const up = await startDemoCluster(directory, options);
+    await using connection = await connectToDemo(directory, options);
+    await runDemoSteps({ ...options, ...realCluster(directory, connection, options) });
+    if (keep) printKeptHints(up, await startServer('dashboard', directory, options), options);
+    isKept = keep;
+  } finally {
+    if (!isKept) await cleanUp(directory, options);
+  }
+  if (isKept) return 0;
+  const remaining = await waitUntilRestored(before, directory, clock);
+  const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(1);
+  const code = report(remaining, directory, `${seconds} s`, print);
+  if (code === 0) printNextSteps(options);
+  return code;
+}
+
+async function startDemoCluster(directory: string, options: DemoOptions): Promise<StartedCluster> {
+  const { clock, progress, print, signal } = options;
+  const step = progress.step('checking the public registry');
+  const isPublic = await publicRegistryReachable();
+  step.done();
+  if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
+  let registryMirrors: Record<string, string> = {};
+  if (isPublic) print('images come from the public registry');
+  else {
+    print("the public registry cannot be reached: images are built from Debian's packages");
+    const url = await startServer('images', directory, options);
+    registryMirrors = { 'docker.io': url, 'registry.k8s.io': url };
+  }
+  const up = await bringUp({
+    directory,
+    cluster: CLUSTER,
+    settings: { registryMirrors },
+    clock,
+    progress,
+    signal,
+  });
+  print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
+  print(nodeLine(up.node));
+  // Durability matters only if the cluster stays.
+  if (options.keep) logWarnings(progress, up.warnings);
+  return up;
+}
+
+async function cleanUp(directory: string, { clock, progress, print }: DemoOptions): Promise<void> {
+  const step = progress.step('cleaning up');
+  try {
+    await takeDown({ directory, clock, progress, keepData: false, keepVolumes: false });
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+    step.done();
+  }
+  print('\ncleanup is complete');
+}
+
+/** Waits for the computer to return to its earlier state. Returns the differences that remain at the timeout. */
+async function waitUntilRestored(
+  before: ComputerState,
+  directory: string,
+  clock: Clock,
+): Promise<Difference[]> {
+  const until = clock.monotonic() + SETTLE_MS;
+  for (;;) {
+    const remaining = diffComputerState(before, await computerState(realProbe(), directory));
+    if (remaining.length === 0 || clock.monotonic() >= until) return remaining;
+    await clock.sleep(POLL_MS);
+  }
+}
+
+/** A difference with a Troupe name fails the demo. Any other is attributed to another program and only reported. */
+function report(
+  remaining: readonly Difference[],
+  directory: string,
+  took: string,
+  print: (line: string) => void,
+): number {
+  const { bridge } = nodeResourceNames(directory);
+  const isOurs = ({ resourceType, name }: Difference) =>
+    resourceType === 'ip_forward' ||
+    name.includes(bridge) ||
+    name.includes(directory) ||
+    name.includes('CNI-');
+  const ours = remaining.filter(isOurs);
+  const describeDifference = ({ resourceType, name, change }: Difference) =>
+    `  ${resourceType} ${change}: ${name}`;
+  for (const difference of remaining.filter((one) => !isOurs(one))) {
+    print(`changed by another program during the demo:${describeDifference(difference)}`);
+  }
+  if (ours.length === 0) {
+    print(
+      `the machine is unchanged: mounts, links, routes, rules, control groups, processes (${took} in total)`,
+    );
+    return 0;
+  }
+  print('the demo left changes on the machine:');
+  for (const difference of ours) print(describeDifference(difference));
+  return 1;
+}
+
+function printKeptHints({ paths }: StartedCluster, dashboardUrl: string, options: DemoOptions): void {
+  const { command, print } = options;
+  printKeptCluster(options, dashboardUrl, paths.kubeconfig);
+  const context = `--context-file ${paths.context}`;
+  print(`  ${command} ${context} get pods -o wide`);
+  print(`  ${command} ${context} facts`);
+  print('Remove it with:');
+  print(`  ${command} down --directory ${paths.directory} --volumes`);
+}
+
+function temporaryDirectory(): string {
+  const given = tmpdir();
+  return given.length <= MAX_TMP_LENGTH ? given : '/tmp';
+}
