@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { ensureBuilt } from './build.mjs';
 import { ensurePackages } from './debian.mjs';
 import { commandProblem, exitCodeOf, nodeProblem } from './decide.mjs';
+import { runDemo } from './demo.mjs';
 import { ensureModules } from './npm.mjs';
 import { print } from './progress.mjs';
 import { passSignals, runLast, SetupProblem, Stopped } from './run.mjs';
@@ -17,6 +18,7 @@ async function main(command, args) {
   const problem = nodeProblem(process.version) || commandProblem(command);
   if (problem !== undefined) throw new SetupProblem(problem);
   passSignals();
+  if (command === 'demo') return exitCodeOf(await runDemo(root, args));
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
   if (command === 'check') return runChecks(root, args);
@@ -24,25 +26,12 @@ async function main(command, args) {
   const [, isBuilt] = await Promise.all([installPackages(command), ensureBuilt(root)]);
   if (!isBuilt) throw new SetupProblem('the sources do not compile, see above');
   if (command in BUILT_SUITES) return BUILT_SUITES[command](root, args);
-  const program =
-    command === 'demo' ? [join(root, 'dist/bin/main.js'), 'demo'] : [join(root, 'dist/bench/main.js')];
-  return exitCodeOf(await runLast(process.execPath, [...program, ...args]));
+  return exitCodeOf(await runLast(process.execPath, [join(root, 'dist/bench/main.js'), ...args]));
 }
 
 async function installPackages(command) {
-  await (command === 'demo' ? tryDemoPackages() : ensurePackages(here));
+  await ensurePackages(here);
   if (command in BUILT_SUITES) await ensurePackages(here, 'debian-specs.json');
-}
-
-/** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */
-async function tryDemoPackages() {
-  if (process.platform !== 'linux' || process.getuid() !== 0) return;
-  try {
-    await ensurePackages(here);
-  } catch (error) {
-    if (!(error instanceof SetupProblem)) throw error;
-    print(error.message);
-  }
 }
 
 const [command, ...args] = process.argv.slice(2);

@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundle } from './bundle.mjs';
+import { bundleForDemo } from './demo-build.mjs';
 import { completeDist } from './dist.mjs';
 import { print, step } from './progress.mjs';
 import { run } from './run.mjs';
@@ -48,12 +49,33 @@ export async function ensureBuilt(root) {
   return true;
 }
 
+/** Like `ensureBuilt`, but builds only what the demo runs. Its stamp does not satisfy `ensureBuilt`. */
+export async function ensureDemoBuilt(root) {
+  const stampFile = join(root, 'dist', '.built');
+  const digest = sourcesDigest(root);
+  const complete = ['.built', 'bin/main.js', 'web/main.js'].every((path) =>
+    existsSync(join(root, 'dist', path)),
+  );
+  if (complete && [digest, `demo ${digest}`].includes(readFileSync(stampFile, 'utf8'))) return true;
+  const done = step('compiling');
+  rmSync(stampFile, { force: true });
+  if (!(await bundleForDemo(root))) {
+    done('failed');
+    return false;
+  }
+  completeDist(root);
+  writeFileSync(stampFile, `demo ${digest}`);
+  done();
+  return true;
+}
+
 function sourcesDigest(root) {
   const settings = [
     'tsconfig.json',
     'tsconfig.build.json',
     'package-lock.json',
     'setup/debian.json',
+    'setup/demo-build.mjs',
     'setup/dist.mjs',
     'setup/bundle.mjs',
     'setup/bundle-declarations.mjs',

@@ -12,10 +12,18 @@ const POLICY_TEXT =
 const ENVIRONMENT = { DEBIAN_FRONTEND: 'noninteractive', LC_ALL: 'C' };
 
 /** Ensures that every package in the table is installed. */
-export async function ensurePackages(directory, table = 'debian.json') {
+export async function ensurePackages(directory, table) {
+  await installPackages(await packagesToInstall(directory, table));
+}
+
+/** Resolves to the rows of the table that this machine lacks. */
+export async function packagesToInstall(directory, table = 'debian.json') {
   const { packages } = JSON.parse(readFileSync(join(directory, table), 'utf8'));
   const provided = packages.flatMap(({ provides }) => provides).filter(isProvided);
-  const missing = missingPackages({ packages, dpkgOutput: await installedPackages(packages), provided });
+  return missingPackages({ packages, dpkgOutput: await installedPackages(packages), provided });
+}
+
+export async function installPackages(missing) {
   if (missing.length === 0) return;
   const names = missing.map(({ name }) => name);
   const root = process.getuid !== undefined && process.getuid() === 0;

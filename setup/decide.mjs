@@ -62,6 +62,34 @@ export function missingPackages({ packages, dpkgOutput, provided }) {
   });
 }
 
+/** CAP_CHOWN, DAC_OVERRIDE, KILL, SETUID, NET_ADMIN, SYS_CHROOT, SYS_ADMIN and MKNOD, which `troupe doctor` requires. */
+const CONTAINER_CAPABILITIES = [0, 1, 5, 7, 12, 18, 21, 27];
+
+/**
+ * Returns false if no package would let root run containers, as in an unprivileged container. `status` and `mounts` are
+ * those files of /proc/self.
+ */
+export function canRunContainers({ status, mounts }) {
+  const [, bits = '0'] = /^CapEff:\s*\w*(\w{8})$/m.exec(status) || [];
+  const hasCapabilities = CONTAINER_CAPABILITIES.every((bit) => (Number.parseInt(bits, 16) >>> bit) & 1);
+  return hasCapabilities && /^\S+ \/sys\/fs\/cgroup\S* cgroup2? rw\b/m.test(mounts);
+}
+
+/** Tools, types, and libraries of specs and examples. The command imports none of them. */
+const NOT_FOR_DEMO = [
+  /^@(biomejs|hono|kubernetes|swc|types|xstate)\//,
+  /^@nats-io\/(jetstream|kv|services)$/,
+  /^(express|fast-check|hono|jest|kubernetes-types|pg|playwright-core|react(-dom)?|typescript|vitest|xstate-\w+|zod)$/,
+];
+
+/** Returns a package.json with only the dependencies that the demo needs. */
+export function demoManifest({ name, version, dependencies, devDependencies = {} }) {
+  const needed = Object.entries(devDependencies).filter(
+    ([one]) => !NOT_FOR_DEMO.some((rule) => rule.test(one)),
+  );
+  return { name, version, dependencies, devDependencies: Object.fromEntries(needed) };
+}
+
 /** Returns the apt-get arguments that install these packages without removing any others. */
 export function installArguments(names) {
   return ['install', '-y', '--no-install-recommends', '--no-remove', ...APT_OPTIONS, ...names];

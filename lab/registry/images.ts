@@ -3,7 +3,7 @@
 // directory.
 import { createHash } from 'node:crypto';
 import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { buildImage, computerArchitecture, type Image } from './image.ts';
 import { librariesOf } from './libraries.ts';
@@ -52,10 +52,20 @@ export interface BuildOptions {
  * `SETUP` if the packages cannot be downloaded.
  * @param directory a private directory for temporary files
  */
-export async function buildNginx(directory: string, options: BuildOptions = {}): Promise<Image> {
+export function buildNginx(directory: string, options: BuildOptions = {}): Promise<Image> {
+  // Many machine images turn apt's own cache off, and then each of its commands parses all package lists again.
+  return withTempDirectory(directory, 'apt', (cache) => {
+    const setting = `Dir::Cache::pkgcache=${resolve(cache, 'pkgcache.bin')}`;
+    return nginxImage(directory, options, (program, args, cwd) =>
+      runApt(program, ['-o', setting, ...args], cwd),
+    );
+  });
+}
+
+async function nginxImage(directory: string, options: BuildOptions, apt: typeof runApt): Promise<Image> {
   const libraries = await librariesOf('nginx', (names) => apt('apt-cache', ['depends', ...names]));
   const packages = [...NGINX_PACKAGES, ...libraries];
-  const key = `nginx-${computerArchitecture()}-${await packagesKey(packages)}`;
+  const key = `nginx-${computerArchitecture()}-${await packagesKey(packages, apt)}`;
   const cached = options.cache === undefined ? undefined : await storedImage(options.cache, key);
   if (cached !== undefined) return cached;
   options.progress?.('building image nginx from Debian’s package');
@@ -115,7 +125,7 @@ async function withTempDirectory<T>(
 }
 
 /** A cache key from the exact package versions and the recipe. It reads only apt's local lists. */
-async function packagesKey(packages: readonly string[]): Promise<string> {
+async function packagesKey(packages: readonly string[], apt: typeof runApt): Promise<string> {
   const uris = await apt('apt-get', ['download', '--print-uris', ...packages]);
   const versions = uris
     .split('\n')
@@ -131,7 +141,7 @@ async function packagesKey(packages: readonly string[]): Promise<string> {
 /**
  * Runs an apt command. If it fails, perhaps because apt's lists are missing or outdated, updates them and retries once.
  */
-async function apt(
+async function runApt(
   program: 'apt-get' | 'apt-cache',
   args: readonly string[],
   directory?: string,

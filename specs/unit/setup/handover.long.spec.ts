@@ -36,6 +36,8 @@ beforeEach(async () => {
           writeFileSync(root + '/dist/' + path, ${JSON.stringify(`${SHOW} process.exit(5);`)});
         }
       }`,
+    'setup/demo-build.mjs': `import { bundle } from './bundle.mjs';
+      export const bundleForDemo = (root) => bundle(root) ?? true;`,
     [TSC]: '',
     [BIOME]: '',
     'specs/conformance/c.spec.ts': '',
@@ -102,9 +104,18 @@ test('recompiles after a source file is changed, added or removed', async () => 
   expect(bootstrap('demo').stderr).toBe('');
 });
 
+test("the demo's build needs no compiler, and does not pass for a whole build", async () => {
+  await write({ [TSC]: 'process.exit(2);' });
+  expect(bootstrap('demo').status).toBe(5);
+  expect(bootstrap('bench').stderr).toContain('compiling: failed');
+  await write({ [TSC]: '' });
+  expect(bootstrap('bench').stderr).toContain('compiling: done');
+  expect(bootstrap('demo').stderr).toBe('');
+});
+
 test('prints compile errors and starts nothing', async () => {
   await write({ [TSC]: 'console.log("index.ts(1,1): error"); process.exit(2);' });
-  expect(bootstrap('demo')).toEqual({
+  expect(bootstrap('bench')).toEqual({
     status: 1,
     stdout: '',
     stderr:

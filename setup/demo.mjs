@@ -1,0 +1,62 @@
+// Prepares `npm run demo`, and installs and compiles only what the demo runs on this machine.
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { ensureDemoBuilt } from './build.mjs';
+import { installPackages, packagesToInstall } from './debian.mjs';
+import { canRunContainers } from './decide.mjs';
+import { ensureDemoModules } from './npm.mjs';
+import { print } from './progress.mjs';
+import { runLast, SetupProblem } from './run.mjs';
+
+/** The same check as in lab/registry/mirror.ts, which cannot run before it is compiled. */
+const PUBLIC_REGISTRY = 'https://registry-1.docker.io/v2/';
+const REACHABLE_TIMEOUT_MS = 3_000;
+
+/** Resolves to the result of the demo's process. */
+export async function runDemo(root, args) {
+  try {
+    // Debian's packages mostly wait for the network and the disk, so the rest runs beside them.
+    const results = await Promise.allSettled([tryPackages(root), build(root)]);
+    for (const { status, reason } of results) if (status === 'rejected') throw reason;
+    return await runLast(process.execPath, [join(root, 'dist/bin/main.js'), 'demo', ...args]);
+  } finally {
+    returnFiles(root);
+  }
+}
+
+async function build(root) {
+  await ensureDemoModules(root);
+  if (!(await ensureDemoBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
+}
+
+/** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */
+async function tryPackages(root) {
+  if (process.platform !== 'linux' || process.getuid() !== 0) return;
+  const read = (path) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
+  if (!canRunContainers({ status: read('/proc/self/status'), mounts: read('/proc/self/mounts') })) return;
+  const missing = await packagesToInstall(join(root, 'setup'));
+  const needsMirror = missing.some(({ demo }) => demo === 'mirror') && !(await isRegistryReachable());
+  try {
+    await installPackages(
+      missing.filter(({ demo }) => demo === 'always' || (demo === 'mirror' && needsMirror)),
+    );
+  } catch (error) {
+    if (!(error instanceof SetupProblem)) throw error;
+    print(error.message);
+  }
+}
+
+async function isRegistryReachable() {
+  const options = { method: 'HEAD', redirect: 'error', signal: AbortSignal.timeout(REACHABLE_TIMEOUT_MS) };
+  const response = await fetch(PUBLIC_REGISTRY, options).catch(() => undefined);
+  if (response === undefined || ![200, 401].includes(response.status)) return false;
+  return response.headers.get('docker-distribution-api-version') === 'registry/2.0';
+}
+
+/** After `sudo npm run demo` in a user's own clone, that user's `npm test` must be able to replace these folders. */
+function returnFiles(root) {
+  const { uid, gid } = statSync(root);
+  if (uid === 0 || process.env.SUDO_UID !== String(uid) || process.getuid() !== 0) return;
+  spawnSync('chown', ['-RhP', `${uid}:${gid}`, 'node_modules', 'dist'], { cwd: root });
+}
