@@ -1,5 +1,5 @@
 // The assistant example in Chromium, from the installed package: two replicas behind nginx, and a chat with 10,000
-// messages. `UPDATE_SCREENSHOT=1` writes the README's picture.
+// messages. `UPDATE_SCREENSHOT=1` writes the picture in the example's README.
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -1,4 +1,4 @@
-// The dashboard's four views in Chromium, on an embedded cluster. `UPDATE_SCREENSHOT=1` rewrites the README's image.
+// The dashboard's four views in Chromium, on an embedded cluster. `UPDATE_SCREENSHOT=1` rewrites the docs' images.
 import { resolve } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { type Cluster, startCluster } from 'troupe';
@@ -164,6 +164,24 @@ test('renders names, annotations and log lines as plain text, and hides Secret v
   await page.goto(url.replace(/map.*/, 'actor?object=secrets.default.s&tab=yaml'));
   await untilVisible(page, '.details pre', 'password: (hidden)');
   expect(await page.content()).not.toMatch(/hunter2|aHVudGVy/);
+});
+
+test('the conversation of a scaled Deployment ends with its running pod', async () => {
+  await using own = await startCluster();
+  const link = (await own.dashboard()).url.replace('map?', 'conversation?object=deployments.default.web&');
+  await own.apply(deployment('web', 0) as never);
+  const web = own.resource('deployments').ref('web');
+  await web.rollout.untilComplete();
+  await web.scale(1);
+  await web.rollout.untilComplete();
+  opened = await openPage(browser, link, { viewport: { width: 1280, height: 760 } });
+  const { page } = opened;
+  await untilVisible(page, '.sequence li', 'running');
+  const kinds = await page.locator('.parties small').allTextContents();
+  expect(kinds).toEqual(['Client', 'Deployment', 'ReplicaSet', 'Pod', 'Agent']);
+  if (process.env.UPDATE_SCREENSHOT === '1')
+    await page.screenshot({ path: resolve('docs/images/conversation.png') });
+  await page.close();
 });
 
 describe('after a rollout', () => {

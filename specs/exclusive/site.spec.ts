@@ -105,12 +105,14 @@ test('every address in the built pages leads to a file of the site', () => {
   expect([...targets].filter((path) => !files.has(path))).toEqual([]);
 });
 
-test('the first page has three entrances, and leads to the source of the examples', async () => {
+test('the first page has an entrance for each use, and leads to the source of the examples', async () => {
   const page = await open('index.html');
   expect(await page.locator('main > ul a').allInnerTexts()).toEqual([
-    'TypeScript services',
+    'Run containers',
     'NATS tooling',
+    'A cluster in your service',
     'Testing failures',
+    'Your own durable actors',
   ]);
   for (const name of ['Examples', 'kinds/', 'booking.ts']) await follow(page, 'main', name);
   expect(await page.locator('pre').textContent()).toBe(
@@ -181,7 +183,7 @@ test('no page of a function has a signature before its first example', () => {
 test('on a phone, the menu leads to a guide, and wide content does not scroll the page sideways', async () => {
   const page = await open('index.html', 360);
   await page.getByRole('button', { name: 'Menu' }).click();
-  await page.locator('summary', { hasText: 'TypeScript services' }).click();
+  await page.locator('summary', { hasText: 'Your own durable actors' }).click();
   await follow(page, '.sidebar', 'Concepts');
   expect(page.url()).toBe(urlOf('guides/concepts.html'));
   for (const name of [

@@ -171,7 +171,7 @@ beforeAll(async () => {
     flags: ['--listen', (await readComputerInfo()).address],
   });
   admin = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
-  const readme = blocks('README.md', 'ts')[0]!;
+  const readme = blocks('README.md', 'ts')[1]!;
   await bundle('readme', readme);
   const replica = `${readme}await new Promise(() => require('node:net').createServer().listen(3000));`;
   await bundle('bookings', replica);

@@ -23,8 +23,8 @@ function run(program: string, args: readonly string[], cwd: string): Promise<str
 }
 
 const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][] = [
-  ['README.md', ['paid']],
-  ['README.md', ['70'], 1],
+  ['README.md', ['3 pods are ready']],
+  ['README.md', ['paid'], 1],
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
   ['docs/guides/handlers.md', ['12 invoices'], 1],
   ['docs/guides/handlers.md', ['shipped 1200'], 2],

@@ -57,10 +57,9 @@ async function startAndClick(signal: NodeJS.Signals): Promise<unknown> {
 }
 
 test(
-  'four commands, which the README has too, give a counter that survives a restart',
+  'four commands give a counter that survives a restart',
   async () => {
     const { text } = BLOCKS[0]!;
-    expect(read('../README.md').replace(/ +#.*/g, '')).toContain(text);
     const commands = text.trim().split('\n');
     expect(commands.splice(3)).toEqual(['npm start']);
     await shell(commands.join('\n'));
