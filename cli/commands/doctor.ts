@@ -50,7 +50,7 @@ export const command: CommandDefinition<DoctorFlags> = {
     const isChosen = isRemote || globals.server || givenConnectionFlag(globals);
     const local = fix ? undefined : chooseLocalStore(globals, env, flags.directory);
     const chosen = isChosen ? await chooseContext({ ...globals, contextFile }, env) : undefined;
-    const input = { cluster, directory, contextFile, explicitContext: chosen, env, clock, signal };
+    const input = { cluster, directory, contextFile, explicitContext: chosen, env, clock, signal, fix };
     const checks = local
       ? await localStoreChecks(realProbe(), { ...local, env, clock })
       : await runDoctorChecks(realProbe(), input);

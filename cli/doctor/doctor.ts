@@ -2,7 +2,7 @@
 
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { printableLine } from '../print/printable.ts';
@@ -15,6 +15,11 @@ import { socketCheck } from './socket-check.ts';
 
 const VERDICT_LABELS = { ok: 'ok', warning: 'WARNING', missing: 'MISSING' } as const;
 
+interface DoctorInput extends NatsInput {
+  /** True after `--fix`, which succeeds once this user has all that it can install. */
+  readonly fix?: boolean;
+}
+
 interface User {
   readonly platform: string;
   readonly uid: number | undefined;
@@ -23,7 +28,7 @@ interface User {
 /** The needs of containers are checked only if this user could run them, or if the directory's node runs them. */
 export async function runDoctorChecks(
   probe: ComputerProbe,
-  input: NatsInput,
+  input: DoctorInput,
   { platform, uid }: User = { platform: process.platform, uid: process.getuid?.() },
 ): Promise<Check[]> {
   const { directory, clock } = input;
@@ -35,7 +40,11 @@ export async function runDoctorChecks(
           ...(await computerChecks(probe, { nodeVersion: process.version, uid, directory })),
           ...(await nodeChecks(probe, directory, plan ?? {}, clock)),
         ]
-      : [nodeCheck(process.version), withoutContainers({ platform, uid }), await diskCheck(probe, directory)];
+      : [
+          nodeCheck(process.version),
+          withoutContainers({ platform, uid }, input),
+          await diskCheck(probe, directory),
+        ];
   // natsChecks() reports nats-server, and also finds one that no package has installed.
   const local = [...computer.filter(({ name }) => name !== 'nats-server'), await socketCheck(directory)];
   const checks = [
@@ -48,9 +57,14 @@ export async function runDoctorChecks(
   return isRoot || input.explicitContext ? checks : [...checks, ...whatRuns(checks, platform)];
 }
 
-function withoutContainers({ platform, uid }: User): Check {
+/** Scripts take the success of a plain `doctor` to mean that a plain `up` works, and that runs real containers. */
+function withoutContainers({ platform, uid }: User, { fix }: DoctorInput): Check {
   const reason = platform === 'linux' ? `running as uid ${uid}` : `running on ${platform}`;
-  return warning('root', `${reason}: real containers and labs need root on Linux, and were not checked`);
+  return (fix ? warning : missing)(
+    'root',
+    `${reason}: real containers and labs need root on Linux, and were not checked`,
+    'use troupe up --runtime simulated',
+  );
 }
 
 /** Says what works without root, given the other checks. */

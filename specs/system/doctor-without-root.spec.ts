@@ -53,11 +53,14 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 }, 120_000);
 
-test('doctor misses only nats-server', async () => {
+test('doctor misses only root and nats-server', async () => {
   const { exitCode, stdout } = await attempt('troupe doctor');
   expect([exitCode, stdout.match(/^MISSING.*/gm)]).toEqual([
     1,
-    [expect.stringMatching(/nats-server .*"troupe doctor --fix"/)],
+    [
+      expect.stringMatching(/root .*--runtime simulated/),
+      expect.stringMatching(/nats-server .*"troupe doctor --fix"/),
+    ],
   ]);
 }, 60_000);
 
@@ -87,6 +90,15 @@ test('--fix replaces a broken program in the cache, once, and root does not use 
   expect(cached()).toEqual(['nats-server']);
   expect(await shell('troupe doctor --fix 2>&1')).toMatch(/^no program is missing/);
   expect(() => findServer({ HOME: join(root, 'home') }, [])).toThrow('is not on this machine');
+}, 60_000);
+
+test('a plain doctor still fails, as a plain up does', async () => {
+  const { exitCode, stdout } = await attempt('troupe doctor -o json');
+  expect([exitCode, JSON.parse(stdout).ok, (await attempt('troupe up --detach')).exitCode]).toEqual([
+    1,
+    false,
+    1,
+  ]);
 }, 60_000);
 
 test('the library finds it', async () => {

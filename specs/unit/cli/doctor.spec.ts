@@ -17,7 +17,7 @@ const probe: ComputerProbe = {
   freeBytes: async () => 1024 ** 4,
 };
 
-function doctor(platform: string, uid: number) {
+function doctor(platform: string, uid: number, fix = false) {
   const { signal } = new AbortController();
   const input = {
     cluster: 'dev',
@@ -25,6 +25,7 @@ function doctor(platform: string, uid: number) {
     env: { NATS_SERVER: '/none' },
     clock: systemClock(),
     signal,
+    fix,
   };
   return runDoctorChecks(probe, input, { platform, uid });
 }
@@ -33,12 +34,16 @@ test.each([
   ['linux', 1000],
   ['darwin', 501],
   ['darwin', 0],
-])('on %s, uid %d misses only nats-server', async (platform, uid) => {
+])('on %s, uid %d misses only root and nats-server', async (platform, uid) => {
   expect((await doctor(platform, uid)).filter(({ verdict }) => verdict !== 'ok')).toMatchObject([
-    { name: 'root', verdict: 'warning' },
+    { name: 'root', verdict: 'missing' },
     { name: 'nats-server', verdict: 'missing', cure: 'correct or unset NATS_SERVER' },
     { name: 'usable', verdict: 'warning', found: expect.stringMatching(/^only with nats-server/) },
   ]);
+});
+
+test('the lack of root does not fail --fix', async () => {
+  expect((await doctor('linux', 1000, true)).find(({ name }) => name === 'root')?.verdict).toBe('warning');
 });
 
 test('root gets one row for nats-server, no apt-get without apt, and no modprobe for a permission error', async () => {
