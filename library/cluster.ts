@@ -162,6 +162,8 @@ async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Pro
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   checkClusterOptions(options);
+  // The kubeconfig is written last, when the host may have adopted the store of serve().
+  if (options.api) await (await import('../daemon/gateway/loopback.ts')).checkKubeconfigDirectory();
   const { cluster = 'dev', seed } = options;
   const trace = traceOf(options);
   const source = options.clock ?? (options.time === 'virtual' ? new ManualClock() : systemClock());

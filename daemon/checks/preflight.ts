@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
 import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
+import { checkContainerdPrerequisites } from '../../actors/node/drivers/runtime/containerd.ts';
 import { cgroupDriverOf } from '../../actors/node/drivers/runtime/cri.ts';
 import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtimes.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
@@ -30,6 +31,7 @@ export async function preflight(directory: string, setup: NodeSetup, clock: Cloc
       .map(({ found, cure: fix }) => `${found}. To fix: ${fix}`);
   const errors = lines('missing');
   if (errors.length > 0) throw new TroupeError('SETUP', errors.join('\n'));
+  if (setup.runtime !== 'simulated' && setup.criSocket === undefined) await checkContainerdPrerequisites();
   return lines('warning');
 }
 

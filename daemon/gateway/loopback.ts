@@ -2,7 +2,7 @@
 // a kubeconfig in a private temporary directory.
 
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
@@ -20,6 +20,11 @@ import { runSigner } from './signer.ts';
 export interface LoopbackApi {
   readonly kubeconfigPath: string;
   close(): Promise<void>;
+}
+
+/** Rejects if `serveOnLoopback` could not write its kubeconfig, as on a read-only file system. */
+export function checkKubeconfigDirectory(): Promise<void> {
+  return access(tmpdir(), constants.W_OK);
 }
 
 /** The authority is derived from `secret`. */

@@ -1,8 +1,8 @@
 // `serve` on a nats-server that runs nothing else: replicas, signals, commands, permissions and adoption by a cluster.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { Dirent, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { Dirent, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import os, { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
@@ -251,6 +251,36 @@ test('a cluster adopts the store while replicas run, and serve then acts as a se
   } finally {
     await Promise.all(apps.map((app) => app.close()));
   }
+});
+
+test('a cluster that cannot start does not adopt the store', async () => {
+  await using server = await userNats(JETSTREAM);
+  const nats = { servers: server.url };
+  const door = (state: string) =>
+    defineKind({ kind: 'Door', machine: createMachine({ initial: state, states: { [state]: {} } }) });
+  await using app = await serve({ nats, kinds: [Counter, door('open')], logger });
+  await addToEach(app);
+  await expect(startCluster({ nats, definitions: [Counter, Counter] })).rejects.toThrow('is listed twice');
+  await expect(startCluster({ nats, definitions: [door('ajar')] })).rejects.toThrow('needs an upgrade');
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-spec-'));
+  try {
+    const real = { nats, runtime: 'containerd', directory } as const;
+    await expect(startCluster({ ...real, directory: join(directory, 'x'.repeat(90)) })).rejects.toThrow(
+      'too long',
+    );
+    writeFileSync(join(directory, 'unshare'), '#!/bin/sh\necho not permitted >&2; exit 1', { mode: 0o755 });
+    jest.replaceProperty(process, 'env', { ...process.env, PATH: `${directory}:${process.env.PATH}` });
+    await expect(startCluster(real)).rejects.toThrow('cannot create a mount namespace: not permitted');
+    jest.spyOn(os, 'tmpdir').mockReturnValue(join(directory, 'none'));
+    await expect(startCluster({ nats, api: true })).rejects.toThrow('ENOENT');
+  } finally {
+    jest.restoreAllMocks();
+    rmSync(directory, { recursive: true });
+  }
+  expect(await addToEach(app)).toEqual(each(2));
+  await using cluster = await startCluster({ nats, definitions: [Counter] });
+  expect(await addToEach(cluster)).toEqual(each(3));
+  await app.close();
 });
 
 test('troupe up adopts the store while a replica runs', async () => {

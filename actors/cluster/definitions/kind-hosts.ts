@@ -145,7 +145,7 @@ function startStreams(
 }
 
 /** The definitions are published together, so their admission does not compare them with each other. */
-function checkDistinct(definitions: readonly ActorDefinition[]): void {
+export function checkDistinct(definitions: readonly ActorDefinition[]): void {
   const [plurals, names] = [new Set<string>(), new Set<string>()];
   for (const { kind } of definitions) {
     const name = `${kind.kind}.${groupOf(kind)}`;

@@ -241,6 +241,19 @@ function handleOf(
   };
 }
 
+/** Finds what would fail a start besides containerd and its OCI runtime, and changes nothing. Errors: `SETUP`. */
+export async function checkContainerdPrerequisites(): Promise<void> {
+  await cniBinDir();
+  await requiredProgram('ip', 'iproute2');
+  await requiredProgram('nft', 'nftables');
+  const { exitCode, stderr } = await runProgram('unshare', ['-m', '--propagation', 'unchanged', 'true']);
+  if (exitCode !== 0)
+    throw setupError(
+      `cannot create a mount namespace: ${stderr.trim()}`,
+      'Containers need util-linux and CAP_SYS_ADMIN.',
+    );
+}
+
 function checkComputer(paths: ContainerdPaths): void {
   if (process.getuid?.() !== 0)
     throw setupError('running containers needs root', 'Run as root, or with sudo.');
