@@ -1,4 +1,4 @@
-// Rewrites a command line for kubectl, if it has a verb or an output format that only kubectl has.
+// Rewrites a command line for kubectl, if it has a verb, an output format or a dry run that only kubectl has.
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
@@ -40,11 +40,16 @@ export function kubectlAdvice(program: Command, argv: readonly string[], env: Io
   const words = argv.slice(0, end);
   const { command, operands } = readCommandLine(program, words);
   const isVerb = KUBECTL_VERBS[command.name()]?.includes(operands[0] ?? '');
-  if (!isVerb && !lacksFormat(command, words)) return undefined;
+  if (!isVerb && !lacksFormat(command, words) && !lacksDryRun(command, words)) return undefined;
   const path = orElse(undefined, () => kubeconfigOf(program.opts<GlobalOptions>(), env));
   const args = [...kubectlWords(program, words), ...argv.slice(end).map(quoted)];
   const heading = path ? 'Use kubectl for this' : 'Use kubectl for this, with a kubeconfig of that cluster';
   return `\n\n${heading}:\n\tkubectl --kubeconfig ${shellWord(path ?? 'FILE')} ${args.join(' ')}`;
+}
+
+function lacksDryRun(command: Command, words: readonly string[]): boolean {
+  if (command.parent?.parent || !['delete', 'scale'].includes(command.name())) return false;
+  return words.some((word) => /^--dry-run(=|$)/.test(word));
 }
 
 function lacksFormat(command: Command, words: readonly string[]): boolean {

@@ -27,6 +27,8 @@ test.each([
   'get pods --output=custom-columns=NAME:.metadata.name',
   "get pods -ogo-template --template '{{.kind}}'",
   'label pod web a=b -o yaml',
+  'delete pod web --dry-run',
+  'scale deployment web --replicas=2 --dry-run=server',
 ])('"%s" is repeated for kubectl', async (line) => {
   expect(await advice(line)).toBe(`${DEV} ${line}`);
 });
