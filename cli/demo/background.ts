@@ -26,7 +26,8 @@ export interface ServerOptions extends Pick<DemoOptions, 'clock' | 'signal'> {
 const urlFile = (directory: string, server: Server): string => join(directory, `${server}.url`);
 
 export async function serveImages(options: ServerOptions): Promise<void> {
-  const served = await serveDebianImages({ directory: options.directory, progress: options.log });
+  const { directory, log, signal } = options;
+  const served = await serveDebianImages({ directory, progress: log, signal });
   await announceAndWait('images', served.url, options).finally(served.stop);
 }
 

@@ -22,7 +22,8 @@ export function guardCleanup(signal: AbortSignal, repeated: () => void): Cleanup
     else if (name === 'SIGHUP') abort();
   };
   const names = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-  for (const name of names) process.on(name, onSignal);
+  // This must run before the listener that aborts `signal`, or the first signal would count as a repeat.
+  for (const name of names) process.prependListener(name, onSignal);
   return {
     signal: controller.signal,
     release() {

@@ -45,6 +45,8 @@ export interface BuildOptions {
   /** The directory that caches built images between runs. Default: no cache. */
   readonly cache?: string;
   readonly progress?: Progress;
+  /** Stops the download, which fails the build. */
+  readonly signal?: AbortSignal;
 }
 
 /**
@@ -57,7 +59,7 @@ export function buildNginx(directory: string, options: BuildOptions = {}): Promi
   return withTempDirectory(directory, 'apt', (cache) => {
     const setting = `Dir::Cache::pkgcache=${resolve(cache, 'pkgcache.bin')}`;
     return nginxImage(directory, options, (program, args, cwd) =>
-      runApt(program, ['-o', setting, ...args], cwd),
+      runApt(program, ['-o', setting, ...args], cwd, options.signal),
     );
   });
 }
@@ -145,19 +147,21 @@ async function runApt(
   program: 'apt-get' | 'apt-cache',
   args: readonly string[],
   directory?: string,
+  signal?: AbortSignal,
 ): Promise<string> {
   // apt's sandbox user cannot write to a private directory, so apt runs as root. It still verifies the digests.
   const run = () =>
     runTool(program, ['-q', '-o', 'APT::Sandbox::User=root', ...args], {
       directory,
       timeoutMs: DOWNLOAD_TIMEOUT_MS,
+      signal,
     });
   try {
     return await run();
   } catch (first) {
-    if (process.getuid?.() !== 0) throw first;
+    if (signal?.aborted || process.getuid?.() !== 0) throw first;
     try {
-      await runTool('apt-get', ['update', '-q'], { timeoutMs: DOWNLOAD_TIMEOUT_MS });
+      await runTool('apt-get', ['update', '-q'], { timeoutMs: DOWNLOAD_TIMEOUT_MS, signal });
       return await run();
     } catch (cause) {
       const reason = `Debian’s nginx package cannot be downloaded: ${(cause as Error).message}`;

@@ -42,6 +42,8 @@ export interface DebianImagesOptions {
   readonly cache?: string;
   /** Called with one line for each slow step. */
   readonly progress?: Progress;
+  /** Stops the download of packages, which fails the start. */
+  readonly signal?: AbortSignal;
 }
 
 /**
@@ -71,7 +73,7 @@ export async function serveDebianImages(options: DebianImagesOptions): Promise<D
   await mkdir(options.directory, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(options.directory, 'registry-'));
   const cache = options.cache ?? packageCache();
-  const { progress } = options;
+  const { progress, signal } = options;
   let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
   const stop = async () => {
     await registry?.stop();
@@ -89,7 +91,7 @@ export async function serveDebianImages(options: DebianImagesOptions): Promise<D
     };
     await serve('registry.k8s.io', 'pause', '3.6', await buildPause(work));
     await serve('docker.io', 'library/busybox', 'latest', await buildBusybox(work));
-    await serve('docker.io', 'library/nginx', 'latest', await buildNginx(work, { cache, progress }));
+    await serve('docker.io', 'library/nginx', 'latest', await buildNginx(work, { cache, progress, signal }));
     return { url, mirrors: { 'docker.io': url, 'registry.k8s.io': url }, images, stop };
   } catch (error) {
     await stop();

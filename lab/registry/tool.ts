@@ -9,6 +9,8 @@ export interface ToolOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** The program is terminated after this time. */
   readonly timeoutMs: number;
+  /** Terminates the program. */
+  readonly signal?: AbortSignal;
 }
 
 /** Returns the program's standard output. Throws `SETUP` if it cannot be started, fails or times out. */
@@ -20,6 +22,7 @@ export function runTool(program: string, args: readonly string[], options: ToolO
       {
         cwd: options.directory,
         timeout: options.timeoutMs,
+        signal: options.signal,
         maxBuffer: 16 * 1024 * 1024,
         env: { ...(options.env ?? process.env), LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' },
       },
