@@ -53,6 +53,8 @@ export interface WorkNotes {
   handler?: { readonly name: string; readonly lacksInput: boolean; readonly code: unknown };
   /** The handler has awaited something other than `call`. */
   waitsOutside?: boolean;
+  /** For each `call` of the handler so far: whether any code has asked for its outcome. */
+  calls?: () => readonly { readonly label?: { readonly method: string }; readonly isAwaited?: boolean }[];
 }
 
 /** A simulation adds the entry: by the `signal` of an invocation, or by the scope of an effect. */
