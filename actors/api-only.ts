@@ -15,6 +15,7 @@ const STORED = [
   'NatsStream',
   'PodDisruptionBudget',
   'VolumeSnapshot',
+  'VolumeSnapshotClass',
   'VolumeSnapshotContent',
 ];
 /** Their machines do what the API server does, such as releasing an address. Only their observers are controllers. */

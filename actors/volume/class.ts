@@ -1,7 +1,5 @@
-// The StorageClass and VolumeSnapshotClass actors. They are passive and only store a driver and its parameters.
-import { snapshotClassKind } from '../../schemas/volume/snapshot-class.ts';
+// The StorageClass actor. It is passive and only stores a provisioner and its parameters.
 import { storageClassKind } from '../../schemas/volume/storage-class.ts';
 import { passiveActor } from '../resources/index.ts';
 
 export const StorageClass = passiveActor(storageClassKind);
-export const VolumeSnapshotClass = passiveActor(snapshotClassKind);

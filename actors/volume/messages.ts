@@ -48,6 +48,13 @@ export const STORAGE_NODE_MESSAGES: readonly MessageRow[] = [
     answer: protocol.UnprovisionAnswer,
   },
   {
+    subject: toNode('checkrepository'),
+    from: 'VolumeSnapshotClass',
+    about: 'Check a restic repository.',
+    body: snapshots.CheckRepository,
+    answer: snapshots.CheckAnswer,
+  },
+  {
     subject: toNode('measure'),
     from: 'NATS API',
     about: 'Report the usage of a volume.',

@@ -21,7 +21,7 @@ export function isServiceProvisioner(provisioner: string): boolean {
 export interface ProvisionerRequest<Reply> {
   /** The name of a node, or the provisioner name of a service. */
   readonly target: string;
-  readonly verb: 'provision' | 'unprovision' | 'expand' | 'snapshot' | 'unsnapshot';
+  readonly verb: 'provision' | 'unprovision' | 'expand' | 'snapshot' | 'unsnapshot' | 'checkrepository';
   readonly body: object;
   readonly replyCodec: t.Type<Reply>;
 }

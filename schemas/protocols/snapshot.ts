@@ -23,6 +23,8 @@ export const TakeSnapshot = t.intersection(
         t.type({ namespace: t.string, name: t.string, uid: t.string }),
         'The claim of a local-path volume.',
       ),
+      tags: meta(t.array(t.string), 'More tags for the snapshot of a local-path volume.'),
+      verifies: meta(t.boolean, 'Whether a new snapshot of a local-path volume must be read back.'),
     }),
   ],
   'TakeSnapshot',
@@ -42,6 +44,9 @@ export const SnapshotAnswer = t.union(
         sizeBytes: meta(t.number, 'Minimum size of a restored volume.'),
         takenAt: meta(t.number, 'Epoch milliseconds.'),
         pausedMs: meta(t.number, 'How long the pods that write to the volume were paused.'),
+        isVerified: meta(t.boolean, 'Whether the snapshot was read back.'),
+        copyPercent: meta(t.number, 'How much of the room for it the temporary copy took.'),
+        listing: meta(t.string, 'For a handle that lists a repository, a page of its snapshots as JSON.'),
       }),
     ]),
     t.type({ done: t.literal(false) }),
@@ -56,3 +61,23 @@ export const RemoveSnapshot = t.intersection(
   'RemoveSnapshot',
 );
 export type RemoveSnapshot = t.TypeOf<typeof RemoveSnapshot>;
+
+/** `checkrepository`: runs `restic check`. It fails if the repository cannot be opened. */
+export const CheckRepository = t.intersection(
+  [
+    t.type({
+      name: meta(t.string, 'The same for every request of one check.'),
+      repository: t.string,
+      prunes: meta(t.boolean, 'Whether to repeat a failed prune if the check passes.'),
+    }),
+    t.partial({ secrets }),
+  ],
+  'CheckRepository',
+);
+export type CheckRepository = t.TypeOf<typeof CheckRepository>;
+
+export const CheckAnswer = t.intersection(
+  [t.type({ done: t.boolean }), t.partial({ damage: meta(t.string, 'What restic has found.') })],
+  'CheckAnswer',
+);
+export type CheckAnswer = t.TypeOf<typeof CheckAnswer>;

@@ -6,8 +6,10 @@ import { parseDuration } from '../time.ts';
 export const CONTENT_SECRET = 'snapshot.storage.kubernetes.io/deletion-secret';
 /** While a VolumeSnapshotClass has this annotation, the cluster adds and deletes no snapshot in its repository. */
 export const READ_ONLY = 'troupe.dev/read-only';
+/** An error that begins with this says that the snapshot is deleted, but its data is not. */
+export const PRUNE_FAILED = 'restic prune failed';
 
-const PARAMETERS = ['repository', 'secret', 'maxPause'];
+const PARAMETERS = ['repository', 'secret', 'maxPause', 'copyDirectory'];
 const DEFAULT_MAX_PAUSE = '10s';
 const LONGEST_PAUSE_MS = 600_000;
 
@@ -29,6 +31,8 @@ export interface ResticParameters {
   readonly repository: string;
   readonly secret: { readonly namespace: string; readonly name: string };
   readonly maxPauseMs: number;
+  /** Where the node puts the temporary copy. Undefined for the volume's own disk. */
+  readonly copyDirectory?: string;
 }
 
 const invalid = (message: string) => new TroupeError('INVALID', message);
@@ -47,17 +51,19 @@ export function resticParameters(parameters: Readonly<Record<string, string>>): 
   const unknown = Object.keys(parameters).find((name) => !PARAMETERS.includes(name));
   if (unknown !== undefined)
     throw invalid(`parameters.${unknown}: unknown parameter: use ${PARAMETERS.join(', ')}`);
-  const { repository = '', secret = '', maxPause = DEFAULT_MAX_PAUSE } = parameters;
+  const { repository = '', secret = '', maxPause = DEFAULT_MAX_PAUSE, copyDirectory } = parameters;
   backendOf(repository);
   const [, namespace, name] = SECRET.exec(secret) ?? [];
   if (!namespace || !name) throw invalid('parameters.secret: must name a Secret as NAMESPACE/NAME');
   const maxPauseMs = parseDuration(maxPause) ?? 0;
   if (maxPauseMs < 1 || maxPauseMs > LONGEST_PAUSE_MS)
     throw invalid(`parameters.maxPause: Invalid value: "${maxPause}": must be a duration of up to 10m`);
-  return { repository, secret: { namespace, name }, maxPauseMs };
+  if (copyDirectory !== undefined && !DIRECTORY.test(copyDirectory))
+    throw invalid('parameters.copyDirectory: must be an absolute path');
+  return { repository, secret: { namespace, name }, maxPauseMs, copyDirectory };
 }
 
-/** `REPOSITORY#ID` names one snapshot, and `REPOSITORY#KEY=VALUE` the newest with that tag. */
+/** `REPOSITORY#ID` names one snapshot, and `REPOSITORY#KEY=VALUE,…` the newest with those tags. */
 export const formatHandle = (repository: string, selector: string): string => `${repository}#${selector}`;
 
 /** By this message, a repository that lacks a snapshot differs from one that cannot be read. */
@@ -71,7 +77,8 @@ export const claimTag = (uid: string): string => `claim-uid=${uid}`;
 
 /** Errors: INVALID. */
 export function parseHandle(handle: string): { readonly repository: string; readonly selector: string } {
-  const [, repository, selector] = /^([^#]+)#([\da-f]{8,64}|[a-z][a-z-]*=[\w./-]+)$/.exec(handle) ?? [];
+  const [, repository, selector] =
+    /^([^#]+)#([\da-f]{8,64}|[a-z][a-z-]*=[\w./-]+(?:,[a-z][a-z-]*=[\w./-]+)*)$/.exec(handle) ?? [];
   if (!repository || !selector) throw invalid('snapshotHandle: must be REPOSITORY#ID or REPOSITORY#TAG');
   backendOf(repository);
   return { repository, selector };

@@ -7,15 +7,20 @@ import { neverFires } from '../workload/schedule.ts';
 
 const SCHEDULE = 'troupe.dev/snapshot-schedule';
 const KEEP = 'troupe.dev/snapshot-keep';
+const PERIOD_KEYS = ['daily', 'weekly', 'monthly'].map((period) => `${KEEP}-${period}`);
 const CLASS = 'troupe.dev/snapshot-class';
+/** If this annotation of a class is `true`, a schedule deletes its expired snapshots despite the policy `Retain`. */
+export const ROTATE_SCHEDULED = 'troupe.dev/rotate-scheduled';
 
 const DEFAULT_KEEP = '7';
 const MAX_KEEP = 1_000;
 const MIN_INTERVAL_MS = 60_000;
 
-export interface SnapshotSchedule {
+/** How many of the newest snapshots are kept, and for how many days, weeks and months the last one is. */
+export type SnapshotRetention = Readonly<Record<'keep' | 'daily' | 'weekly' | 'monthly', number>>;
+
+export interface SnapshotSchedule extends SnapshotRetention {
   readonly schedule: string;
-  readonly keep: number;
   /** Undefined for the default class. */
   readonly className: string | undefined;
 }
@@ -29,12 +34,22 @@ export function snapshotScheduleOf({ metadata }: KubeObject): SnapshotSchedule |
   } = metadata.annotations ?? {};
   if (schedule === undefined || scheduleErrors(schedule).length + keepErrors(keep).length > 0)
     return undefined;
-  return { schedule, keep: Number(keep), className };
+  // An invalid count, which 0.7 accepts, must neither end the schedule nor delete what it was meant to keep.
+  const [daily = 0, weekly = 0, monthly = 0] = PERIOD_KEYS.map((key) => {
+    const count = metadata.annotations?.[key] ?? '0';
+    return periodErrors(count).length > 0 ? MAX_KEEP : Number(count);
+  });
+  return { schedule, keep: Number(keep), daily, weekly, monthly, className };
 }
 
 export function checkSnapshotSchedule({ metadata }: KubeObject, findings: Findings): void {
   const { annotations = {} } = metadata;
-  const rules = { [SCHEDULE]: scheduleErrors, [KEEP]: keepErrors, [CLASS]: subdomainErrors };
+  const rules = {
+    [SCHEDULE]: scheduleErrors,
+    [KEEP]: keepErrors,
+    [CLASS]: subdomainErrors,
+    ...Object.fromEntries(PERIOD_KEYS.map((key) => [key, periodErrors])),
+  };
   for (const [key, errorsOf] of Object.entries(rules)) {
     const value = annotations[key];
     if (value === undefined) continue;
@@ -54,4 +69,8 @@ function scheduleErrors(schedule: string): string[] {
 
 function keepErrors(keep: string): string[] {
   return /^[1-9]\d*$/.test(keep) && Number(keep) <= MAX_KEEP ? [] : [`must be between 1 and ${MAX_KEEP}`];
+}
+
+function periodErrors(count: string): string[] {
+  return count === '0' || keepErrors(count).length === 0 ? [] : [`must be between 0 and ${MAX_KEEP}`];
 }

@@ -250,6 +250,44 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     ]);
   }, 120_000);
 
+  test('lists a repository, refuses an uncertain choice, and reports damage until it is repaired', async () => {
+    const { storage } = side;
+    await provision(LOCAL_PATH);
+    const repository = await side.createRepository();
+    const base = {
+      name: 's',
+      driver: LOCAL_PATH,
+      secrets: PASSWORD,
+      parameters: { repository, secret: 'a/b' },
+    };
+    const take = (uid: string, verifies: boolean): Promise<any> => {
+      const origin = {
+        claim: { namespace: 'a', name: 'b', uid },
+        tags: ['cluster=dev', `cluster-uid=${uid}`],
+      };
+      return storage.snapshot({ ...base, ...origin, name: uid, source: { volumeHandle: 'pvc-1' }, verifies });
+    };
+    const find = (selector: string): Promise<any> =>
+      storage.snapshot({ ...base, source: { snapshotHandle: `${repository}#${selector}` } });
+    const check = () => storage.checkRepository!({ ...base, repository, prunes: true });
+    const ours = await take('ours', false);
+    const theirs = await take('theirs', true);
+    expect([ours.isVerified, theirs.isVerified]).toEqual([undefined, true]);
+    await expect(find('claim=a/b')).rejects.toThrow(/several clusters.*cluster-uid=ours/);
+
+    const repair = await side.damage(ours.handle);
+    expect(JSON.parse((await find('list=0/a/b')).listing)).toMatchObject({
+      snapshots: [{ id: theirs.handle.slice(-64) }],
+      unreadable: [ours.handle.slice(-64, -56)],
+    });
+    await expect(find('claim=a/b')).rejects.toThrow('cannot be read, and may be the newest');
+    expect(await check()).toContain('invalid data');
+    await expect(storage.unsnapshot({ ...base, handle: ours.handle })).rejects.toThrow('cannot be read');
+    await repair();
+    expect(await find('claim=a/b,cluster-uid=ours')).toEqual(ours);
+    expect(await check()).toBeUndefined();
+  }, 180_000);
+
   test('rejects snapshot calls for an unregistered CSI driver', async () => {
     const driver = 'none.example.com';
     const take = { name: 's', driver, source: { volumeHandle: 'v' }, parameters: {} };

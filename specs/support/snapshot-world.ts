@@ -78,11 +78,11 @@ export class SnapshotWorld extends StorageWorld {
     await this.advanceSeconds(1);
   }
 
-  /** The values of the two gauges, by the last words of their names. */
-  gauges(): Record<string, number> {
-    const families = snapshotFamilies(this.firstHost.kernel);
+  /** The values of the gauges with this prefix, by the rest of their names. */
+  gauges(prefix = 'troupe_volume_snapshot_'): Record<string, number> {
+    const families = snapshotFamilies(this.firstHost.kernel).filter(({ name }) => name.startsWith(prefix));
     return Object.fromEntries(
-      families.map(({ name, values }) => [name.replace('troupe_volume_snapshot_', ''), values[0]!.value]),
+      families.map(({ name, values }) => [name.replace(prefix, ''), values[0]!.value]),
     );
   }
 

@@ -1,9 +1,11 @@
 // The simulated and the real Storage adapter, with what their conformance spec needs to inspect them.
+
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { damageSnapshot } from '../../actors/node/drivers/storage/memory-snapshots.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
@@ -25,6 +27,8 @@ export interface Side {
   resourcesInUse(): Promise<readonly string[]>;
   /** Resolves to the path of a new restic repository. */
   createRepository(): Promise<string>;
+  /** Makes a snapshot's file unreadable, and resolves to a function that repairs it. */
+  damage(handle: string): Promise<() => unknown>;
   close(): Promise<void>;
 }
 
@@ -44,6 +48,7 @@ export const sides: Record<string, () => Promise<Side>> = {
       },
       resourcesInUse: async () => volumes.tree.mountPoints(),
       createRepository: async () => '/repository',
+      damage: async (handle) => damageSnapshot(volumes.tree, handle, 'file'),
       close: async () => {},
     };
   },
@@ -74,6 +79,12 @@ export const sides: Record<string, () => Promise<Side>> = {
       },
       resourcesInUse,
       createRepository: () => restic(join(root, 'repository'), ['init']).then(() => join(root, 'repository')),
+      async damage(handle) {
+        const path = handle.replace('#', '/snapshots/');
+        const bytes = await readFile(path);
+        await writeFile(path, bytes.subarray(0, 100));
+        return () => writeFile(path, bytes);
+      },
       async close() {
         storage.close();
         expect(await resourcesInUse()).toEqual([]);

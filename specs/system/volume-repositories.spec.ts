@@ -1,5 +1,6 @@
 // The real storage driver with restic: a directory, and rclone's SFTP and S3 servers on loopback. Also the copy that
 // makes a snapshot one moment of its volume.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -12,8 +13,14 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import {
+  createCopyFolder,
+  removeWorkFolders,
+  workOf,
+} from '../../actors/node/drivers/storage/real-locations.ts';
 import { COPY_LIMITS, DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
 import { LOCAL_PATH, type PausePods } from '../../actors/node/ports/storage.ts';
+import { expiredOf } from '../../actors/volume/claim/snapshot-retention.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
 import { condaProgram } from '../support/conda-programs.ts';
@@ -209,6 +216,105 @@ test('a deletion removes the lock of a killed restic, no command line has the pa
   const left = readdirSync(dirname(await provision(second, 'other')));
   expect(left.filter((name) => name.includes('damaged'))).toEqual([]);
   expect(textOf('commands')).not.toContain(PASSWORD.RESTIC_PASSWORD);
+});
+
+describe('a repository of its own', () => {
+  async function open(volume: string, settings: object = {}) {
+    const repository = join(root, volume);
+    await restic(repository, ['init']);
+    const path = await provision(first, volume);
+    shell(path, 'head -c 3000000 /dev/urandom > rows; ln -s rows link');
+    const base = { name: volume, driver: LOCAL_PATH, secrets: PASSWORD, source: { volumeHandle: volume } };
+    const parameters = { repository, secret: 'default/restic', ...settings };
+    return {
+      repository,
+      path,
+      save: (name: string, verifies = false): Promise<any> =>
+        first.storage.snapshot({ ...base, name, parameters, verifies }),
+      remove: (handle: string) => first.storage.unsnapshot({ ...base, handle }),
+      check: () => first.storage.checkRepository!({ ...base, repository, prunes: true }),
+      restore: (snapshotHandle: string) =>
+        provision(second, volume, { from: { snapshotHandle }, secrets: PASSWORD }),
+    };
+  }
+
+  test('lost data fails every prune and the reading back, and the remedy repairs it', async () => {
+    const { repository, path, save, remove, check, restore } = await open('lossy');
+    const old = await save('old');
+    const kept = await save('kept');
+    shell(repository, 'find data -type f -size +100k -delete');
+    for (let twice = 0; twice < 2; twice += 1)
+      await expect(remove(old.handle)).rejects.toThrow(/^restic prune failed: .*missing/);
+    expect(await check()).toMatch(/^pack \w+: does not exist; repository contains errors$/);
+    await expect(save('new', true)).rejects.toThrow('cannot be read back');
+    await restic(repository, ['rebuild-index']);
+    expect((await save('new', true)).isVerified).toBe(true);
+    expect(await check()).toBeUndefined();
+    expect(treeOf(await restore(kept.handle))).toEqual(treeOf(path));
+  }, 300_000);
+
+  test('the copy goes to another disk and is removed there, and a read-only repository restores', async () => {
+    const copyDirectory = join(root, 'scratch');
+    const { repository, path, save, restore } = await open('elsewhere', { copyDirectory });
+    await expect(save('one')).rejects.toThrow('cannot write to the copyDirectory');
+    shell(
+      root,
+      `mkdir scratch; mount -t tmpfs -o size=4m tmpfs scratch; mount --bind ${repository} ${repository}`,
+    );
+    try {
+      const { handle, copyPercent } = await save('one');
+      expect(copyPercent).toBe(85);
+      // As after a crash during a copy.
+      mkdirSync(workOf(path));
+      await createCopyFolder(workOf(path), copyDirectory);
+      await removeWorkFolders(join(path, '../..'));
+      expect(readdirSync(copyDirectory)).toEqual([]);
+      shell(root, `mount -o remount,bind,ro ${repository}`);
+      expect(treeOf(await restore(handle))).toEqual(treeOf(path));
+    } finally {
+      shell(root, `umount scratch ${repository}`);
+    }
+  });
+
+  test("another machine's lock delays only the deletion", async () => {
+    const { repository, save, remove } = await open('locked');
+    const { handle } = await save('old');
+    const holder = spawn('restic', ['--no-cache', '--repo', repository, 'backup', '--stdin'], {
+      env: { PATH: process.env.PATH, ...PASSWORD },
+    });
+    servers.push(holder);
+    await until('the lock', () => readdirSync(join(repository, 'locks')).find((name) => name.length === 64));
+    const removal = remove(handle);
+    const saved = await Promise.race([removal, save('new')]);
+    holder.kill('SIGKILL');
+    await removal;
+    expect(readdirSync(join(repository, 'snapshots'))).toEqual([saved.handle.slice(-64)]);
+  });
+
+  test('a schedule expires what restic forget would', async () => {
+    const { repository, path } = await open('retention');
+    const times = [
+      '2027-01-04 00',
+      '2027-01-03 23',
+      '2027-01-03 01',
+      '2026-12-31 23',
+      '2026-12-28 00',
+      '2026-12-27 23',
+      '2026-10-01 00',
+    ].map((hour) => `${hour}:00:00`);
+    for (const time of times)
+      await restic(repository, ['backup', '--time', time, `${path}/link`], { TZ: 'UTC' });
+    const flags = '--keep-last 1 --keep-daily 2 --keep-weekly 3 --keep-monthly 2'.split(' ');
+    const [{ remove }] = JSON.parse(await restic(repository, ['forget', '--dry-run', '--json', ...flags]));
+    const retention = { keep: 1, daily: 2, weekly: 3, monthly: 2 };
+    expect(
+      expiredOf(
+        times.map((time) => Date.parse(`${time}Z`)),
+        (ms) => ms,
+        retention,
+      ),
+    ).toEqual(remove.map(({ time }: any) => Date.parse(time)));
+  });
 });
 
 describe('the copy of a directory', () => {

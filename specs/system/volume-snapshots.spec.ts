@@ -207,6 +207,19 @@ test("the alert rule fires on a host's series, and gives the age", async () => {
     scenario({ [age!]: 80_000, [overdue!]: 0 }),
     scenario({ [age!]: 10_800, [overdue!]: 7_200 }, 'Its last good snapshot is 3h 0m 0s old.'),
     scenario({ [overdue!]: 7_200 }, 'It has no good snapshot.'),
+    ...[
+      ['TroupeVolumeRepositoryDamaged', 'troupe_volume_repository_damaged'],
+      ['TroupeVolumeRepositoryUnchecked', 'troupe_volume_repository_check_failed'],
+      ['TroupeVolumeSnapshotRoomLow', 'troupe_volume_snapshot_copy_ratio'],
+    ].map(([alert, series]) => ({
+      interval: '1m',
+      input_series: [{ series, values: '0+0x70 1+0x70' }],
+      promql_expr_test: [0, 1].map((value) => ({
+        expr: `count(ALERTS{alertname="${alert}",alertstate="firing"}) or vector(0)`,
+        eval_time: value ? '140m' : '70m',
+        exp_samples: [{ labels: '{}', value }],
+      })),
+    })),
   ];
   writeFileSync(
     join(root, 'tests.yaml'),

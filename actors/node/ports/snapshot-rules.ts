@@ -1,6 +1,19 @@
 // What the real and the simulated snapshots of local-path volumes share: the Secret's keys, tags and answers. Pure.
+
 import type { SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
-import { backendOf, claimTag, formatHandle, noSnapshotMessage } from '../../../schemas/volume/restic.ts';
+import {
+  backendOf,
+  claimTag,
+  formatHandle,
+  isTag,
+  noSnapshotMessage,
+} from '../../../schemas/volume/restic.ts';
+import {
+  type Catalogue,
+  LIST_SELECTOR,
+  type StoredSnapshot,
+  tagValue,
+} from '../../../schemas/volume/snapshot-tags.ts';
 import type { PausePods } from './storage.ts';
 import { VolumeProblem } from './volumes.ts';
 
@@ -16,13 +29,10 @@ const REQUIRED_KEYS = {
 /** Other variables of restic can run a command as root. */
 const KNOWN_KEYS = [...REQUIRED_KEYS.s3, 'AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION', ...SECRET_FILES];
 const PAUSED = 'paused-ms=';
+/** Half of the room for an object's annotations. */
+const MAX_PAGE_BYTES = 128 * 1_024;
 
-export interface StoredSnapshot {
-  readonly id: string;
-  /** Epoch milliseconds. */
-  readonly takenAt: number;
-  readonly tags: readonly string[];
-}
+type Taken = Extract<SnapshotAnswer, { done: true }>;
 
 /** Errors: VolumeProblem, which names only keys. */
 export function checkRepositorySecret(repository: string, secrets: TakeSnapshot['secrets'] = {}): void {
@@ -38,19 +48,79 @@ export function checkRepositorySecret(repository: string, secrets: TakeSnapshot[
 /** The tag by which a repeated request finds its snapshot. */
 export const nameTag = (name: string): string => `name=${name}`;
 
-export function tagsOf({ name, claim }: TakeSnapshot, pausedMs: number): string[] {
+export function tagsOf({ name, claim, tags = [] }: TakeSnapshot, pausedMs: number): string[] {
   const ofClaim = claim ? [`claim=${claim.namespace}/${claim.name}`, claimTag(claim.uid)] : [];
-  return [nameTag(name), ...ofClaim, `${PAUSED}${pausedMs}`];
+  return [nameTag(name), ...ofClaim, ...tags, `${PAUSED}${pausedMs}`];
 }
 
-export function answerFor(repository: string, { id, takenAt, tags }: StoredSnapshot): SnapshotAnswer {
+export function answerFor(repository: string, { id, takenAt, tags }: StoredSnapshot): Taken {
   const pausedMs = Number(tags.find((tag) => tag.startsWith(PAUSED))?.slice(PAUSED.length));
   const handle = formatHandle(repository, id);
   return { done: true, handle, isReady: true, takenAt, ...(Number.isFinite(pausedMs) && { pausedMs }) };
 }
 
-export function missingSnapshot(repository: string, selector: string): VolumeProblem {
-  return new VolumeProblem(noSnapshotMessage(repository, selector));
+/** The snapshots with this ID or with all these tags, newest first. */
+export function matching({ snapshots }: Catalogue, selector: string): StoredSnapshot[] {
+  return snapshots
+    .filter(
+      ({ id, tags }) => id.startsWith(selector) || selector.split(',').every((tag) => tags.includes(tag)),
+    )
+    .sort((left, right) => right.takenAt - left.takenAt);
+}
+
+/** Errors: VolumeProblem if the selector may name a snapshot that cannot be read. */
+export function checkReadable(repository: string, { unreadable }: Catalogue, selector: string): void {
+  const id = unreadable.find((one) => isTag(selector) || selector.startsWith(one));
+  if (id === undefined) return;
+  throw new VolumeProblem(
+    `snapshot ${id} of the repository ${repository} cannot be read${isTag(selector) ? ', and may be the newest' : ''}: ` +
+      'replace or remove its file in the folder "snapshots"',
+  );
+}
+
+/** Errors: VolumeProblem unless it is certain which snapshot the selector names. */
+export function selectSnapshot(repository: string, catalogue: Catalogue, selector: string): StoredSnapshot {
+  checkReadable(repository, catalogue, selector);
+  const found = matching(catalogue, selector);
+  if (!found[0]) throw new VolumeProblem(noSnapshotMessage(repository, selector));
+  const clusters = new Map(
+    found.map(({ tags }) => [tagValue(tags, 'cluster-uid'), tagValue(tags, 'cluster')]),
+  );
+  clusters.delete(undefined);
+  const claims = new Set(found.map(({ tags }) => tagValue(tags, 'claim-uid')));
+  if (clusters.size < 2 || claims.size < 2) return found[0];
+  const choices = [...clusters].map(([uid, name]) => `",cluster-uid=${uid}" (${name})`).join(' or ');
+  throw new VolumeProblem(`several clusters have a snapshot ${selector}: append ${choices} to the handle`);
+}
+
+/** Answers a request with a handle, which names a snapshot or a page of the listing. Errors: VolumeProblem. */
+export function answerForHandle(repository: string, catalogue: Catalogue, selector: string): SnapshotAnswer {
+  if (!selector.startsWith(LIST_SELECTOR))
+    return answerFor(repository, selectSnapshot(repository, catalogue, selector));
+  const [after = '', namespace, name] = selector.slice(LIST_SELECTOR.length).split('/');
+  const remaining = (name ? matching(catalogue, `claim=${namespace}/${name}`) : catalogue.snapshots)
+    .filter(({ id }) => id > after)
+    .sort((left, right) => (left.id < right.id ? -1 : 1));
+  const snapshots: StoredSnapshot[] = [];
+  let sizeBytes = 0;
+  for (const { id, takenAt, tags } of remaining) {
+    if (sizeBytes > MAX_PAGE_BYTES) break;
+    snapshots.push({ id, takenAt, tags });
+    sizeBytes += Buffer.byteLength(JSON.stringify(snapshots.at(-1)));
+  }
+  const page = { snapshots, unreadable: catalogue.unreadable, hasMore: snapshots.length < remaining.length };
+  return {
+    done: true,
+    handle: formatHandle(repository, selector),
+    isReady: true,
+    listing: JSON.stringify(page),
+  };
+}
+
+export function failedVerification(cause: string): VolumeProblem {
+  return new VolumeProblem(
+    `the snapshot cannot be read back (${cause}): run "restic rebuild-index", so that the next one uploads the lost data`,
+  );
 }
 
 /** For a volume that no pod writes to. */

@@ -2,7 +2,12 @@
 // adapters `real.ts` and `memory.ts` pass the same conformance spec. It does not deal with API objects:
 // `agent/storage/attachments.ts` tracks which pod uses which volume and orders the steps.
 
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
+import type {
+  CheckRepository,
+  RemoveSnapshot,
+  SnapshotAnswer,
+  TakeSnapshot,
+} from '../../../schemas/protocols/snapshot.ts';
 import type {
   Expand,
   ExpandAnswer,
@@ -109,6 +114,8 @@ export interface Storage {
   /** Creates a snapshot or returns its status. Without `pausePods`, no pod is paused. */
   snapshot(request: TakeSnapshot, pausePods?: PausePods): Promise<SnapshotAnswer>;
   unsnapshot(request: RemoveSnapshot): Promise<void>;
+  /** Resolves to the damage of a restic repository, or to undefined if it has none. */
+  checkRepository?(request: CheckRepository): Promise<string | undefined>;
   /** True if the computer lacks this directory of a local-path volume. Default: false. */
   isMissing?(path: string): boolean;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */

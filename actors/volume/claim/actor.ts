@@ -3,7 +3,7 @@
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../resources/index.ts';
 import { claimFields } from '../former-names.ts';
-import { admitClaimResize, admitDefaultStorageClass } from './admission.ts';
+import { admitClaimResize, admitDefaultStorageClass, warnOfSchedule } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';
 import { claimMachine } from './machine.ts';
@@ -23,6 +23,6 @@ export const PersistentVolumeClaim = defineKind({
     clientFields: ['allocatedResources', 'modifyVolumeStatus'],
     ownConditions: ['Resizing', 'FileSystemResizePending'],
   },
-  admission: { mutate: admitDefaultStorageClass, validate: admitClaimResize },
+  admission: [{ mutate: admitDefaultStorageClass, validate: admitClaimResize }, { validate: warnOfSchedule }],
   subresources: { measure: { perform: measureClaim } },
 });

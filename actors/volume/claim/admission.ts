@@ -2,12 +2,16 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
+import { snapshotScheduleOf } from '../../../schemas/volume/snapshot-schedule.ts';
 import { defaultStorageClassOf } from '../../../schemas/volume/storage-class.ts';
 import type { AdmissionHost, AdmissionRequest } from '../../resources/index.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
+import { storageTableOf } from '../table.ts';
+import { scheduleWarning } from './snapshot-retention.ts';
 
 /** Equivalent of Kubernetes' DefaultStorageClass admission plugin. */
 export function admitDefaultStorageClass(
@@ -38,4 +42,13 @@ export async function admitClaimResize(
     'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must';
   const { name } = after.metadata;
   throw new TroupeError('FORBIDDEN', `persistentvolumeclaims "${name}" is forbidden: ${why} support resize`);
+}
+
+export function warnOfSchedule(
+  { object, oldObject, warn }: AdmissionRequest<VolumeClaim>,
+  { view }: AdmissionHost,
+): void {
+  if (sameJson(snapshotScheduleOf(object), oldObject && snapshotScheduleOf(oldObject))) return;
+  const warning = scheduleWarning(object, storageTableOf(view));
+  if (warning) warn(warning.message);
 }

@@ -1,5 +1,6 @@
 // Takes a claim's snapshots on its schedule, and deletes the old ones. The claim stores nothing for this: what is due
 // follows from the VolumeSnapshots that have its label. They have no owner, so they outlive the claim.
+
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -7,13 +8,17 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { SNAPSHOT_API, type VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
+import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { type SnapshotSchedule, snapshotScheduleOf } from '../../../schemas/volume/snapshot-schedule.ts';
 import { nextTime } from '../../../schemas/workload/schedule.ts';
-import type { PerformEffect } from '../../machines/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import type { ObserveScope } from '../../resources/index.ts';
 import { catchUp } from '../catch-up.ts';
 import { isBeingDeleted } from '../finalizers.ts';
+import { damageOf } from '../repository/health.ts';
+import { contentNameFor } from '../snapshot/object.ts';
 import { type CachedClaim, type StorageTable, storageTableOf } from '../table.ts';
+import { expiredOf, rotatesRetained, scheduleWarning } from './snapshot-retention.ts';
 
 /** The label of a scheduled snapshot. Its value is the claim's UID. */
 const SCHEDULED_FOR = 'troupe.dev/scheduled-for';
@@ -48,7 +53,14 @@ export function dueAfter(
   return nextTime(schedule, createdAt(last ?? claim), createdAt(claim)) ?? Number.POSITIVE_INFINITY;
 }
 
-/** A ready snapshot expires only when `keep` newer ones are ready, so failures never delete a good one. */
+export function contentOf(
+  snapshot: VolumeSnapshot,
+  { snapshots }: StorageTable,
+): SnapshotContent | undefined {
+  return snapshots.content(contentNameFor(snapshot))?.object;
+}
+
+/** Only ready snapshots in a repository without known damage count, so failures never delete a good one. */
 function planFor(key: string, table: StorageTable) {
   const claim = table.claim(key);
   const schedule = activeSchedule(claim);
@@ -57,11 +69,15 @@ function planFor(key: string, table: StorageTable) {
   const own = snapshotsOf(claim, table).filter(({ metadata }) => metadata.labels?.[SCHEDULED_FOR] === uid);
   const [newest, ...older] = own;
   const isRunning = newest && !newest.status?.readyToUse && !newest.status?.error;
+  const good = own.filter((snapshot) => {
+    const content = contentOf(snapshot, table);
+    return snapshot.status?.readyToUse && !(content && damageOf(content, table));
+  });
   return {
     className: schedule.className,
     dueAt: isRunning ? Number.POSITIVE_INFINITY : dueAfter(newest, claim.object, schedule),
     expired: [
-      ...own.filter(({ status }) => status?.readyToUse).slice(schedule.keep),
+      ...expiredOf(good, createdAt, schedule),
       ...older.filter(({ status }) => !status?.readyToUse && status?.error),
     ],
   };
@@ -80,23 +96,44 @@ export const syncSnapshots: PerformEffect<VolumeClaim> = async (_params, scope) 
   // The plan must include the snapshot that the previous run created.
   await catchUp(scope);
   const { self, world, view } = scope;
-  const plan = planFor(keyOf(self), storageTableOf(view));
+  const table = storageTableOf(view);
+  const plan = planFor(keyOf(self), table);
   if (!plan) return undefined;
-  const send = (verb: 'create' | 'delete', name: string, body: object) =>
-    scope
-      .ask({ plural: 'volumesnapshots', namespace: self.namespace, name }, { type: `object.${verb}`, body })
-      .catch((error: unknown) => {
-        if (verb === 'delete' && hasCode(error, 'NOT_FOUND', 'CONFLICT')) return;
-        const message = `Failed to ${verb} snapshot ${name}: ${asTroupeError(error).message}`;
-        scope.recordEvent({ type: 'Warning', reason: 'SnapshotScheduleFailed', message });
-      });
-  for (const { metadata } of plan.expired)
-    await send('delete', metadata.name, { preconditions: { uid: metadata.uid } });
+  const report =
+    (verb: 'create' | 'delete', { metadata }: VolumeSnapshot) =>
+    (error: unknown) => {
+      if (verb === 'delete' && hasCode(error, 'NOT_FOUND', 'CONFLICT')) return;
+      const message = `Failed to ${verb} snapshot ${metadata.name}: ${asTroupeError(error).message}`;
+      scope.recordEvent({ type: 'Warning', reason: 'SnapshotScheduleFailed', message });
+    };
+  for (const snapshot of plan.expired) await expire(snapshot, scope).catch(report('delete', snapshot));
   if (plan.dueAt > world.clock.now()) return undefined;
-  const snapshot = buildSnapshot(scope.object, plan.className, world.clock.now());
-  await send('create', snapshot.metadata.name, snapshot);
+  const warning = scheduleWarning(scope.object, table);
+  if (warning) scope.recordEvent({ type: 'Warning', ...warning });
+  const body = buildSnapshot(scope.object, plan.className, world.clock.now());
+  await scope.ask(idOf(body), { type: 'object.create', body }).catch(report('create', body));
   return undefined;
 };
+
+const idOf = ({ metadata: { namespace = '', name } }: VolumeSnapshot) =>
+  ({ plural: 'volumesnapshots', namespace, name }) as const;
+
+/** A retained content gets the policy `Delete` only here, so no other deletion removes its data. */
+async function expire(snapshot: VolumeSnapshot, scope: EffectScope<VolumeClaim>): Promise<void> {
+  const table = storageTableOf(scope.view);
+  const content = contentOf(snapshot, table);
+  const snapshotClass = table.snapshots.snapshotClass(snapshot.spec?.volumeSnapshotClassName ?? '');
+  if (content?.spec?.deletionPolicy === 'Retain' && rotatesRetained(snapshotClass)) {
+    await scope.ask(
+      { plural: 'volumesnapshotcontents', namespace: '', name: content.metadata.name },
+      { type: 'object.patch', body: { spec: { deletionPolicy: 'Delete' } } },
+    );
+  }
+  await scope.ask(idOf(snapshot), {
+    type: 'object.delete',
+    body: { preconditions: { uid: snapshot.metadata.uid } },
+  });
+}
 
 function buildSnapshot(
   { metadata }: VolumeClaim,

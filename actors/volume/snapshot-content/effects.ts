@@ -3,17 +3,22 @@
 //
 // Results: `content.refused` is a final failure, and `content.stuck` an unknown outcome or a failed deletion.
 // `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not.
+
 import { asTroupeError } from '../../../messaging/envelope.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer, type TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
-import { READ_ONLY } from '../../../schemas/volume/restic.ts';
+import { PRUNE_FAILED, READ_ONLY } from '../../../schemas/volume/restic.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
+import { originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
-import { objectBucket, readPlainRecord } from '../../runtime/index.ts';
+import { clusterId, objectBucket, readPlainRecord } from '../../runtime/index.ts';
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
+import { claimKey } from '../pod-claims.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
+import { damageOf, recordFailedPrune } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { storageTableOf } from '../table.ts';
@@ -21,6 +26,8 @@ import { contentSpecOf } from './machine.ts';
 
 /** Retries without an outcome after which the error is reported. */
 const WARN_AFTER_RETRIES = 2;
+/** The share of its room above which a temporary copy is reported. */
+const WARN_AT_COPY_PERCENT = 70;
 
 /** Returns a node or service that runs the driver, or undefined if none is available. */
 function pickSnapshotter({ object, view, uid }: EffectScope<SnapshotContent>): string | undefined {
@@ -43,6 +50,40 @@ function claimOf({ object, view }: EffectScope<SnapshotContent>): TakeSnapshot['
   const volume = storageTableOf(view).volume(source.volumeHandle ?? '')?.object;
   const { namespace, name, uid } = volume?.spec?.claimRef ?? {};
   return namespace && name && uid ? { namespace, name, uid } : undefined;
+}
+
+function clusterUidOf({ view, cluster }: EffectScope<SnapshotContent>): string {
+  return view.get(keyOf(clusterId(cluster)))?.record.object.metadata.uid ?? '';
+}
+
+/** The fields that only a request for a new snapshot of a local-path volume has. */
+function localPathFields(scope: EffectScope<SnapshotContent>): Partial<TakeSnapshot> {
+  const { driver, source, volumeSnapshotRef } = contentSpecOf(scope.object);
+  if (driver !== LOCAL_PATH || !source.volumeHandle) return {};
+  const table = storageTableOf(scope.view);
+  const claim = claimOf(scope);
+  const tags = originTags({
+    name: volumeSnapshotRef.name,
+    volume: source.volumeHandle,
+    cluster: { name: scope.cluster, uid: clusterUidOf(scope) },
+    manifest: claim && table.claim(claimKey(claim.namespace, claim.name))?.object,
+  });
+  return { ...(claim && { claim }), tags, verifies: damageOf(scope.object, table) !== undefined };
+}
+
+/** Adds what only the cluster knows to a node's listing. */
+function completeListing(listing: string, scope: EffectScope<SnapshotContent>): string {
+  const damage = damageOf(scope.object, storageTableOf(scope.view))?.message;
+  return JSON.stringify({ ...JSON.parse(listing), clusterUid: clusterUidOf(scope), damage });
+}
+
+function warnOfLittleRoom(copyPercent: number, scope: EffectScope<SnapshotContent>): void {
+  if (copyPercent <= WARN_AT_COPY_PERCENT) return;
+  const { namespace, name } = contentSpecOf(scope.object).volumeSnapshotRef;
+  const message =
+    `the temporary copy for snapshot ${namespace}/${name} took ${copyPercent}% of the room on its disk: ` +
+    'free some space, or set copyDirectory in the VolumeSnapshotClass';
+  scope.recordEvent({ type: 'Warning', reason: 'SnapshotRoomLow', message });
 }
 
 /** Says why the cluster must not change the repository. Undefined if it may. */
@@ -95,12 +136,19 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
       driver,
       source,
       parameters: snapshotParametersOf(object),
-      ...(claim && { claim }),
+      ...localPathFields(scope),
       ...secrets,
     };
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;
-    const { done, ...driverStatus } = await callProvisioner(request, scope);
-    return done ? { type: 'content.taken', ...driverStatus } : undefined;
+    const answer = await callProvisioner(request, scope);
+    if (!answer.done) return undefined;
+    const { done: _done, listing, ...driverStatus } = answer;
+    warnOfLittleRoom(answer.copyPercent ?? 0, scope);
+    return {
+      type: 'content.taken',
+      ...driverStatus,
+      ...(listing && { listing: completeListing(listing, scope) }),
+    };
   } catch (error) {
     const { message } = asTroupeError(error);
     if (hasCode(error, ...FINAL_ERRORS)) return { type: 'content.refused', message };
@@ -138,7 +186,11 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
     const request = { target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer } as const;
     return (await callProvisioner(request, scope)).done ? { type: 'content.removed' } : undefined;
   } catch (error) {
-    return { type: 'content.stuck', message: asTroupeError(error).message };
+    const { message } = asTroupeError(error);
+    // The snapshot is gone, and the class repeats the prune.
+    if (message.startsWith(PRUNE_FAILED) && (await recordFailedPrune(message, scope)))
+      return { type: 'content.removed' };
+    return { type: 'content.stuck', message };
   }
 };
 

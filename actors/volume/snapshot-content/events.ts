@@ -21,7 +21,14 @@ export type ContentClaimAnswer = t.TypeOf<typeof ContentClaimAnswer>;
 export const ContentTaken = t.intersection(
   [
     t.type({ type: t.literal('content.taken'), handle: t.string, isReady: t.boolean }),
-    t.partial({ sizeBytes: t.number, takenAt: t.number, pausedMs: t.number }),
+    t.partial({
+      sizeBytes: t.number,
+      takenAt: t.number,
+      pausedMs: t.number,
+      copyPercent: t.number,
+      isVerified: t.boolean,
+      listing: t.string,
+    }),
   ],
   'ContentTaken',
 );

@@ -18,7 +18,7 @@ import {
   releaseProtection,
   withProtection,
 } from '../finalizers.ts';
-import { withPause } from '../snapshot/object.ts';
+import { withAnswer } from '../snapshot/object.ts';
 import type { ContentEvent } from './events.ts';
 import { reportedBySidecar, withDeletionRequest } from './sidecar.ts';
 
@@ -97,8 +97,17 @@ export const contentMachine = setup({
       },
     }),
     storeDriverStatus: assign(({ context, event }) => {
-      const { type: _type, at: _at, pausedMs, ...driverStatus } = eventOf(event, 'content.taken');
-      return { object: withPause(context.object, pausedMs), driverStatus, error: undefined, attempts: 0 };
+      const {
+        type: _type,
+        at,
+        pausedMs,
+        copyPercent,
+        isVerified,
+        listing,
+        ...driverStatus
+      } = eventOf(event, 'content.taken');
+      const object = withAnswer(context.object, { at, pausedMs, copyPercent, isVerified, listing });
+      return { object, driverStatus, error: undefined, attempts: 0 };
     }),
     recordError: assign({
       error: ({ event }) => ({

@@ -14,6 +14,7 @@ import type { Unstamped } from '../../resources/index.ts';
 import type { PendingReason } from '../claim/events.ts';
 import { isBeingDeleted } from '../finalizers.ts';
 import { claimKey } from '../pod-claims.ts';
+import { unverifiedError } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import type { ContentEvent } from '../snapshot-content/events.ts';
 import { contentBindRefusal } from '../snapshot-content/machine.ts';
@@ -146,7 +147,8 @@ function contentOf({ object }: CachedSnapshot, table: StorageTable): CachedConte
 
 function contentStatusEvent(snapshot: CachedSnapshot, table: StorageTable): NextEvent | undefined {
   const content = contentOf(snapshot, table)?.object;
-  const contentStatus = content ? observedContentOf(content) : { error: { message: MISSING, time: '' } };
+  const error = content ? unverifiedError(content, table) : { message: MISSING, time: '' };
+  const contentStatus = { ...(content && observedContentOf(content)), ...(error && { error }) };
   return sameJson(snapshot.contentStatus, contentStatus)
     ? undefined
     : { type: 'snapshot.seen', contentStatus };

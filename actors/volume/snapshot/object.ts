@@ -1,10 +1,13 @@
 // Builds the VolumeSnapshotContent for a snapshot, with Kubernetes' names, labels and annotations, and reads a
 // content's status. Pure.
+
 import type { KubeObject } from '../../../schemas/object.ts';
+import { timestamp } from '../../../schemas/time.ts';
 import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import { resticParameters } from '../../../schemas/volume/restic.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
+import { LISTING } from '../../../schemas/volume/snapshot-tags.ts';
 import { snapshotSecretAnnotations, snapshotterSecret } from '../driver-secrets.ts';
 import type { ObservedContent, SnapshotPlan } from './events.ts';
 
@@ -15,6 +18,10 @@ const MANAGED_BY = 'snapshot.storage.kubernetes.io/managed-by';
 const PARAMETERS = 'troupe.dev/snapshot-parameters';
 /** The content annotation that says how long the volume's pods were paused. */
 const PAUSED_MS = 'troupe.dev/paused-ms';
+/** The content annotation that says when the snapshot was read back. */
+export const VERIFIED_AT = 'troupe.dev/verified-at';
+/** The content annotation that says how much of the room for it the temporary copy took. */
+export const COPY_PERCENT = 'troupe.dev/copy-percent';
 
 /** The name is deterministic, so a snapshot is taken only once. */
 export function contentNameFor({ metadata }: KubeObject): string {
@@ -65,9 +72,20 @@ export function managingNodeOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[MANAGED_BY];
 }
 
-export function withPause(content: SnapshotContent, pausedMs: number | undefined): SnapshotContent {
-  if (pausedMs === undefined) return content;
-  const annotations = { ...content.metadata.annotations, [PAUSED_MS]: String(pausedMs) };
+/** Stores the parts of a node's answer for which Kubernetes' status has no field. */
+export function withAnswer(
+  content: SnapshotContent,
+  answer: { at: number; pausedMs?: number; copyPercent?: number; isVerified?: boolean; listing?: string },
+): SnapshotContent {
+  const { at, pausedMs, copyPercent, isVerified, listing } = answer;
+  const added = {
+    ...(pausedMs !== undefined && { [PAUSED_MS]: String(pausedMs) }),
+    ...(copyPercent !== undefined && { [COPY_PERCENT]: String(copyPercent) }),
+    ...(isVerified && { [VERIFIED_AT]: timestamp(at) }),
+    ...(listing !== undefined && { [LISTING]: listing }),
+  };
+  if (Object.keys(added).length === 0) return content;
+  const annotations = { ...content.metadata.annotations, ...added };
   return { ...content, metadata: { ...content.metadata, annotations } };
 }
 

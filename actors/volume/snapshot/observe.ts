@@ -19,7 +19,7 @@ export const snapshotReconciliation = {
     tableWatch(snapshotContentKind, (content: SnapshotContent, { snapshots }) =>
       [snapshotKeyOf(content), ...snapshots.snapshotsNamingContent(content.metadata.name)].map(idOfKey),
     ),
-    tableWatch(snapshotClassKind, (_class, { snapshots }) => [...snapshots.allPending()].map(idOfKey)),
+    tableWatch(snapshotClassKind, (_class, { snapshots }) => [...snapshots.allKeys()].map(idOfKey)),
     tableWatch(nodeKind, (_node, { snapshots }) => snapshots.allPending().map(idOfKey), nodeSummary),
     tableWatch(claimKind, (claim: VolumeClaim, { snapshots }, key) => {
       const source = dataSourceKey(claim);

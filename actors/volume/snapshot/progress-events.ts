@@ -29,7 +29,8 @@ export function statusChangeEvents(
   if (now.readyToUse && !before?.readyToUse) {
     add('Normal', 'SnapshotReady', `Snapshot ${name} is ready to use.`);
   }
-  if (now.error && now.error.message !== before?.error?.message) {
+  // The error of a ready snapshot is that of its repository, whose class has the Event.
+  if (now.error && !now.readyToUse && now.error.message !== before?.error?.message) {
     add('Warning', 'SnapshotCreationFailed', now.error.message);
   }
   return events;

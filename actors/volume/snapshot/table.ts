@@ -90,6 +90,10 @@ export class SnapshotTable {
     return this.contentsBySnapshot.of(snapshot);
   }
 
+  allKeys(): Iterable<string> {
+    return this.snapshots.keys();
+  }
+
   allPending(): string[] {
     return [...this.snapshots.values()].filter(({ state }) => state === 'pending').map(({ key }) => key);
   }

@@ -22,7 +22,17 @@ const PLURALS = [
 const SCHEDULE = {
   'troupe.dev/snapshot-schedule': '@every 24h',
   'troupe.dev/snapshot-keep': '1',
+  'troupe.dev/snapshot-keep-daily': '7',
   'troupe.dev/snapshot-class': 'offsite',
+};
+/** The time of the check is in the future, so that no check changes these during a round. */
+const CLASS_ANNOTATIONS = {
+  'troupe.dev/rotate-scheduled': 'true',
+  'troupe.dev/checked-at': '2100-01-01T00:00:00Z',
+};
+const DAMAGE = {
+  'troupe.dev/damage': 'a pack does not exist',
+  'troupe.dev/damaged-at': '2020-01-01T00:00:00Z',
 };
 
 async function storedObjects({ troupe }: Round) {
@@ -93,8 +103,20 @@ export function volumeSnapshots(site: Site): Data {
       const secret = { metadata, stringData: { RESTIC_PASSWORD: 'password' } };
       await troupe.apply({ apiVersion: 'v1', kind: 'Secret', ...secret });
       const parameters = { repository: '/backups', secret: 'default/offsite' };
-      const offsite = { metadata, driver: LOCAL_PATH, deletionPolicy: 'Delete', parameters };
-      await troupe.apply({ apiVersion: SNAPSHOT_API, kind: 'VolumeSnapshotClass', ...offsite });
+      const offsite = {
+        apiVersion: SNAPSHOT_API,
+        kind: 'VolumeSnapshotClass',
+        driver: LOCAL_PATH,
+        deletionPolicy: 'Retain',
+        parameters,
+        metadata: { ...metadata, annotations: CLASS_ANNOTATIONS },
+      };
+      const damaged = {
+        ...offsite,
+        metadata: { name: 'damaged', annotations: { ...CLASS_ANNOTATIONS, ...DAMAGE } },
+        parameters: { ...parameters, repository: '/damaged' },
+      };
+      for (const one of [offsite, damaged]) await troupe.apply(one);
       const node = site.machines[0]!.name;
       await troupe.apply(classOf(node));
       const create = (name: string) => createWithSnapshot(round, name, node);

@@ -32,6 +32,7 @@ describe('parameters', () => {
     [{ secret: 'restic' }, 'NAMESPACE/NAME'],
     [{ maxPause: '0' }, 'parameters.maxPause'],
     [{ maxPause: '1h' }, 'parameters.maxPause'],
+    [{ copyDirectory: 'scratch' }, 'must be an absolute path'],
     [{ password: 'p' }, 'parameters.password: unknown parameter'],
   ])('rejects %j', (more, message) => {
     expect(() => resticParameters({ ...PARAMETERS, ...more })).toThrow(message);
@@ -77,6 +78,7 @@ describe('parameters', () => {
       [SCHEDULE, '@every 5s'],
       [SCHEDULE, 'TZ=UTC @daily'],
       [KEEP, '0'],
+      [`${KEEP}-weekly`, '-1'],
       [KEEP, '1e2'],
     ];
     for (const [key, value] of cases) {

@@ -1,5 +1,11 @@
 // The advice in the error of a repository that cannot be read. The causes are those of restic 0.14.
+
 import { withAdvice } from '../../../actors/node/drivers/storage/real-snapshots/restic.ts';
+import {
+  plainCause,
+  unreadableIn,
+  withoutJson,
+} from '../../../actors/node/drivers/storage/real-snapshots/restic-errors.ts';
 
 test.each([
   ['The specified bucket does not exist', '(a new repository needs "restic init")'],
@@ -12,4 +18,27 @@ test.each([
   expect(withAdvice(`${error}Is there a repository at the following location?\n/backups`)).toBe(
     error + advice,
   );
+});
+
+test.each([
+  [
+    'Save(<lock/1>) returned error, retrying after 1s: full\nwrite r: full\nmain.run\n\tcmd/main.go:98\nruntime.goexit\n\tasm.s:1594\n',
+    'write r: full',
+  ],
+  [
+    'pack 1: does not exist\npack 2: does not exist\n\nFatal: repository contains errors\n',
+    'pack 1: does not exist; repository contains errors',
+  ],
+  ['{"message_type":"exit_error","code":12,"message":"Fatal: wrong password"}\n', 'wrong password'],
+])('the cause is one line: %j', (stderr, cause) => {
+  expect(plainCause(withoutJson(stderr))).toBe(cause);
+});
+
+test.each([
+  ['could not load snapshot 8c9d5b04: invalid data returned', ['8c9d5b04']],
+  ['Ignoring "8c9d5b04a5", could not load snapshot: invalid data returned', ['8c9d5b04']],
+  ['Ignoring "8c9d5b04a5": failed to load snapshot 8c9d5b04: invalid data returned', ['8c9d5b04']],
+  ['Ignoring "8c9d5b04a5": failed to load snapshot 8c9d5b04: open r: no such file or directory', []],
+])('an unreadable snapshot differs from a deleted one: %s', (stderr, ids) => {
+  expect(unreadableIn(stderr)).toEqual(ids);
 });

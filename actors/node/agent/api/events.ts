@@ -15,7 +15,7 @@ import {
   Run,
   Stop,
 } from '../../../../schemas/protocols/node.ts';
-import { RemoveSnapshot, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
+import { CheckRepository, RemoveSnapshot, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
 import { Expand, Measure, Provision, Unprovision } from '../../../../schemas/protocols/volume.ts';
 import { type Automount, addAutomount } from '../../../access/service-account/automount.ts';
 import { isUid } from '../pod/checkpoint.ts';
@@ -70,6 +70,7 @@ export const readUnprovision = (value: unknown): Unprovision => read(Unprovision
 export const readExpand = (value: unknown): Expand => read(Expand, value);
 export const readSnapshot = (value: unknown): TakeSnapshot => read(TakeSnapshot, value);
 export const readUnsnapshot = (value: unknown): RemoveSnapshot => read(RemoveSnapshot, value);
+export const readCheck = (value: unknown): CheckRepository => read(CheckRepository, value);
 export const readMeasure = (value: unknown): Measure => read(Measure, value);
 export const readLogs = (value: unknown): LogsRequest => read(LogsRequest, value);
 

@@ -5,6 +5,7 @@ import type { Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import {
+  readCheck,
   readExpand,
   readMeasure,
   readProvision,
@@ -65,6 +66,13 @@ export class StorageRequestHandler {
         return this.runOperation(`unsnapshot ${request.name}`, async () => {
           await driver.unsnapshot(request);
           return { done: true };
+        });
+      }
+      case 'checkrepository': {
+        const request = readCheck(body);
+        return this.runOperation(`check ${request.name} ${request.repository}`, async () => {
+          if (!driver.checkRepository) throw new VolumeProblem('this node cannot check a repository');
+          return { done: true, damage: await driver.checkRepository(request) };
         });
       }
       case 'measure': {

@@ -1,17 +1,27 @@
 // Snapshots of simulated local-path volumes. Every repository exists, is in memory, and accepts any password.
+
 import { sha256 } from '../../../../messaging/system/digest.ts';
-import type { SnapshotAnswer, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
-import { isTag, parseHandle, resticParameters } from '../../../../schemas/volume/restic.ts';
+import type {
+  CheckRepository,
+  SnapshotAnswer,
+  TakeSnapshot,
+} from '../../../../schemas/protocols/snapshot.ts';
+import { isTag, PRUNE_FAILED, parseHandle, resticParameters } from '../../../../schemas/volume/restic.ts';
+import type { Catalogue, StoredSnapshot } from '../../../../schemas/volume/snapshot-tags.ts';
 import {
   answerFor,
+  answerForHandle,
+  checkReadable,
   checkRepositorySecret,
-  missingSnapshot,
+  failedVerification,
+  matching,
   nameTag,
-  type StoredSnapshot,
+  selectSnapshot,
   tagsOf,
 } from '../../ports/snapshot-rules.ts';
 import type { PausePods } from '../../ports/storage.ts';
 import { missingPath } from '../../ports/storage-rules.ts';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import type { MemoryTree, TreeNode } from '../volumes/memory-tree.ts';
 
 type Entry = readonly [relativePath: string, node: TreeNode];
@@ -19,7 +29,11 @@ type Entry = readonly [relativePath: string, node: TreeNode];
 interface MemorySnapshot extends StoredSnapshot {
   readonly repository: string;
   readonly entries: readonly Entry[];
+  /** The part that the repository has lost. */
+  lost?: 'file' | 'data';
 }
+
+const LOST_DATA = 'a pack does not exist';
 
 /** The snapshots that a computer's file system, or a group of computers, can reach. */
 const reachable = new WeakMap<object, Set<MemorySnapshot>>();
@@ -31,6 +45,15 @@ function snapshotsOf(owner: object): Set<MemorySnapshot> {
 /** Gives the computer the same repositories as the others of `group`. Otherwise it has its own. */
 export function shareRepositories(tree: MemoryTree, group: object): void {
   reachable.set(tree, snapshotsOf(group));
+}
+
+/** Makes the repository lose a part of a snapshot, and returns a function that repairs it. */
+export function damageSnapshot(tree: MemoryTree, handle: string, lost: 'file' | 'data'): () => void {
+  const stored = [...snapshotsOf(tree)].find(({ id }) => id === parseHandle(handle).selector)!;
+  stored.lost = lost;
+  return () => {
+    stored.lost = undefined;
+  };
 }
 
 export class MemorySnapshots {
@@ -52,39 +75,69 @@ export class MemorySnapshots {
     const pausedMs = await pausePods(maxPauseMs, async () => {
       entries = this.entriesBelow(path, '');
     });
+    // As in restic, a snapshot of the same files refers to the same data.
+    const lacksData = this.all(repository).some(
+      (one) => one.lost === 'data' && JSON.stringify(one.entries) === JSON.stringify(entries),
+    );
+    if (lacksData && request.verifies) throw failedVerification(LOST_DATA);
     const stored = { id: sha256(request.name), takenAt: this.now(), tags: tagsOf(request, pausedMs) };
-    snapshotsOf(this.tree).add({ ...stored, repository, entries });
-    return answerFor(repository, stored);
+    snapshotsOf(this.tree).add({ ...stored, repository, entries, lost: lacksData ? 'data' : undefined });
+    return { ...answerFor(repository, stored), ...(request.verifies && { isVerified: true }) };
   }
 
   describe(handle: string, secrets: TakeSnapshot['secrets']): SnapshotAnswer {
-    const stored = this.require(handle, secrets);
-    return answerFor(stored.repository, stored);
+    const { repository, selector } = parseHandle(handle);
+    checkRepositorySecret(repository, secrets);
+    return answerForHandle(repository, this.catalogue(repository), selector);
   }
 
   restore(handle: string, secrets: TakeSnapshot['secrets'], path: string): void {
-    for (const [relative, node] of this.require(handle, secrets).entries)
-      this.tree.put(path + relative, { ...node });
+    const { repository, selector } = parseHandle(handle);
+    checkRepositorySecret(repository, secrets);
+    const { entries, lost } = selectSnapshot(
+      repository,
+      this.catalogue(repository),
+      selector,
+    ) as MemorySnapshot;
+    if (lost) throw new VolumeProblem(`restic restore failed: ${LOST_DATA}`);
+    for (const [relative, node] of entries) this.tree.put(path + relative, { ...node });
   }
 
   remove(handle: string): void {
     const { repository, selector } = parseHandle(handle);
-    const stored = !isTag(selector) && this.find(repository, selector);
+    if (isTag(selector)) return;
+    checkReadable(repository, this.catalogue(repository), selector);
+    const stored = this.find(repository, selector);
     if (stored) snapshotsOf(this.tree).delete(stored);
+    const damage = this.damageOf(repository);
+    if (damage) throw new VolumeProblem(`${PRUNE_FAILED}: ${damage}`);
   }
 
-  private require(handle: string, secrets: TakeSnapshot['secrets']): MemorySnapshot {
-    const { repository, selector } = parseHandle(handle);
+  check({ repository, secrets }: CheckRepository): string | undefined {
     checkRepositorySecret(repository, secrets);
-    const stored = this.find(repository, selector);
-    if (!stored) throw missingSnapshot(repository, selector);
-    return stored;
+    return this.damageOf(repository);
+  }
+
+  private damageOf(repository: string): string | undefined {
+    const lost = this.all(repository).find((one) => one.lost)?.lost;
+    return lost && (lost === 'data' ? LOST_DATA : 'a snapshot has invalid data');
+  }
+
+  /** Newest first. */
+  private all(repository: string): MemorySnapshot[] {
+    return [...snapshotsOf(this.tree)].filter((one) => one.repository === repository).reverse();
+  }
+
+  private catalogue(repository: string): Catalogue {
+    const all = this.all(repository);
+    return {
+      snapshots: all.filter(({ lost }) => lost !== 'file'),
+      unreadable: all.filter(({ lost }) => lost === 'file').map(({ id }) => id.slice(0, 8)),
+    };
   }
 
   private find(repository: string, selector: string): MemorySnapshot | undefined {
-    return [...snapshotsOf(this.tree)].findLast(
-      (one) => one.repository === repository && (one.id.startsWith(selector) || one.tags.includes(selector)),
-    );
+    return matching(this.catalogue(repository), selector)[0] as MemorySnapshot | undefined;
   }
 
   private entriesBelow(root: string, relative: string): Entry[] {

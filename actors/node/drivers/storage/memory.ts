@@ -3,6 +3,7 @@
 // has no CSI drivers, so `follow` (watch the drivers), `nameFor` (CSI node ID) and `takeFrom` (force-detach) do
 // nothing.
 
+import type { CheckRepository } from '../../../../schemas/protocols/snapshot.ts';
 import { pauseNothing } from '../../ports/snapshot-rules.ts';
 import type { NodeVolume, Storage, VolumeStats, VolumeUse } from '../../ports/storage.ts';
 import { BUILT_IN_TOPOLOGY_KEYS, LOCAL_PATH, LOOP } from '../../ports/storage.ts';
@@ -88,6 +89,10 @@ export class MemoryStorage implements Storage {
   async unsnapshot({ driver, handle }: Parameters<Storage['unsnapshot']>[0]): Promise<void> {
     if (driver !== LOCAL_PATH) throw unknownDriver(driver);
     this.snapshots.remove(handle);
+  }
+
+  async checkRepository(request: CheckRepository): Promise<string | undefined> {
+    return this.snapshots.check(request);
   }
 
   isMissing(path: string): boolean {

@@ -1,8 +1,9 @@
 // Where the built-in provisioners keep their volumes. Each volume has an entry in the node's own directory: its data,
 // or a link to its data in the directory of `--volume-directory`. Only these entries are ever deleted, so a volume
 // stays where it was created, and the user's other files in that directory are never touched.
+import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs';
-import { mkdir, rm, rmdir, symlink } from 'node:fs/promises';
+import { mkdir, readlink, rm, rmdir, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
@@ -15,6 +16,7 @@ export const FOLDERS = ['local-path', 'loop'];
 export const PRIVATE_MODE = 0o700;
 const OWN_PREFIX = 'troupe-';
 const WORK_PREFIX = '.work-';
+const COPY_PREFIX = '.troupe-copy-';
 
 /** The node's own folder in the directory of `--volume-directory`, which other nodes and clusters may share. */
 export function dataFolder(
@@ -90,6 +92,28 @@ export const trashOf = (path: string): string => join(dirname(path), `.gone-${ba
 /** The temporary folder of a snapshot or restore of the volume, on the same disk. */
 export const workOf = (path: string): string => join(dirname(path), `${WORK_PREFIX}${basename(path)}`);
 
+/** In a work folder, the link to its part on another disk. */
+const copyLinkOf = (work: string): string => join(work, 'copy');
+
+/** Creates a temporary folder in `directory`, which is deleted with the work folder. Errors: VolumeProblem. */
+export async function createCopyFolder(work: string, directory: string): Promise<string> {
+  const folder = join(directory, `${COPY_PREFIX}${randomUUID()}`);
+  // The link comes first, so that a crash leaves no folder without one.
+  await symlink(folder, copyLinkOf(work));
+  await mkdir(folder, { mode: PRIVATE_MODE }).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new VolumeProblem(
+      `cannot write to the copyDirectory ${directory} (${code}): create it on the node`,
+    );
+  });
+  return folder;
+}
+
+export async function removeWorkFolder(work: string): Promise<void> {
+  const copy = await readlink(copyLinkOf(work)).catch(() => '');
+  if (basename(copy).startsWith(COPY_PREFIX) && existsSync(copy)) await removeUnmounted(copy);
+  await removeUnmounted(work);
+}
+
 /** restic's cache. Its leading dot keeps it from counting as a volume. */
 export const cacheOf = (directory: string): string => join(directory, 'local-path', '.restic-cache');
 
@@ -97,7 +121,7 @@ export const cacheOf = (directory: string): string => join(directory, 'local-pat
 export async function removeWorkFolders(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['local-path'])) {
     const folder = basename(entry).startsWith(WORK_PREFIX) ? entry : workOf(dataOf(entry));
-    if (existsSync(folder)) await removeUnmounted(folder);
+    if (existsSync(folder)) await removeWorkFolder(folder);
   }
 }
 
@@ -116,11 +140,12 @@ export async function checkCanErase(directory: string): Promise<void> {
 /** Deletes the volumes that are outside the directory, and then their folders and `folder` if these are empty. */
 export async function eraseLinkedVolumes(directory: string, folder: string | undefined): Promise<void> {
   const folders = new Set(folder === undefined ? [] : [folder]);
+  await removeWorkFolders(directory);
   for (const entry of entriesIn(directory)) {
     const path = dataOf(entry);
     if (path === entry) continue;
     if (basename(dirname(path)) === 'loop') await releaseImage(path);
-    for (const one of [path, trashOf(path), workOf(path)]) await removeUnmounted(one);
+    for (const one of [path, trashOf(path)]) await removeUnmounted(one);
     await rm(entry);
     folders.add(dirname(dirname(path)));
   }

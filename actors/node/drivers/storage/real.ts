@@ -4,11 +4,17 @@
 //
 // Port names: `follow` watches the CSI drivers, `nameFor` returns this node's CSI node ID, `takeFrom` force-detaches a
 // volume from lost nodes, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
+
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, readlink, realpath, rename, rm, stat, symlink, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
+import type {
+  CheckRepository,
+  RemoveSnapshot,
+  SnapshotAnswer,
+  TakeSnapshot,
+} from '../../../../schemas/protocols/snapshot.ts';
 import type {
   Expand,
   ExpandAnswer,
@@ -211,6 +217,10 @@ class RealStorage implements Storage {
   async unsnapshot(request: RemoveSnapshot): Promise<void> {
     if (request.driver === LOCAL_PATH) return this.snapshots.remove(request);
     await removeSnapshot(this.drivers.byName(request.driver), request);
+  }
+
+  async checkRepository(request: CheckRepository): Promise<string | undefined> {
+    return this.snapshots.check(request);
   }
 
   isMissing(path: string): boolean {

@@ -6,7 +6,6 @@ import type { ProgramResult } from '../../runtime/programs.ts';
 import { outputOf, runTool } from './tool.ts';
 
 const NOT_MOUNTED = 125;
-/** One mount covers both directories, because reflinks cross mounts only since Linux 5.18. */
 const SCRIPT = `
 protect() {
   mount -n --rbind "$1" "$1" && mount -n -o remount,bind,nodev,nosymfollow "$1" || exit ${NOT_MOUNTED}
@@ -16,7 +15,7 @@ protect() {
   esac
 }
 protect "$1"
-if mountpoint -q "$2"; then protect "$2"; fi
+if [ "\${2#"$1"/}" = "$2" ] || mountpoint -q "$2"; then protect "$2"; fi
 shift 2
 exec "$@"`;
 
@@ -28,8 +27,8 @@ export async function copyWithoutFollowing(
   signal: AbortSignal,
 ): Promise<ProgramResult> {
   const [from, to] = await Promise.all([realpath(source), realpath(target)]);
-  let parent = dirname(from);
-  while (!to.startsWith(join(parent, '/'))) parent = dirname(parent);
+  // One mount covers a copy beside its volume, because reflinks cross mounts only since Linux 5.18.
+  const parent = to.startsWith(join(dirname(from), '/')) ? dirname(from) : to;
   // The namespace receives the node's unmounts, so it keeps no other volume busy.
   const shell = ['unshare', '--mount', '--propagation', 'slave', 'sh', '-c', SCRIPT, 'sh', parent, from];
   const result = await runTool([...shell, ...command, `${from}/.`, to], { signal });

@@ -1,20 +1,24 @@
 // Runs restic on one repository. Passwords reach it in its environment, and keys in deleted files that the agent holds
 // open, so no command line has them, and a crash leaves none behind.
+
 import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
 import { timestamp } from '../../../../../schemas/time.ts';
-import { backendOf, isTag } from '../../../../../schemas/volume/restic.ts';
-import { checkRepositorySecret, SECRET_FILES, type StoredSnapshot } from '../../../ports/snapshot-rules.ts';
+import { backendOf, PRUNE_FAILED } from '../../../../../schemas/volume/restic.ts';
+import type { Catalogue, StoredSnapshot } from '../../../../../schemas/volume/snapshot-tags.ts';
+import { checkRepositorySecret, SECRET_FILES } from '../../../ports/snapshot-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import type { ProgramResult } from '../../runtime/programs.ts';
-import { outputOf, runTool, type ToolOptions } from './tool.ts';
+import { plainCause, unreadableIn, withoutJson } from './restic-errors.ts';
+import { causeOf, outputOf, runTool, type ToolOptions } from './tool.ts';
 
 const LIST_TIMEOUT_MS = 120_000;
 /** Deleting a snapshot needs the repository for itself, so it waits for other nodes, and they wait for it. */
 const LOCK_WAIT = { delayMs: 5_000, withinMs: 120_000 };
 const LOCKED = /repository is already locked/;
+const DAMAGED = /repository contains errors|LoadIndex returned errors/;
 const NO_REPOSITORY = /Is there a repository at the following location\?\s+.*/;
 const ADVICE = [
   [/signed by unknown authority/, 'add that authority to the Secret as "ca.crt"'],
@@ -37,12 +41,16 @@ const SSH_OPTIONS = [
 export interface ResticOptions {
   readonly repository: string;
   readonly secrets: Readonly<Record<string, string>>;
-  readonly cacheDirectory: string;
+  /** Without it, restic uses no cache. */
+  readonly cacheDirectory?: string;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-type RunOptions = Pick<ToolOptions, 'cwd' | 'timeoutMs'>;
+type RunOptions = Pick<ToolOptions, 'cwd' | 'timeoutMs' | 'onOutput'>;
+
+/** Runs `work` when it is its turn. */
+export type Turns = <T>(work: () => Promise<T>) => Promise<T>;
 
 /** Errors of every method: VolumeProblem with restic's reason. */
 export class Restic {
@@ -53,15 +61,16 @@ export class Restic {
     this.options = options;
   }
 
-  /** Returns the snapshot with this ID, or the newest with this tag. */
-  async find(selector: string): Promise<StoredSnapshot | undefined> {
-    const args = ['snapshots', '--no-lock', '--json', ...(isTag(selector) ? ['--tag'] : []), selector];
+  /** Lists all snapshots, or the one with this ID. */
+  async list(id?: string): Promise<Catalogue> {
+    const args = ['snapshots', '--no-lock', '--json', ...(id ? [id] : [])];
     const result = await this.run(args, { timeoutMs: LIST_TIMEOUT_MS });
-    const text = outputOf(`reading the repository ${this.options.repository}`, result);
+    // restic 0.14 only warns if the listing itself fails.
+    const exitCode = result.stderr.includes('could not load snapshots') ? 1 : result.exitCode;
+    const text = outputOf(`reading the repository ${this.options.repository}`, { ...result, exitCode });
     const listed: { id: string; time: string; tags?: string[] }[] = JSON.parse(text) ?? [];
-    return listed
-      .map(({ id, time, tags = [] }) => ({ id, tags, takenAt: Date.parse(time) }))
-      .sort((left, right) => right.takenAt - left.takenAt)[0];
+    const snapshots = listed.map(({ id, time, tags = [] }) => ({ id, tags, takenAt: Date.parse(time) }));
+    return { snapshots, unreadable: unreadableIn(result.stderr) };
   }
 
   /** Stores the folder `name` of `cwd` as `/name`. */
@@ -75,32 +84,65 @@ export class Restic {
     outputOf('restic backup', result);
   }
 
+  /** Takes no lock, so it only reads. restic verifies what it reads, so a concurrent prune can only fail it. */
   async restore(id: string, target: string): Promise<void> {
-    const args = ['restore', id, '--target', target];
-    const result = await this.run(args);
-    // A lost node may have left the lock. restic verifies what it reads, so a concurrent prune can only fail this.
-    outputOf('restic restore', isLocked(result) ? await this.run([...args, '--no-lock']) : result);
+    outputOf('restic restore', await this.run(['restore', '--no-lock', id, '--target', target]));
   }
 
-  /** Deletes the snapshot, and the data that only it uses. */
-  async forget(id: string): Promise<void> {
-    outputOf('restic forget', await this.runWithLock(['forget', '--prune', id]));
+  /** Reads all of a snapshot's data. Resolves to the cause if that fails. */
+  async readBack(id: string): Promise<string | undefined> {
+    const result = await this.run(['dump', '--no-lock', id, '/'], { onOutput: () => {} });
+    return result.exitCode === 0 ? undefined : causeOf(result);
   }
 
-  private async runWithLock(args: readonly string[], options?: RunOptions): Promise<ProgramResult> {
+  /** Resolves to the damage. A lock would stop all snapshots, so a second run rules out a concurrent prune instead. */
+  async check(): Promise<string | undefined> {
+    const args = ['check', '--no-lock'];
+    let result = await this.run(args);
+    if (DAMAGED.test(result.stderr)) result = await this.run(args);
+    if (DAMAGED.test(result.stderr)) return causeOf(result);
+    outputOf('restic check', result);
+    return undefined;
+  }
+
+  /** Deletes the snapshot, but not its data. */
+  async forget(id: string, inTurn?: Turns): Promise<void> {
+    const result = await this.runWithLock(['forget', id], {}, inTurn);
+    // restic 0.18 only warns if the server refuses.
+    outputOf(
+      'restic forget',
+      result.stderr.includes('unable to remove') ? { ...result, exitCode: 1 } : result,
+    );
+  }
+
+  /** Deletes the data that no snapshot uses. Resolves to the failure, unless its cause is a lock or a shutdown. */
+  async prune(inTurn: Turns): Promise<string | undefined> {
+    const result = await this.runWithLock(['prune'], {}, inTurn);
+    if (isLocked(result) || this.options.signal.aborted) outputOf('deleting unused data', result);
+    return result.exitCode === 0 ? undefined : `${PRUNE_FAILED}: ${causeOf(result)}`;
+  }
+
+  /** Each attempt takes its own turn, so the wait for a lock delays no other work. */
+  async runWithLock(
+    args: readonly string[],
+    options?: RunOptions,
+    inTurn: Turns = (work) => work(),
+  ): Promise<ProgramResult> {
     const { clock, signal } = this.options;
-    let result = await this.run(args, options);
+    const attempt = () => inTurn(() => this.run(args, options));
+    let result = await attempt();
     if (!isLocked(result)) return result;
     await poll({ clock, ...LOCK_WAIT }, signal, async () => {
       // This removes only the locks of processes that have ended.
       await this.run(['unlock'], { timeoutMs: LIST_TIMEOUT_MS });
-      result = await this.run(args, options);
+      result = await attempt();
       return !isLocked(result);
     });
     return result;
   }
 
-  private async run(args: readonly string[], options?: RunOptions): Promise<ProgramResult> {
+  /** If restic fails, `stderr` is one line with the cause. */
+  async run(args: readonly string[], options?: RunOptions): Promise<ProgramResult> {
     const { repository, secrets, cacheDirectory, signal } = this.options;
     const inherited = Object.entries(process.env).filter(([name]) => INHERITED.test(name));
     const variables = Object.entries(secrets)
@@ -110,13 +152,15 @@ export class Restic {
     const env = Object.fromEntries([...inherited, ...variables]);
     const files = new Map<string, FileHandle>();
     try {
-      const flags = ['--quiet', '--repo', repository, '--cache-dir', cacheDirectory, '--cleanup-cache'];
+      const cache = cacheDirectory ? ['--cache-dir', cacheDirectory, '--cleanup-cache'] : ['--no-cache'];
+      const flags = ['--quiet', '--repo', repository, ...cache];
       const command = ['nice', 'restic', ...flags, ...(await this.backendFlags(files)), ...args];
       const result = await runTool(command, { ...options, env, signal });
       if (result.exitCode === NOT_FOUND)
         throw new VolumeProblem('restic is not installed on this node: run "troupe doctor --fix" there');
+      if (result.exitCode === 0) return result;
       const sshCause = (await files.get(SSH_LOG)?.readFile('utf8'))?.trim().split('\n').at(-1) ?? '';
-      const cause = withAdvice(result.stderr);
+      const cause = plainCause(withAdvice(withoutJson(result.stderr)));
       return { ...result, stderr: `${sshCause} ${cause}` };
     } finally {
       await Promise.all([...files.values()].map((file) => file.close()));

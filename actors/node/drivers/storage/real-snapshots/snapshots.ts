@@ -1,30 +1,43 @@
-// Snapshots of local-path volumes in a restic repository. The node copies the volume on its own disk, and restic
+// Snapshots of local-path volumes in a restic repository. The node copies the volume to a local disk, and restic
 // uploads that copy after the pods continue, so their pause depends on neither restic nor the network. Only a complete
 // copy is uploaded, so every snapshot in the repository is one moment of its volume.
+
 import { constants, existsSync } from 'node:fs';
-import { copyFile, lstat, mkdir, readdir, rename, statfs, writeFile } from 'node:fs/promises';
+import { copyFile, lstat, mkdir, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import type {
+  CheckRepository,
   RemoveSnapshot,
   SnapshotAnswer,
   TakeSnapshot,
 } from '../../../../../schemas/protocols/snapshot.ts';
 import { isTag, parseHandle, resticParameters } from '../../../../../schemas/volume/restic.ts';
+import type { Catalogue } from '../../../../../schemas/volume/snapshot-tags.ts';
 import {
   answerFor,
-  missingSnapshot,
+  answerForHandle,
+  checkReadable,
+  failedVerification,
+  matching,
   nameTag,
-  type StoredSnapshot,
+  selectSnapshot,
   tagsOf,
 } from '../../../ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { removeUnmounted } from '../../runtime/mounts.ts';
-import { cacheOf, dataOf, entryOf, PRIVATE_MODE, workOf } from '../real-locations.ts';
+import {
+  cacheOf,
+  createCopyFolder,
+  dataOf,
+  entryOf,
+  PRIVATE_MODE,
+  removeWorkFolder,
+  workOf,
+} from '../real-locations.ts';
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
-import { Restic } from './restic.ts';
+import { Restic, type Turns } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
@@ -34,6 +47,7 @@ const MAX_LIVE_ROUNDS = 3;
 const SHORT_ROUND_MS = 1_000;
 /** The share of the disk that the copy leaves free. By default, the node evicts pods at 15%. */
 const RESERVED_SHARE = 0.16;
+const REPOSITORY_ID = /^[\da-f]{64}$/;
 const MIB = 2 ** 20;
 
 type Secrets = TakeSnapshot['secrets'];
@@ -42,7 +56,10 @@ export class ResticSnapshots {
   private readonly directory: string;
   private readonly clock: Clock;
   private readonly closed = new AbortController();
-  private lastTurn: Promise<unknown> = Promise.resolve();
+  /** The disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
+  private readonly inTurn = oneAtATime();
+  /** At most one deletion waits for a turn, so that many cannot delay a snapshot. */
+  private readonly deletions = oneAtATime();
 
   /** `directory` has the entries of the node's volumes. */
   constructor(directory: string, clock: Clock) {
@@ -54,35 +71,48 @@ export class ResticSnapshots {
     const { name, source, secrets } = request;
     if ('snapshotHandle' in source) {
       const { repository, selector } = parseHandle(source.snapshotHandle);
-      return answerFor(repository, await this.require(repository, selector, secrets));
+      return answerForHandle(repository, await this.read(repository, selector, secrets), selector);
     }
-    const { repository, maxPauseMs } = resticParameters(request.parameters);
-    const restic = this.restic(repository, secrets);
+    const { repository } = resticParameters(request.parameters);
+    const restic = this.restic(repository, secrets, cacheOf(this.directory));
+    const find = async () => matching(await restic.list(), nameTag(name))[0];
     // This also fails for an unusable repository, before any pod is paused.
-    const earlier = await restic.find(nameTag(name));
-    if (earlier) return answerFor(repository, earlier);
+    const earlier = await find();
     const path = dataOf(entryOf(this.directory, { name: source.volumeHandle, provisioner: LOCAL_PATH }));
-    await this.inTurn(async () => {
-      if (!existsSync(path)) throw missingPath(path);
-      await withWorkFolder(path, async (folder) => {
-        const copy = await this.copyLive(path, folder);
-        const takenAt = this.clock.now();
-        const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
-        // A pod can have extended a file since the first check.
-        await checkApparentSize(join(folder, DATA), this.closed.signal);
-        await restic.backUp(folder, DATA, { takenAt, tags: tagsOf(request, pausedMs) });
-      });
-    });
-    return answerFor(repository, await this.require(repository, nameTag(name), secrets));
+    const copyPercent = earlier
+      ? undefined
+      : await this.inTurn(() => this.upload(path, restic, request, pausePods));
+    const stored = earlier ?? (await find());
+    if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
+    const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
+    if (!request.verifies) return answer;
+    const cause = await this.restic(repository, secrets).readBack(stored.id);
+    if (cause === undefined) return { ...answer, isVerified: true };
+    // A restore would otherwise choose it as the newest.
+    await this.deletions(() => restic.forget(stored.id, this.inTurn));
+    throw failedVerification(cause);
   }
 
   async remove({ handle, secrets }: RemoveSnapshot): Promise<void> {
     const { repository, selector } = parseHandle(handle);
     // A tag was never resolved to a snapshot, and would name another one at each attempt.
     if (isTag(selector)) return;
-    const restic = this.restic(repository, secrets);
-    const stored = await restic.find(selector);
-    if (stored) await this.inTurn(() => restic.forget(stored.id));
+    const failure = await this.deletions(async () => {
+      const catalogue = await this.read(repository, selector, secrets);
+      checkReadable(repository, catalogue, selector);
+      for (const { id } of catalogue.snapshots)
+        await this.restic(repository, secrets).forget(id, this.inTurn);
+      // If the snapshot is already gone, the prune of an earlier attempt may have failed.
+      return this.prune(repository, secrets);
+    });
+    if (failure) throw new VolumeProblem(failure);
+  }
+
+  async check({ repository, secrets, prunes }: CheckRepository): Promise<string | undefined> {
+    // restic checks with a new cache, which it creates in this directory.
+    await mkdir(cacheOf(this.directory), { recursive: true });
+    const damage = await this.restic(repository, secrets, cacheOf(this.directory)).check();
+    return damage || !prunes ? damage : this.deletions(() => this.prune(repository, secrets));
   }
 
   /** Creates `path` only once all its data is on the disk. `prepare` gets the directory while it is empty. */
@@ -90,12 +120,13 @@ export class ResticSnapshots {
     if (existsSync(path)) return;
     const { signal } = this.closed;
     const { repository, selector } = parseHandle(handle);
-    const { id } = await this.require(repository, selector, secrets);
-    await withWorkFolder(path, async (folder) => {
+    const { id } = selectSnapshot(repository, await this.read(repository, selector, secrets), selector);
+    await withWorkFolder(path, async (work) => {
+      const folder = join(work, 'restored');
       const data = join(folder, DATA);
-      await mkdir(data);
+      await mkdir(data, { recursive: true });
       await prepare(data);
-      await this.restic(repository, secrets).restore(id, folder);
+      await this.restic(repository, secrets, join(work, 'cache')).restore(id, folder);
       if ((await readdir(folder)).length > 1 || !(await lstat(data)).isDirectory())
         throw new VolumeProblem(`snapshot ${selector} is not that of a volume: it must hold only /${DATA}`);
       await syncFileSystem(data, signal);
@@ -108,34 +139,60 @@ export class ResticSnapshots {
     this.closed.abort();
   }
 
-  private restic(repository: string, secrets: Secrets = {}): Restic {
-    const { clock, closed, directory } = this;
-    return new Restic({
-      repository,
-      secrets,
-      cacheDirectory: cacheOf(directory),
-      clock,
-      signal: closed.signal,
+  private restic(repository: string, secrets: Secrets = {}, cacheDirectory?: string): Restic {
+    return new Restic({ repository, secrets, cacheDirectory, clock: this.clock, signal: this.closed.signal });
+  }
+
+  /** Uses no cache, which could hide both damage and its repair. */
+  private read(repository: string, selector: string, secrets: Secrets): Promise<Catalogue> {
+    return this.restic(repository, secrets).list(isTag(selector) ? undefined : selector);
+  }
+
+  private async prune(repository: string, secrets: Secrets): Promise<string | undefined> {
+    const failure = await this.restic(repository, secrets, cacheOf(this.directory)).prune(this.inTurn);
+    if (failure) await this.inTurn(() => this.clearCache());
+    return failure;
+  }
+
+  /** restic 0.14 also caches a damaged file, and would fail on it after a repair. A running check keeps its cache. */
+  private async clearCache(): Promise<void> {
+    const cache = cacheOf(this.directory);
+    for (const name of await readdir(cache).catch(() => []))
+      if (REPOSITORY_ID.test(name))
+        await rm(join(cache, name), { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  /** Resolves to the percentage of its room that the copy took. */
+  private async upload(
+    path: string,
+    restic: Restic,
+    request: TakeSnapshot,
+    pausePods: PausePods,
+  ): Promise<number> {
+    const { signal } = this.closed;
+    const { maxPauseMs, copyDirectory } = resticParameters(request.parameters);
+    if (!existsSync(path)) throw missingPath(path);
+    return withWorkFolder(path, async (work) => {
+      const folder = copyDirectory ? await createCopyFolder(work, copyDirectory) : work;
+      await checkApparentSize(path, signal);
+      const copyPercent = await checkRoom(path, folder, signal);
+      const copy = await this.copyLive(path, folder);
+      const takenAt = this.clock.now();
+      const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
+      // A pod can have extended a file since the first check.
+      await checkApparentSize(join(folder, DATA), signal);
+      try {
+        await restic.backUp(folder, DATA, { takenAt, tags: tagsOf(request, pausedMs) });
+      } catch (error) {
+        await this.clearCache();
+        throw error;
+      }
+      return copyPercent;
     });
-  }
-
-  private async require(repository: string, selector: string, secrets: Secrets): Promise<StoredSnapshot> {
-    const stored = await this.restic(repository, secrets).find(selector);
-    if (!stored) throw missingSnapshot(repository, selector);
-    return stored;
-  }
-
-  /** One at a time: the disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
-  private inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.lastTurn.then(work);
-    this.lastTurn = done.catch(() => {});
-    return done;
   }
 
   private async copyLive(path: string, folder: string): Promise<DirectoryCopy> {
     const { signal } = this.closed;
-    await checkApparentSize(path, signal);
-    await checkRoom(path, folder, signal);
     const copy = new DirectoryCopy(path, join(folder, DATA));
     for (let round = 0; round < MAX_LIVE_ROUNDS; round += 1) {
       const startedAt = this.clock.monotonic();
@@ -146,11 +203,20 @@ export class ResticSnapshots {
   }
 }
 
-async function withWorkFolder(volume: string, work: (folder: string) => Promise<void>): Promise<void> {
+function oneAtATime(): Turns {
+  let last: Promise<unknown> = Promise.resolve();
+  return (work) => {
+    const done = last.then(work);
+    last = done.catch(() => {});
+    return done;
+  };
+}
+
+async function withWorkFolder<T>(volume: string, work: (folder: string) => Promise<T>): Promise<T> {
   const folder = workOf(volume);
-  await removeUnmounted(folder);
+  await removeWorkFolder(folder);
   await mkdir(folder, { mode: PRIVATE_MODE });
-  await work(folder).finally(() => removeUnmounted(folder));
+  return work(folder).finally(() => removeWorkFolder(folder));
 }
 
 async function measure(path: string, flags: readonly string[], signal: AbortSignal): Promise<number> {
@@ -172,15 +238,18 @@ export async function checkApparentSize(path: string, signal: AbortSignal): Prom
   );
 }
 
-async function checkRoom(volume: string, folder: string, signal: AbortSignal): Promise<void> {
-  if (await sharesBlocks(folder)) return;
+/** Resolves to the percentage of the spare room that a copy needs. */
+async function checkRoom(volume: string, folder: string, signal: AbortSignal): Promise<number> {
+  const isSameDisk = (await stat(volume)).dev === (await stat(folder)).dev;
+  if (isSameDisk && (await sharesBlocks(folder))) return 0;
   const neededBytes = await measure(volume, [], signal);
   const { bavail, blocks, bsize } = await statfs(folder);
   const spareBytes = Math.max(0, (bavail - blocks * RESERVED_SHARE) * bsize);
-  if (neededBytes <= spareBytes) return;
+  if (neededBytes <= spareBytes) return Math.floor((100 * neededBytes) / Math.max(1, spareBytes));
   throw new VolumeProblem(
     `a temporary copy of the volume needs ${Math.ceil(neededBytes / MIB)} MiB, ` +
-      `but its disk can spare only ${Math.floor(spareBytes / MIB)} MiB`,
+      `but its disk can spare only ${Math.floor(spareBytes / MIB)} MiB: ` +
+      'set copyDirectory in the VolumeSnapshotClass to a disk with more room',
   );
 }
 

@@ -20,6 +20,8 @@ export interface ToolOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly input?: string;
   readonly timeoutMs?: number;
+  /** Gets the output, which is then not collected. */
+  readonly onOutput?: (chunk: Buffer) => void;
 }
 
 /** `input` and `stdout` have one character for each byte, since a file name need not be UTF-8. Never rejects. */
@@ -44,8 +46,9 @@ export function runTool(command: readonly string[], options: ToolOptions): Promi
     };
     const cancel = () => stop('it was cancelled');
     signal.addEventListener('abort', cancel);
-    child.stdout.setEncoding('latin1').on('data', (text: string) => {
-      if (stdout.length < MAX_OUTPUT_BYTES) stdout += text;
+    child.stdout.on('data', (chunk: Buffer) => {
+      if (options.onOutput) options.onOutput(chunk);
+      else if (stdout.length < MAX_OUTPUT_BYTES) stdout += chunk.toString('latin1');
       else stop('the volume has too many files');
     });
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -63,11 +66,12 @@ export function runTool(command: readonly string[], options: ToolOptions): Promi
 }
 
 /** Returns the output of a program that succeeded. Errors: VolumeProblem with the start of its error text. */
-export function outputOf(action: string, { exitCode, stdout, stderr }: ProgramResult): string {
-  if (exitCode === 0) return stdout;
-  const cause = stderr
-    .replaceAll(/[\s\p{Cc}]+/gu, ' ')
-    .trim()
-    .slice(0, MAX_CAUSE_LENGTH);
-  throw new VolumeProblem(`${action} failed: ${cause || `exit code ${exitCode}`}`);
+export function outputOf(action: string, result: ProgramResult): string {
+  if (result.exitCode === 0) return result.stdout;
+  throw new VolumeProblem(`${action} failed: ${causeOf(result)}`);
+}
+
+export function causeOf({ exitCode, stderr }: ProgramResult): string {
+  const cause = stderr.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim();
+  return cause.slice(0, MAX_CAUSE_LENGTH) || `exit code ${exitCode}`;
 }
