@@ -6,7 +6,7 @@ import { parseDuration } from '../time.ts';
 export const CONTENT_SECRET = 'snapshot.storage.kubernetes.io/deletion-secret';
 /** While a VolumeSnapshotClass has this annotation, the cluster adds and deletes no snapshot in its repository. */
 export const READ_ONLY = 'troupe.dev/read-only';
-/** An error that begins with this says that the snapshot is deleted, but its data is not. */
+/** If the recorded damage of a repository begins with this, its next check repeats the prune. */
 export const PRUNE_FAILED = 'restic prune failed';
 
 const PARAMETERS = ['repository', 'secret', 'maxPause', 'copyDirectory'];

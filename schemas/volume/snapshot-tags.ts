@@ -2,7 +2,7 @@
 import type { VolumeClaim } from './claim.ts';
 import { REPLACED_VOLUME, RESTORE_FROM } from './local-path.ts';
 
-/** A content with the handle `REPOSITORY#list=AFTER[/NAMESPACE/CLAIM]` gets a {@link ListingPage} in this annotation. */
+/** A content for `REPOSITORY#list=AFTER[/NAMESPACE/CLAIM]` gets a {@link ListingPage} in this annotation. */
 export const LISTING = 'troupe.dev/snapshot-listing';
 export const LIST_SELECTOR = 'list=';
 

@@ -1,5 +1,6 @@
 // What the real and the simulated snapshots of local-path volumes share: the Secret's keys, tags and answers. Pure.
 
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import {
   backendOf,
@@ -72,8 +73,9 @@ export function matching({ snapshots }: Catalogue, selector: string): StoredSnap
 export function checkReadable(repository: string, { unreadable }: Catalogue, selector: string): void {
   const id = unreadable.find((one) => isTag(selector) || selector.startsWith(one));
   if (id === undefined) return;
+  const doubt = isTag(selector) ? ', and may be the newest' : '';
   throw new VolumeProblem(
-    `snapshot ${id} of the repository ${repository} cannot be read${isTag(selector) ? ', and may be the newest' : ''}: ` +
+    `snapshot ${id} of the repository ${repository} cannot be read${doubt}: ` +
       'replace or remove its file in the folder "snapshots"',
   );
 }
@@ -117,9 +119,14 @@ export function answerForHandle(repository: string, catalogue: Catalogue, select
   };
 }
 
+/** The snapshot is deleted, but its data is not. */
+export function failedPrune(message: string): TroupeError {
+  return new TroupeError('REFUSED', message, { details: { isPruneFailure: true } });
+}
+
 export function failedVerification(cause: string): VolumeProblem {
   return new VolumeProblem(
-    `the snapshot cannot be read back (${cause}): run "restic rebuild-index", so that the next one uploads the lost data`,
+    `the snapshot cannot be read back (${cause}): run "restic rebuild-index", so that lost data is uploaded again`,
   );
 }
 

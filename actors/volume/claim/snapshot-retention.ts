@@ -51,7 +51,7 @@ export function scheduleWarning(
   if (!found) return undefined;
   const remedy = `give VolumeSnapshotClass ${found.metadata.name} the annotation ${ROTATE_SCHEDULED}=true`;
   if (found.deletionPolicy === 'Delete') {
-    const message = `deleting the namespace would erase the scheduled snapshots: ${remedy} and the deletionPolicy Retain`;
+    const message = `deleting the namespace would erase the snapshots: ${remedy} and the deletionPolicy Retain`;
     return { reason: 'SnapshotsNotProtected', message };
   }
   if (rotatesRetained(found)) return undefined;

@@ -1,6 +1,5 @@
 // The VolumeSnapshotClass actor. A class of the built-in provisioner asks a node to check its repository every day.
-import * as t from 'io-ts';
-import { setup } from 'xstate';
+
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { CheckAnswer } from '../../../schemas/protocols/snapshot.ts';
@@ -8,7 +7,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import { PRUNE_FAILED, READ_ONLY, resticParameters } from '../../../schemas/volume/restic.ts';
 import { type SnapshotClass, snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
-import { type EffectScope, effect, type PerformEffect } from '../../machines/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner } from '../provisioners.ts';
@@ -22,6 +21,7 @@ import {
   damageMessage,
   HEALTH_MANAGER,
 } from './health.ts';
+import { CheckDue, snapshotClassMachine } from './machine.ts';
 
 const INTERVAL_MS = 86_400_000;
 const AFTER_FAILURE_MS = 600_000;
@@ -81,31 +81,9 @@ const check: PerformEffect<SnapshotClass> = async ({ revision }: { revision: num
   return undefined;
 };
 
-const CheckDue = t.type({ type: t.literal('class.checkDue'), revision: t.number }, 'ClassCheckDue');
-
-const machine = setup({
-  types: { events: {} as t.TypeOf<typeof CheckDue> | { type: 'object.deleted' }, tags: {} as 'settled' },
-  actions: { check: effect<{ revision: number }>() },
-}).createMachine({
-  id: 'volumesnapshotclass',
-  initial: 'present',
-  states: {
-    present: {
-      tags: 'settled',
-      on: {
-        'class.checkDue': {
-          actions: { type: 'check', params: ({ event }) => ({ revision: event.revision }) },
-        },
-        'object.deleted': 'gone',
-      },
-    },
-    gone: { type: 'final' },
-  },
-});
-
 export const VolumeSnapshotClass = defineKind({
   schema: snapshotClassKind,
-  machine,
+  machine: snapshotClassMachine,
   events: CheckDue,
   effects: { check },
   needsReconcile: ({ record }) => (record.object as SnapshotClass).driver === LOCAL_PATH,

@@ -23,7 +23,8 @@ export interface Damage {
 }
 
 export const damageMessage = (cause: string): string =>
-  `the repository needs repair (${cause}): run "restic rebuild-index", and delete the snapshots that "restic check" still rejects`;
+  `the repository needs repair (${cause}): ` +
+  'run "restic rebuild-index", take new snapshots, and delete those that "restic check" still rejects';
 
 /** Undefined for the content of a CSI driver. */
 export function repositoryOf(content: SnapshotContent): string | undefined {

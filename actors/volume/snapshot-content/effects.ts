@@ -10,7 +10,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer, type TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
-import { PRUNE_FAILED, READ_ONLY } from '../../../schemas/volume/restic.ts';
+import { READ_ONLY } from '../../../schemas/volume/restic.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
@@ -186,9 +186,9 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
     const request = { target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer } as const;
     return (await callProvisioner(request, scope)).done ? { type: 'content.removed' } : undefined;
   } catch (error) {
-    const { message } = asTroupeError(error);
+    const { message, details } = asTroupeError(error);
     // The snapshot is gone, and the class repeats the prune.
-    if (message.startsWith(PRUNE_FAILED) && (await recordFailedPrune(message, scope)))
+    if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };
     return { type: 'content.stuck', message };
   }

@@ -30,6 +30,10 @@ test.each([
     'pack 1: does not exist; repository contains errors',
   ],
   ['{"message_type":"exit_error","code":12,"message":"Fatal: wrong password"}\n', 'wrong password'],
+  [
+    'no cache\nrepository is already locked by PID 1\nstorage ID 2\n',
+    'no cache; repository is already locked by PID 1',
+  ],
 ])('the cause is one line: %j', (stderr, cause) => {
   expect(plainCause(withoutJson(stderr))).toBe(cause);
 });

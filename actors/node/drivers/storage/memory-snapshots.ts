@@ -13,6 +13,7 @@ import {
   answerForHandle,
   checkReadable,
   checkRepositorySecret,
+  failedPrune,
   failedVerification,
   matching,
   nameTag,
@@ -110,7 +111,7 @@ export class MemorySnapshots {
     const stored = this.find(repository, selector);
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);
-    if (damage) throw new VolumeProblem(`${PRUNE_FAILED}: ${damage}`);
+    if (damage) throw failedPrune(`${PRUNE_FAILED}: ${damage}`);
   }
 
   check({ repository, secrets }: CheckRepository): string | undefined {

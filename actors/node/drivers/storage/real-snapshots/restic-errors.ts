@@ -2,6 +2,7 @@
 
 /** The two lines of a frame of a Go stack trace. */
 const FRAME = /^.*\n\t\S+:\d+.*$/gm;
+const FATAL = /^Fatal: |repository is already locked/;
 const RETRY = /returned error, retrying after [^:]+:/;
 const UNREADABLE =
   /(?:could not|failed to) load snapshot ([\da-f]{8})|Ignoring "([\da-f]{8})\w*", could not load/;
@@ -17,7 +18,7 @@ export function plainCause(stderr: string): string {
     .map((line) => line.trim())
     .filter(Boolean);
   const first = lines.find((line) => !RETRY.test(line)) ?? lines[0] ?? '';
-  const fatal = lines.find((line) => line.startsWith('Fatal: ')) ?? first;
+  const fatal = lines.find((line) => FATAL.test(line)) ?? lines.at(-1) ?? '';
   return [...new Set([first, fatal])].map((line) => line.replaceAll(/^error: |Fatal: |\.$/g, '')).join('; ');
 }
 

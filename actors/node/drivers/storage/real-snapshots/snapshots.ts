@@ -18,6 +18,7 @@ import {
   answerFor,
   answerForHandle,
   checkReadable,
+  failedPrune,
   failedVerification,
   matching,
   nameTag,
@@ -105,7 +106,7 @@ export class ResticSnapshots {
       // If the snapshot is already gone, the prune of an earlier attempt may have failed.
       return this.prune(repository, secrets);
     });
-    if (failure) throw new VolumeProblem(failure);
+    if (failure) throw failedPrune(failure);
   }
 
   async check({ repository, secrets, prunes }: CheckRepository): Promise<string | undefined> {
