@@ -69,6 +69,7 @@ import { blockedIn, PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
+import { fateOf } from './record/fate.ts';
 import { largeInputsOf, sharedFormOf } from './record/repeated-values.ts';
 import { IDLE, type Returned, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
@@ -521,7 +522,8 @@ class HandlersActor extends DurableActor {
     if (effect.type === MUTATION_THREW) return void reportMutationError(this, effect, stored);
     if (effect.type !== CALL_FAILED) return super.perform(effect, stored);
     const call = effect.params as FailedCall & { decidedAtMs: number };
-    if (call.isAwaited) return void this.callers.openConfirmations().committed(call.id, call.decidedAtMs);
+    if (fateOf(call) === 'awaited')
+      return void this.callers.openConfirmations().committed(call.id, call.decidedAtMs);
     return void reportFailedCall(this, call, stored);
   }
 

@@ -90,29 +90,7 @@ async function withBatchApplied(
   ]);
   // A later publication must not overtake one that may still be sent.
   for (const letter of batch.filter(isLetter)) if ((await apply(letter)).get(letter)!.type === 'open') break;
-  let { counts } = progress;
-  let blocker: TroupeError | undefined;
-  const open: Target[] = [];
-  let followed = 0;
-  for (const target of batch) {
-    const outcome = outcomes.get(target) ?? { type: 'continued', target };
-    const attempts = (target.attempts ?? 0) + 1;
-    const isExcess = outcome.type === 'continued' && isFollowed(outcome.target) && ++followed > MAX_FOLLOWED;
-    if (outcome.type === 'unconfirmed' || isExcess) counts = withUnconfirmed(counts, 1);
-    else if (outcome.type === 'continued') open.push({ ...outcome.target, isHeld: undefined });
-    else if (outcome.type !== 'open' && outcome.type !== 'failed')
-      counts = { ...counts, [outcome.type]: counts[outcome.type] + 1 };
-    else if (outcome.type === 'failed' || attempts > MAX_ATTEMPTS)
-      counts = withFailure(counts, target, outcome.error);
-    else {
-      // A `retry` can be refused after it has redelivered some of the actor's dead letters.
-      const refused = plan.spec.verb === 'retry' && target.messages > 0 ? asAttempted(target) : target;
-      // Without a replica every actor would fail, so these attempts do not count.
-      if (outcome.error.code === 'NO_HOST') open.push(refused);
-      else open.push(isDeferral(outcome.error) ? { ...refused, isHeld: true } : { ...target, attempts });
-      blocker ??= outcome.error;
-    }
-  }
+  const { counts, open, followed, blocker } = settled(plan, progress, outcomes);
   const pauseMs = blocker?.code === 'NO_HOST' ? WAIT_MS : blocker ? RETRY_MS : 0;
   const nextAt = Math.max(
     startedAt + (unsentIn(batch) === 0 && followed > 0 ? BATCH_MS : 0),
@@ -120,6 +98,51 @@ async function withBatchApplied(
     host.world.clock.now() + pauseMs,
   );
   return { ...progress, counts, batch: open, nextAt, message: blocker && textOf(blocker) };
+}
+
+/** Counts each target of the batch, or leaves it open. `blocker` is the first error that leaves one open. */
+function settled(plan: Plan, progress: Progress, outcomes: ReadonlyMap<Target, Outcome>) {
+  let { counts } = progress;
+  let blocker: TroupeError | undefined;
+  const open: Target[] = [];
+  let followed = 0;
+  for (const target of progress.batch) {
+    const outcome = outcomes.get(target) ?? { type: 'continued', target };
+    switch (outcome.type) {
+      case 'succeeded':
+      case 'unchanged':
+      case 'skipped':
+        counts = { ...counts, [outcome.type]: counts[outcome.type] + 1 };
+        break;
+      case 'unconfirmed':
+        counts = withUnconfirmed(counts, 1);
+        break;
+      case 'failed':
+        counts = withFailure(counts, target, outcome.error);
+        break;
+      case 'continued':
+        if (isFollowed(outcome.target) && ++followed > MAX_FOLLOWED) counts = withUnconfirmed(counts, 1);
+        else open.push({ ...outcome.target, isHeld: undefined });
+        break;
+      case 'open':
+        if ((target.attempts ?? 0) >= MAX_ATTEMPTS) counts = withFailure(counts, target, outcome.error);
+        else {
+          open.push(forNextAttempt(plan, target, outcome.error));
+          blocker ??= outcome.error;
+        }
+    }
+  }
+  return { counts, open, followed, blocker };
+}
+
+function forNextAttempt({ spec }: Plan, target: Target, error: TroupeError): Target {
+  // A `retry` can be refused after it has redelivered some of the actor's dead letters.
+  const refused = spec.verb === 'retry' && target.messages > 0 ? asAttempted(target) : target;
+  // Without a replica every actor would fail, so these attempts do not count.
+  if (error.code === 'NO_HOST') return refused;
+  return isDeferral(error)
+    ? { ...refused, isHeld: true }
+    : { ...target, attempts: (target.attempts ?? 0) + 1 };
 }
 
 /** For an operation that has ended early. It names each actor with an unanswered request or an unfinished `retry`. */

@@ -10,6 +10,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord, StoredFailure } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { logFieldsOf, reportError, runSpan, shortMessageOf } from '../effects/user-code.ts';
+import { fateOf, marksOf } from '../record/fate.ts';
 import { Refusal } from '../record/stored-call.ts';
 import type { Effect } from '../xstate/step.ts';
 import { limitsRefusals, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
@@ -81,10 +82,10 @@ export function storeFailedCall(
   { event, failure }: EventMessage,
   uid: string,
 ): Promise<void> {
-  const { id, from, caller, stack, release, run, notes, isReported, isRefusal, code } = failure!;
-  const hasNoMethod = definition.handlers && isReported && code === 'CONFLICT';
+  const { id, from, caller, stack, release, run, notes, code } = failure!;
+  const fate = fateOf(failure!, 'callerLeft');
+  const hasNoMethod = definition.handlers && fate === 'reported' && code === 'CONFLICT';
   const error = errorOfFailure(failure!);
-  const final = isReported && ('Reported' as const);
   const content = {
     origin: originOfSender(from),
     caller,
@@ -94,8 +95,8 @@ export function storeFailedCall(
     release,
     run,
     notes,
-    final,
-    isLimited: (isRefusal || hasNoMethod) && limitsRefusals(definition, from),
+    ...marksOf(fate),
+    isLimited: (fate === 'refused' || hasNoMethod) && limitsRefusals(definition, from),
     ...partiesOf(key, uid, { from, notes }),
   };
   return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });

@@ -25,6 +25,7 @@ import { deadLetterIdOf } from '../failures/dead-letters.ts';
 import { storeFailedCall } from '../failures/failed-calls.ts';
 import { finishStoring } from '../failures/letters-under-way.ts';
 import { READ } from '../outbox/transport.ts';
+import { type Fate, fateAfter } from '../record/fate.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { isRedelivery } from '../xstate/causes.ts';
 
@@ -104,7 +105,7 @@ export class Confirmations {
   /** The value of the reply is false if the dead letter was redelivered. Never rejects. */
   confirm(letter: string): Promise<ActorReply> {
     return this.withdraw(failureIdOf(letter)).then(
-      (value) => ({ ok: true, value: { kind: 'Reply', value } }),
+      (fate) => ({ ok: true, value: { kind: 'Reply', value: fate !== 'redelivered' } }),
       (error) => unconfirmed(asTroupeError(error).message),
     );
   }
@@ -113,12 +114,12 @@ export class Confirmations {
   async confirmFor({ untilMs = Infinity }: ActorMessage, error: TroupeError): Promise<ActorReply> {
     if (untilMs < this.owner.host.world.clock.monotonic()) return unconfirmed('the request has expired');
     return this.withdraw(failureIdOf(letterOf(error)!)).then(
-      (isWithdrawn) => ({ ok: false, error: isWithdrawn ? withoutLetter(error) : redeliveredError() }),
+      (fate) => ({ ok: false, error: fate === 'redelivered' ? redeliveredError() : withoutLetter(error) }),
       (fault) => unconfirmed(asTroupeError(fault).message),
     );
   }
 
-  private async withdraw(id: string): Promise<boolean> {
+  private async withdraw(id: string): Promise<Fate> {
     const { actor, host } = this.owner;
     const isQueued = () => failuresIn(actor.current?.record).includes(id);
     await this.takeTurn();
@@ -127,7 +128,7 @@ export class Confirmations {
     queued?.confirmed.abort();
     await queued?.left;
     if (actor.closed || isQueued()) throw new TroupeError('UNAVAILABLE', 'its actor is paused or has moved');
-    if (queued && this.isUnstored(queued)) return true;
+    if (queued && this.isUnstored(queued)) return fateAfter('awaited', 'confirmed');
     const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
     if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
@@ -139,7 +140,8 @@ export class Confirmations {
     }
     this.deleted = [...this.deleted, letter.name].slice(-MAX_DELETED);
     await this.takeTurn();
-    return (await actor.outcomeOf(letter.name, REDELIVERED)) === undefined;
+    const mark = await actor.outcomeOf(letter.name, REDELIVERED);
+    return fateAfter('kept', mark && 'retried', 'confirmed');
   }
 
   /** Resolves when the record is loaded, and the earlier messages are committed. */

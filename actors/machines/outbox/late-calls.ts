@@ -13,6 +13,7 @@ import type {
   NewMessage,
   StoredOutbox,
 } from '../../runtime/index.ts';
+import { fateOf } from '../record/fate.ts';
 import { callLogOf, withoutFailedCalls, withoutPacks } from '../record/stored-calls.ts';
 import { bytesOf, callId, callOf } from '../record/stored-outbox.ts';
 import { isRunActive } from './runs.ts';
@@ -37,7 +38,7 @@ export function lateCallsAfter(
   const [failure] = sent.flatMap((one) => ('to' in one && one.failure?.run ? one.failure : []));
   const hasFailed = failure !== undefined || record.actor.machine?.status === 'error';
   if (!hasFailed && !(lateCalls && lateCalls[0]!.untilMs <= nowMs)) return lateCalls;
-  const isCalled = failure?.isAwaited && failure.from === 'actor' && !failure.isRefusal;
+  const isCalled = failure?.from === 'actor' && fateOf(failure) === 'awaited' && !failure.isRefusal;
   const queued = messages
     .flatMap((message) => callOf(message) ?? [])
     .filter(({ run }) => hasFailed && calls[run]);

@@ -27,6 +27,7 @@ import {
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { whileStoring } from '../failures/letters-under-way.ts';
+import { type Fate, fateAfter, fateOf, marksOf } from '../record/fate.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callId, callOf, isPlainEvent, laneOf } from '../record/stored-outbox.ts';
@@ -287,8 +288,9 @@ export class Outbox {
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
     const isReported = refusal && !callOf(message) && this.hooks.handlesFailure(message, refusal);
-    const isStored = refusal && (await this.deadLetter(message, uid, refusal, { isAwaited, isReported }));
-    const isKept = Boolean(isStored || receipt.letter) && !isAwaited && !fromStatus(refusal!).details.refused;
+    const fate = refusal && fateOfMessage(refusal, isAwaited, isReported);
+    const isStored = fate && (await this.deadLetter(message, uid, refusal, fate));
+    const isKept = Boolean(isStored || receipt.letter) && fate === 'kept';
     const mayLoseAck = receipt.isNamed && acks.isOpen;
     const update = {
       delivered: sequence,
@@ -330,7 +332,8 @@ export class Outbox {
 
   /** Calls have their own (call-window.ts), since a receiver can hold one for long. */
   private windowOf(message: OutboxMessage): SendWindow | undefined {
-    if (!('to' in message) || message.call || message.failure?.isAwaited) return undefined;
+    if (!('to' in message) || message.call) return undefined;
+    if (message.failure && fateOf(message.failure) === 'awaited') return undefined;
     const { plural } = idOfKey(message.to);
     this.windows ??= new Map();
     if (!this.windows.has(plural)) this.windows.set(plural, new SendWindow(this.host.world.clock));
@@ -385,9 +388,9 @@ export class Outbox {
   }
 
   private async storeFailure(message: EventMessage & OutboxMessage, uid: string): Promise<void> {
-    const { id, isAwaited } = message.failure!;
+    const { id } = message.failure!;
     const store = () => this.hooks.storeFailedCall(message, uid);
-    if (!isAwaited) return store();
+    if (fateOf(message.failure!) !== 'awaited') return store();
     if ((await this.hooks.isConfirmed(id)) || this.actor.closed) return;
     await whileStoring(this.host, id, store, async () => {
       // The caller may have confirmed the error to a later owner.
@@ -442,7 +445,7 @@ export class Outbox {
     message: OutboxMessage,
     uid: string,
     refusal: Status,
-    { isAwaited, isReported }: Partial<Record<'isAwaited' | 'isReported', boolean>>,
+    fate: Fate,
   ): Promise<boolean> {
     const error = fromStatus(refusal);
     // A refusal, or what a handler has thrown, is an ordinary answer to a caller that waits.
@@ -458,10 +461,8 @@ export class Outbox {
         : [actor.id, { type: 'publish', ...publication }];
     const failed = { event, id: `${uid}-${sequence}`, from: actor.key };
     const content = 'to' in message ? { to, event } : { publication: publication as Publication };
-    const isRefused = error.details.refused === true;
     await storeDeadLetter(this.host, {
-      final: isAwaited ? 'Answered' : isReported && !isRefused ? 'Reported' : undefined,
-      handled: (isReported && isRefused) || undefined,
+      ...marksOf(fate),
       ...content,
       id: failed.id,
       owner: actor.id,
@@ -473,6 +474,17 @@ export class Outbox {
     actor.deadLetter(to, failed, error);
     return true;
   }
+}
+
+/** The fate of a message that its receiver has not taken. */
+function fateOfMessage(refusal: Status, isAwaited: boolean, isReported: boolean | undefined): Fate {
+  const isRefused = fromStatus(refusal).details.refused === true;
+  return fateAfter(
+    'awaited',
+    isAwaited ? 'confirmed' : 'callerLeft',
+    isRefused && 'refused',
+    isReported && 'senderTold',
+  );
 }
 
 function isCheckDue({ failures }: Lane): boolean {

@@ -1,9 +1,11 @@
 // The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
 // Pure.
+
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Call, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
+import { fateOf } from './fate.ts';
 
 /** A reply to another actor is stored in the records of both. */
 export const MAX_REPLY_BYTES = 16 * 1024;
@@ -30,7 +32,7 @@ const CAUSE_BYTES = ',"cause":""'.length + CAUSE_LENGTH;
 /** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
 export function laneOf(message: NewMessage): string {
   // A dead letter that waits for its caller holds up nothing.
-  if ('to' in message && message.failure?.isAwaited) return message.failure.id;
+  if ('to' in message && message.failure && fateOf(message.failure) === 'awaited') return message.failure.id;
   return 'to' in message ? message.to : `>${message.stream ?? ''}`;
 }
 
