@@ -1,7 +1,7 @@
 // A typed handle on the actors that a selector or a cause selects. Each of its methods runs a BulkOperation.
 import type { ActorEdit } from '../messaging/actor-operations.ts';
 import { type BulkVerb, MAX_RATE } from '../schemas/bulk-operation.ts';
-import { taggedJson } from '../schemas/custom/tagged-values.ts';
+import { eventJson, taggedJson } from '../schemas/custom/tagged-values.ts';
 import type { Kind } from '../schemas/kind.ts';
 import { checkArgument, fields, integer, must, ofType, refuse, text } from '../schemas/options.ts';
 import {
@@ -105,7 +105,7 @@ export class ActorSet<Event, State extends string = string> {
 
   /** An actor whose state does not handle the event counts as `unchanged`, and a call that throws as `failed`. */
   async send(event: Event, options?: BulkOptions): Promise<BulkProgress> {
-    return this.run('send', options, taggedJson(event));
+    return this.run('send', options, eventJson(event));
   }
 
   pause(options?: BulkOptions): Promise<BulkProgress> {

@@ -12,7 +12,7 @@ import {
   withoutFinal,
 } from '../messaging/outcome.ts';
 import { HOLD_MS, PENDING, type WaitRequest, type WaitTicket } from '../messaging/state-wait.ts';
-import { taggedJson } from '../schemas/custom/tagged-values.ts';
+import { eventJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { confirmedError } from './confirm-error.ts';
 import { CLIENT_LIMITS } from './limits.ts';
@@ -45,7 +45,7 @@ export async function askUntil(
     throw new TroupeError('BAD_REQUEST', 'withinMs: must be a positive number of milliseconds');
   signal?.throwIfAborted();
   // The caller may change the event meanwhile.
-  const copy = taggedJson(event ?? null);
+  const copy = eventJson(event ?? null);
   const ending = combineSignals(requester.signal, signal);
   try {
     const request = { verb: 'ask', id, body: copy, options, isCall };

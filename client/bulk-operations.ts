@@ -1,4 +1,5 @@
 // Starts, follows and cancels BulkOperations, for the library and the command.
+
 import type { ActorId } from '../messaging/identity.ts';
 import { exponential, poll } from '../messaging/retry.ts';
 import {
@@ -8,6 +9,7 @@ import {
   bulkOperationKind,
   NO_COUNTS,
 } from '../schemas/bulk-operation.ts';
+import { retryWarnings } from '../schemas/custom/failure-text.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { sameJson } from '../schemas/json.ts';
 import { callApi, type Requester } from './request.ts';
@@ -101,5 +103,6 @@ export async function followOperation(
     last = progress;
     return completionTime !== undefined && progress;
   });
+  for (const text of retryWarnings(last!)) requester.onWarning(text);
   return ended as BulkProgress;
 }

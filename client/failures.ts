@@ -1,8 +1,10 @@
 // Finds the failed work of users' kinds, and groups it by kind and cause. It holds one page at a time.
+
 import type { FailedWork, FailureList, ObjectName } from '../messaging/failure-list.ts';
 import { type ActorId, hashOf, keyOf } from '../messaging/identity.ts';
 import type { ActorInspection } from '../messaging/inspection.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
+import { REVIEW_HEADINGS } from '../schemas/custom/failure-text.ts';
 import { CAUSE_ID, type FailureCause, isFailedWork, unservedFailure } from '../schemas/custom/failures.ts';
 import { type DeadLetter, deadLetterKind } from '../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -18,7 +20,7 @@ export interface FailuresOptions {
   readonly namespace?: string;
 }
 
-/** The failed work of one kind that has one cause. Its message, stack and release are those of the latest failure. */
+/** The failed work of one kind that has one cause. Its message, stack, release and calls are those of the latest. */
 export interface Failure extends FailureCause {
   /** Such as `orders.example.dev`. */
   readonly kind: string;
@@ -250,6 +252,16 @@ function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group
   const all = namespaces.size > 1 ? ['-A'] : scope([...namespaces][0]);
   const command = (...words: string[]) => ['troupe', ...words.map(shellWord)].join(' ');
   if (sort === 'unserved' || cause === OTHER) return command('actor', 'failures', kind, ...all);
+  if (REVIEW_HEADINGS.has(reason) || reason === 'Omitted')
+    return command(
+      'get',
+      'deadletters',
+      '--field-selector',
+      `spec.review=${reason}`,
+      '-o',
+      'yaml',
+      ...scope(deadLetter!.namespace),
+    );
   if (needsReview)
     return command(
       'actor',

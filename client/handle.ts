@@ -18,6 +18,7 @@ import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
 import { waitForActor } from '../messaging/system/waiter.ts';
 import { requestsDryRun } from '../messaging/verb-options.ts';
+import { retryWarnings } from '../schemas/custom/failure-text.ts';
 import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
@@ -205,8 +206,10 @@ export class ActorRef<
     while (total.continue !== undefined) {
       const next = await ask({ continue: total.continue }, { dryRun: options?.dryRun });
       const counts = { messages: total.messages + next.messages, skipped: total.skipped + next.skipped };
-      total = { ...next, work: total.work, ...counts };
+      const callerLeft = (total.callerLeft ?? 0) + (next.callerLeft ?? 0);
+      total = { ...next, work: total.work, ...counts, ...(callerLeft > 0 && { callerLeft }) };
     }
+    for (const text of retryWarnings(total)) this.#rawClient.requester.onWarning(text);
     return total;
   }
 

@@ -36,6 +36,8 @@ export interface RepairResult {
   readonly messages: number;
   /** The number of dead letters that stay: `spec.final` is set, or the actor has not accepted them. */
   readonly skipped: number;
+  /** Those of `messages` whose clients had stopped waiting, and may have repeated them. Absent if there are none. */
+  readonly callerLeft?: number;
   /** Set if further dead letters wait. Send it in the body of another `retry`, as the client does. */
   readonly continue?: string;
 }

@@ -74,6 +74,12 @@ export function withoutLetter(error: TroupeError): TroupeError {
   return shown;
 }
 
+/** Removes the failed run of a handler, which only a repeat of its call needs. It has the results of other calls. */
+export function withoutRun(error: TroupeError): TroupeError {
+  const { run, ...details } = error.details;
+  return run === undefined ? error : withDetails(error, details);
+}
+
 export function redeliveredError(): TroupeError {
   return acceptedWithoutResult('it failed while no caller waited, and an operator has retried it');
 }

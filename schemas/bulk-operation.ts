@@ -76,6 +76,11 @@ const bulkOperationStatus = struct(
     ),
     actors: meta(int64, 'The number of selected actors.'),
     messages: meta(int64, 'For `retry`: the number of selected dead letters.'),
+    needsReview: meta(int64, 'For `retry`: the number of listed dead letters that it skips.'),
+    callerLeft: meta(
+      int64,
+      'For `retry`: the number of selected calls whose clients had left, and may have repeated them.',
+    ),
     succeeded: meta(int64, 'The number of actors to which the verb was applied.'),
     unconfirmed: meta(int64, 'How many of those accepted a call whose end the operation did not see.'),
     unchanged: meta(int64, 'The number of actors that had nothing to do, or did not handle the event.'),
@@ -103,6 +108,10 @@ export interface BulkCounts {
   readonly actors: number;
   /** For `retry`: the number of selected dead letters. */
   readonly messages: number;
+  /** For `retry`: the number of listed dead letters that it skips. Absent if there are none. */
+  readonly needsReview?: number;
+  /** Those of `messages` whose clients had stopped waiting, and may have repeated them. Absent if there are none. */
+  readonly callerLeft?: number;
   readonly succeeded: number;
   /** Those of `succeeded` that accepted a call whose end the operation did not see. Absent if there are none. */
   readonly unconfirmed?: number;

@@ -5,7 +5,7 @@ import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectOf } from './object.ts';
 import { choice, flag, int32, int64, text } from './scalars.ts';
-import { struct } from './shape.ts';
+import { list, struct } from './shape.ts';
 
 const receiver = struct(
   'DeadLetterReceiver',
@@ -43,6 +43,20 @@ const onRefused = struct(
     method: meta(text, 'The name of its mutation or handler.'),
   },
   {},
+);
+
+const namedCall = struct(
+  'DeadLetterCall',
+  {
+    kind: meta(text, "The name of the receiver's CustomResourceDefinition."),
+    id: meta(text, "The receiver's ID."),
+    method: meta(text, 'The method, or the type of the event.'),
+    outcome: meta(
+      choice('applied', 'unknown', 'failed'),
+      'It is `unknown` if no result was stored, so the call may be applied.',
+    ),
+  },
+  { namespace: meta(text, "The receiver's namespace."), message: meta(text, 'Why it failed.') },
 );
 
 const deadLetterSpec = struct(
@@ -85,6 +99,17 @@ const deadLetterSpec = struct(
     truncated: meta(flag, 'The event, the publication or the data was too large to keep.'),
     redeliveries: meta(int32, 'The number of redeliveries that were refused.'),
     order: meta(int64, 'The revision that it had before the first of those.'),
+    calls: meta(
+      list(namedCall),
+      'Up to 20 calls that the work has made to other actors, or that `review` is about.',
+    ),
+    moreCalls: meta(int32, 'The number of such calls that `calls` does not name.'),
+    review: meta(
+      choice('SkippedCall', 'UnawaitedCall', 'PartlyApplied', 'Omitted'),
+      'Why work that has ended is listed. Such an entry cannot be redelivered.',
+    ),
+    omitted: meta(int64, 'The number of entries for review that the limits have deleted.'),
+    callerLeft: meta(flag, 'A client had stopped waiting for this call, and may have repeated it.'),
     final: meta(
       choice('Answered', 'Reported', 'Refused'),
       'Why `retry` skips it: a caller got the error, its sender was told of the failure, or its receiver refused it.',
@@ -94,6 +119,39 @@ const deadLetterSpec = struct(
 
 export type DeadLetterSpec = t.TypeOf<typeof deadLetterSpec>;
 export type DeadLetter = KubeObject<DeadLetterSpec>;
+
+/** A call that a handler or an effect has made to another actor. */
+export interface NamedCall {
+  /** Such as `wallets.actors.troupe.dev`. */
+  readonly kind: string;
+  readonly namespace?: string;
+  readonly id: string;
+  readonly method: string;
+  /** It is `unknown` if no result was stored, so the call may be applied. */
+  readonly outcome: 'applied' | 'unknown' | 'failed';
+  /** Why it failed. */
+  readonly message?: string;
+}
+
+export interface NamedCalls {
+  /** Up to 20 calls that the work has made to other actors. Queries do not count. */
+  readonly calls?: NamedCall[];
+  /** The number of such calls that `calls` does not name. */
+  readonly moreCalls?: number;
+}
+
+export const MAX_NAMED_CALLS = 20;
+
+export type ReviewReason = Exclude<DeadLetterSpec['review'], 'Omitted' | undefined>;
+
+// COMPAT(0.7.0): it would redeliver an entry that a user names. Its actors refuse this value as a `run`.
+export const NO_RUN = '{}';
+
+/** Turns the dead letter of a call into an entry for review, when its caller gets the error after all. */
+export const LIST_FOR_REVIEW = {
+  type: 'object.patch',
+  body: { spec: { final: 'Reported', review: 'PartlyApplied', run: NO_RUN, callerLeft: null } },
+} as const;
 
 /** The annotation on a kind's definition with the milliseconds for which the limits spare its dead letters. */
 export const DEAD_LETTER_RETENTION = 'troupe.dev/dead-letter-retention-ms';
@@ -107,8 +165,10 @@ const MAX_PARTS = 16;
 /**
  * True if it only repeats an answer: an error that a caller has got, or the refusal of a client's message. Any other
  * can be the only copy of accepted work. A refusal that an operator has tried to redeliver is still wanted.
+ * An entry for review counts too, since its work has ended.
  */
 export function isCopy({ metadata, spec }: DeadLetter): boolean {
+  if (spec?.review) return true;
   return spec?.final === 'Answered' || (metadata.annotations?.[COPY] === 'true' && !spec?.redeliveries);
 }
 
@@ -162,6 +222,7 @@ export const deadLetterKind: Kind<'deadletters', DeadLetter> = {
     'spec.origin',
     'spec.code',
     'spec.type',
+    'spec.review',
     'spec.receiver.kind',
     'spec.receiver.name',
   ],

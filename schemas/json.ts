@@ -39,6 +39,7 @@ const MAX_ORDINARY_DEPTH = 64;
 
 /** True if the value has no bigint, no class instance and no tag, so custom/tagged-values.ts has nothing to convert. */
 export function isOrdinary(value: unknown, depth = 0): boolean {
+  if (typeof value === 'number') return Number.isFinite(value);
   if (typeof value !== 'object' || value === null) return typeof value !== 'bigint';
   const prototype: object | null = Object.getPrototypeOf(value);
   const isInstance = !Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null;

@@ -39,7 +39,14 @@ import type {
 } from './decisions/turn.ts';
 import { Deferrals } from './deferral/deferrals.ts';
 import type { DurableDefinition, MachineHost } from './definition/definition.ts';
-import type { CallActor, HandlerMessages, HandlerRun, HeldCalls } from './definition/outbox-protocol.ts';
+import type {
+  Attempt,
+  CallActor,
+  EffectAccount,
+  HandlerMessages,
+  HandlerRun,
+  HeldCalls,
+} from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { callErrorHook, logFieldsOf, reportError } from './effects/user-code.ts';
@@ -67,6 +74,7 @@ import { LogWriter } from './log/log-writer.ts';
 import { readOwnLog } from './log/read-own-log.ts';
 import { blockedIn, PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
+import { EffectCalls } from './outbox/effect-calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { fateOf } from './record/fate.ts';
@@ -340,6 +348,15 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     return callsOf(this, this.outbox ?? this.openOutbox(), record, effect, traceparent);
   }
 
+  accountOf(record: ActorRecord, effect: Effect): EffectAccount {
+    return new EffectCalls(this, record, effect);
+  }
+
+  get attempt(): Attempt | undefined {
+    const attempt = this.outbox?.attempt;
+    return attempt?.run.signal.aborted ? undefined : attempt;
+  }
+
   get heldCalls(): HeldCalls | undefined {
     return this.outbox?.writer.held;
   }
@@ -397,11 +414,12 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   private openOutbox(): Outbox {
     this.outbox = new Outbox(this.actor, this.host, {
+      rerunFailed: this.definition.keyRetention?.rerunFailed,
       logFields: () => logFieldsOf(this),
       onBlocked: (sequence, text) =>
         this.stuck.mark({ type: 'outbox', sequence }, { reason: 'OutboxBlocked', text }),
       blockedKinds: () => this.invocations?.blockedKinds ?? [],
-      storeFailedCall: (message, uid) => storeFailedCall(this, message, uid),
+      storeFailedCall: (message, uid, event) => storeFailedCall(this, message, uid, event),
       isConfirmed: async (id) => (await this.callers?.openConfirmations().isConfirmed(id)) === true,
       onUnconfirmed: ({ event, failure }) => {
         const call = {

@@ -13,7 +13,7 @@ export {
 export { isUserEvent } from './decisions/decide-durable.ts';
 export { RETRY, repairableWork } from './decisions/decide-repair.ts';
 export { sortOfMethod } from './decisions/observed-calls.ts';
-export { isQuery, replyToWait } from './decisions/replies.ts';
+export { isQuery, noteOfCall, replyToWait } from './decisions/replies.ts';
 export {
   type MachineDecider,
   type ObjectWrite,
@@ -36,7 +36,7 @@ export {
 export { type InvocationOptions, invocationLimitsOf } from './definition/invocation-limits.ts';
 export { dataUseOf } from './definition/kind-functions.ts';
 export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
-export type { HandlerMessages, OutboxFailed } from './definition/outbox-protocol.ts';
+export type { CallNote, HandlerMessages, OutboxFailed } from './definition/outbox-protocol.ts';
 export {
   checkedSubscriptions,
   consumerOf,
@@ -48,6 +48,7 @@ export { durableMachine } from './durable-machine.ts';
 export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
+export { keepPartlyApplied } from './handlers/forced-deletion.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';
 export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
 export { purposeOfTimer } from './handlers/timer-names.ts';
@@ -62,6 +63,7 @@ export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';
 export { type ActorTarget, actorOf, defer, isRefuseAction, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
+export { watchAwait } from './outbox/call-notes.ts';
 export { CallSends } from './outbox/call-sends.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
 export { messagesOfInvocation } from './outbox/handler-messages.ts';

@@ -131,6 +131,7 @@ export {
   type ActorState,
   type BeforeFailure,
   type Call,
+  type CallLabel,
   type CallLog,
   type CallNotes,
   type Cause,

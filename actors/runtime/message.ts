@@ -62,6 +62,8 @@ export interface ActorMessage {
   /** The time at which the sender stops waiting for the reply, on this host's monotonic clock. */
   readonly untilMs?: number;
   readonly options?: Readonly<Record<string, unknown>>;
+  /** @internal The `receipt` of an earlier reply. If that is still its outcome, the request is decided again. */
+  readonly replaces?: number;
   /** The size on the bus. Absent for messages from this host, which limits the bytes of API requests itself. */
   readonly sizeBytes?: number;
   /**
@@ -75,7 +77,12 @@ export interface ActorMessage {
 /** The reply to the sender. It is sent once, after the commit. */
 export type ActorReply =
   | { readonly ok: true; readonly value: unknown; readonly headers?: Headers }
-  | { readonly ok: false; readonly error: TroupeError };
+  | {
+      readonly ok: false;
+      readonly error: TroupeError;
+      /** @internal Identifies a stored exception that the behavior may replace, by delivering the request again. */
+      readonly receipt?: number;
+    };
 
 /** Loads an inactive actor, so that it requests its state's effects again. */
 export const WAKE = 'record.loaded';

@@ -2,7 +2,7 @@
 
 import { type Failure, findFailures, usersKinds } from '../../client/failures.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
-import { failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
+import { callText, failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
 import { CAUSE_ID } from '../../schemas/custom/failures.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
 import type { Kind } from '../../schemas/kind.ts';
@@ -78,9 +78,11 @@ function formatFailure(failure: Failure, nowMs: number, maxFrames: number): stri
   const ago = (time: string) => `${humanDuration(nowMs - Date.parse(time))} ago`;
   const frames = stack.split('\n').flatMap((line) => line.trim() || []);
   const ids = samples.map(({ id }) => id).concat(actors > samples.length ? '...' : []);
+  const calls = (failure.calls ?? []).map((call) => `${callText(call)} (${call.message ?? call.outcome})`);
   const rows: [label: string, text: string | undefined][] = [
     ['Error:', readableError(message)],
     ...frames.slice(0, maxFrames).map((frame): [string, string] => ['', `  ${frame}`]),
+    ['Calls:', calls.concat(failure.moreCalls ? `${failure.moreCalls} more` : []).join(', ')],
     ['Seen:', firstSeen && lastSeen && `first ${ago(firstSeen)}, last ${ago(lastSeen)}`],
     ['Release:', release],
     ['Actors:', ids.join(', ')],

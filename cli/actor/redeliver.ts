@@ -57,6 +57,10 @@ function oldestFirst({ metadata: left }: DeadLetter, { metadata: right }: DeadLe
 /** Sending what a service was not allowed to send needs an explicit name. */
 function permitted(session: Session, letters: readonly DeadLetter[]): string[] {
   return letters.flatMap(({ metadata: { name }, spec }) => {
+    if (spec?.review) {
+      session.warn(`Warning: skipped ${name}, which is only listed for review`);
+      return [];
+    }
     if (spec?.code !== 'FORBIDDEN') return name;
     session.io.stderr.write(
       `Warning: skipped ${name}, which its sender was forbidden to send; name it to send it\n`,

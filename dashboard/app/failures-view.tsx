@@ -1,11 +1,12 @@
 // The Failures view: failed work by kind and cause, and the number of actors in each state.
+
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Failure } from '../../client/failures.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { escapeId } from '../../schemas/custom/actor-name.ts';
-import { counted, failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
+import { callText, counted, failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
 import { readableError } from '../../schemas/custom/work-names.ts';
 import type { ActorKind, FailureReport, OperationRow } from '../model/protocol.ts';
 import { Stack } from './actor-parts.tsx';
@@ -110,6 +111,10 @@ function Cause({
         <strong>{impactText(failure)}</strong>
       </header>
       <p class="error">{readableError(message)}</p>
+      {failure.calls?.map((call) => (
+        <p>{`${callText(call)}: ${call.message ?? call.outcome}`}</p>
+      ))}
+      {failure.moreCalls && <p>{`Further calls: ${failure.moreCalls}`}</p>}
       {stack && <Stack stack={stack} />}
       <p class="muted">
         {[

@@ -2,7 +2,7 @@
 //
 // A cause is the reason, the name of the work, the message without its data, and the function that threw. Lines, files
 // and the release are not part of it, because a deploy changes them without changing the bug.
-import { type DeadLetter, isRetried } from '../dead-letter.ts';
+import { type DeadLetter, isRetried, MAX_NAMED_CALLS, type NamedCalls } from '../dead-letter.ts';
 import { orElse } from '../errors.ts';
 import type { KubeObject } from '../object.ts';
 import { idOf } from './actor-name.ts';
@@ -16,13 +16,13 @@ import { type StuckCondition, stuckConditionOf } from './stuck.ts';
 export type FailureSort = 'failed' | 'failing' | 'stuck' | 'deadLetter' | 'overdue' | 'unserved';
 
 /** What one piece of failed work says about its cause. */
-export interface FailureCause {
+export interface FailureCause extends NamedCalls {
   /** Eight hexadecimal digits. */
   readonly cause: string;
   readonly sort: FailureSort;
   /**
    * The reason of the `Stuck` condition, the error code of a dead letter, `Refused`, `Overdue`, `NoHost`,
-   * `NotProjected` or `SetAside`.
+   * `NotProjected`, `SetAside`, `SkippedCall`, `UnawaitedCall`, `PartlyApplied` or `Omitted`.
    */
   readonly reason: string;
   /** Your name of the work: an invocation, a handler, an effect, a timer, an event or a projection. */
@@ -31,8 +31,12 @@ export interface FailureCause {
   readonly stack?: string;
   /** The ID of the release in which it failed. */
   readonly release?: string;
-  /** `retry` skips these dead letters: they were refused, or their senders were told, or lacked the permission. */
+  /** `retry` skips these dead letters: their work has ended or was refused, or their senders were told or forbidden. */
   readonly needsReview?: true;
+  /** Their clients had stopped waiting, and may have repeated these calls. `retry` would then apply them again. */
+  readonly callerLeft?: true;
+  /** For the reason `Omitted`: the number of entries for review that the limits have deleted. */
+  readonly omitted?: number;
 }
 
 /** The failure of one actor or message. */
@@ -85,14 +89,21 @@ export function isFailedWork({ spec }: DeadLetter): boolean {
 export function failureOfDeadLetter(letter: DeadLetter, isSkipped = !isRetried(letter)): FailureDetails {
   const { metadata, spec } = letter;
   const { code = '', final, type: name, message = '', stack, release, receiver, event } = spec ?? {};
-  const reason = final === 'Refused' ? final : code;
+  const { review, calls, moreCalls, omitted } = spec ?? {};
+  const reason = review ?? (final === 'Refused' ? final : code);
   const values = [...(receiver ? [idOf({ metadata: receiver })] : []), ...valuesOf(event)];
   const since = metadata.creationTimestamp ?? '';
   const needsReview = (isFailedWork(letter) && isSkipped) || undefined;
-  return identified(
-    { sort: 'deadLetter', reason, name, message, stack, release, since, needsReview },
-    values,
-  );
+  const callerLeft = spec?.callerLeft || undefined;
+  return {
+    ...identified(
+      { sort: 'deadLetter', reason, name, message, stack, release, since, needsReview, callerLeft },
+      values,
+    ),
+    ...(calls && { calls: calls.slice(0, MAX_NAMED_CALLS) }),
+    ...(moreCalls && { moreCalls }),
+    ...(omitted && { omitted }),
+  };
 }
 
 /** The kind that a dead letter is listed under, such as `orders.example.dev`: its receiver's, or else its sender's. */
@@ -138,6 +149,7 @@ function identified(given: Omit<FailureDetails, 'cause'>, values: readonly strin
   const release = text(given.release);
   const parts = [given.sort, reason, withoutIds(name), withoutData(message, values), throwerOf(stack)];
   if (given.needsReview) parts.push('review');
+  if (given.callerLeft) parts.push('left');
   return {
     cause: digestOf(JSON.stringify(parts)),
     sort: given.sort,
@@ -147,6 +159,7 @@ function identified(given: Omit<FailureDetails, 'cause'>, values: readonly strin
     ...(stack && { stack }),
     ...(release && { release }),
     ...(given.needsReview && { needsReview: true }),
+    ...(given.callerLeft && { callerLeft: true }),
     since: text(given.since),
   };
 }

@@ -3,6 +3,8 @@
 // The tagged form keeps the type, and is for records and for events that a machine will receive. The plain form is for
 // what clients read, such as a status.
 
+import { TroupeError } from '../errors.ts';
+
 /** The field that names the type of a tagged value. */
 export const TAG = '$troupe';
 
@@ -123,6 +125,26 @@ export function taggedText(value: unknown): string {
 /** A copy as JSON, with tagged forms. */
 export function taggedJson<T>(value: T): T {
   return copyIfJson(value) ?? parsed(taggedText(value));
+}
+
+/** As {@link taggedJson}, for an event. Errors: `BAD_REQUEST` for a number or a promise that JSON would empty. */
+export function eventJson<T>(event: T): T {
+  const copy = copyIfJson(event);
+  if (copy !== undefined) return copy;
+  const paths = new Map<unknown, string>();
+  const text = JSON.stringify(event, function (this: Fields, key, json) {
+    const path = paths.has(this) ? paths.get(this) + (Array.isArray(this) ? `[${key}]` : `.${key}`) : 'event';
+    const isLost =
+      typeof json === 'number' ? !Number.isFinite(json) : json?.[Symbol.toStringTag] === 'Promise';
+    if (isLost) {
+      const what = typeof json === 'number' ? json : 'a Promise';
+      throw new TroupeError('BAD_REQUEST', `${path} is ${what}, which cannot be stored as JSON`);
+    }
+    const form = tagged(this[key]) ?? json;
+    if (typeof form === 'object') paths.set(form, path);
+    return form;
+  });
+  return parsed(text);
 }
 
 /** A copy as JSON, with plain forms. A value that has `toJSON`, as a Date and a Buffer do, keeps that form. */

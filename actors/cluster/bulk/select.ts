@@ -26,16 +26,25 @@ const START_MS = 5_000;
 /** Sorts after every key. */
 const LETTER_POSITION = '~';
 
+/** For `retry`: an actor's dead letters that it skips, and those whose caller had left. */
+export interface Remarks {
+  readonly position: string;
+  needsReview?: number;
+  callerLeft?: number;
+}
+
 export interface Window {
   /** Ascending, and all after the cursor. */
   readonly targets: readonly Selected[];
+  /** Also of the actors that are no targets, because `retry` skips all of their dead letters. */
+  readonly remarks: readonly Remarks[];
   /** It covers the positions up to this one. Undefined if it covers all. */
   readonly end: string | undefined;
   /** The store had reached this revision before the selection began. */
   readonly revision: number;
 }
 
-interface Candidate extends Selected {
+interface Candidate extends Selected, Remarks {
   messages: number;
   letter: string | undefined;
   hasFailed: boolean;
@@ -113,7 +122,7 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
   if (isOfFailures && labelSelector === undefined && fieldSelector === undefined) {
     await inParallel([...byPosition.values()], PARALLEL_READS, async (one) => {
       one.isMatch = (one.hasFailed && isStart) || (verb === 'retry' && one.letter !== undefined);
-      if (one.isMatch) return;
+      if (one.isMatch || (!one.hasFailed && one.letter === undefined)) return;
       const entry = await source.bucket.get(one.key);
       const record = entry && recordIn(entry);
       // Besides `retry`, only `erase` applies to a receiver that does not exist. A projection can refuse a deletion.
@@ -142,7 +151,11 @@ export async function selectWindow(source: ScanSource, plan: Plan, cursor: strin
       ({ isMatch, hasFailed, letter }) => isMatch && (hasFailed || letter !== undefined || !isOfFailures),
     )
     .sort((left, right) => (left.position < right.position ? -1 : 1));
-  return { targets, end: candidates.end, revision };
+  const hasSelector = (labelSelector ?? fieldSelector) !== undefined;
+  const remarks = [...byPosition.values()]
+    .filter((one) => (one.isMatch || !hasSelector) && (one.needsReview || one.callerLeft))
+    .map((one) => (one.hasFailed || one.letter !== undefined ? one : { ...one, callerLeft: 0 }));
+  return { targets, remarks, end: candidates.end, revision };
 }
 
 async function* failedWork({ requester }: ScanSource, collection: ActorId, cause?: string) {
@@ -182,17 +195,25 @@ async function addLetters(
   const add = async ({ actor, deadLetter, cause }: FailedWork) => {
     const own = keyOf({ plural, ...deadLetter! });
     const key = actor ? keyOf({ plural: kind.plural, ...actor }) : own;
+    const hasCause = cause === (spec.cause ?? cause);
     let position = key;
+    let hasCallerLeft = false;
     if (isRetry) {
       const entry = await source.bucket.get(own);
       const letter = (entry && recordIn(entry)?.object) as DeadLetter | undefined;
-      if (!letter || !isRetried(letter)) return;
-      if ((await receiverOf(source.bucket, letter)).type === 'unknown') return;
+      if (!letter) return;
+      if (!isRetried(letter) || (await receiverOf(source.bucket, letter)).type === 'unknown') {
+        const skipped = hasCause && candidates.at(key);
+        if (skipped) skipped.needsReview = (skipped.needsReview ?? 0) + 1;
+        return;
+      }
+      hasCallerLeft = letter.spec!.callerLeft === true;
       if (!actor)
         position = LETTER_POSITION + String(letter.spec!.order ?? entry!.revision).padStart(16, '0');
     }
-    const candidate = candidates.at(key, position, cause === (spec.cause ?? cause) ? own : undefined);
+    const candidate = candidates.at(key, position, hasCause ? own : undefined);
     if (candidate && isRetry) candidate.messages += 1;
+    if (candidate && hasCallerLeft) candidate.callerLeft = (candidate.callerLeft ?? 0) + 1;
   };
   for await (const items of failedWork(
     source,

@@ -22,7 +22,7 @@ import {
   withUnconfirmed,
 } from './machine.ts';
 import { authorizeOperation, type Plan, planOf } from './plan.ts';
-import type { Window } from './select.ts';
+import type { Remarks, Window } from './select.ts';
 import { selections } from './selections.ts';
 
 /** So few requests are in flight that other callers keep their share of a host, whatever the rate. */
@@ -195,20 +195,30 @@ async function withNextBatch(held: Selections, plan: Plan, progress: Progress): 
   const since = await bucket.lastRevision();
   const added = dryRun ? [] : taken.map((one) => targetOf(one, since));
   const earlier = dryRun ? counts.actors : doneCount(counts) + batch.length;
+  const next = (isUsedUp ? end : undefined) ?? taken.at(-1)?.position ?? cursor;
+  const passed = window.remarks.filter(({ position }) => position > cursor && (isUsedUp || position <= next));
   if (isUsedUp) held.drop(uid);
   return {
     ...progress,
     counts: {
-      ...counts,
+      ...withRemarks(counts, passed),
       actors: earlier + left.length,
       messages: messagesTaken + messagesOf(left),
     },
-    cursor: (isUsedUp ? end : undefined) ?? taken.at(-1)?.position ?? cursor,
+    cursor: next,
     messagesTaken: messagesTaken + messagesOf(taken),
     batch: [...batch, ...added],
     selectedAt: batch.length > 0 ? Math.min(selectedAt!, window.revision) : window.revision,
     isExhausted: isUsedUp && end === undefined,
   };
+}
+
+function withRemarks(counts: BulkCounts, remarks: readonly Remarks[]): BulkCounts {
+  const sums = { ...counts };
+  for (const one of remarks)
+    for (const field of ['needsReview', 'callerLeft'] as const)
+      if (one[field]) sums[field] = (sums[field] ?? 0) + one[field];
+  return sums;
 }
 
 function targetOf({ position, key, messages, letter }: Selected, since: number): Target {

@@ -111,6 +111,8 @@ async function sendAgain(
   // A finalizer keeps a dead letter that has been redelivered.
   if (letter.metadata.deletionTimestamp) throw cannotRedeliver(id, 'it is being deleted');
   if (letter.spec!.partOf) throw cannotRedeliver(id, `it is a part of "${letter.spec!.partOf}"`);
+  if (letter.spec!.review)
+    throw cannotRedeliver(id, 'its work has ended; check its calls, and then delete it');
   const spec = await routed(host, id, await withParts(host, id, letter));
   if (!spec) return;
   const messageId = `${REDELIVERY_ID}${letter.metadata.uid}-${spec.redeliveries ?? 0}`;
@@ -205,7 +207,8 @@ async function sendEvent(
   if (!to) throw cannotRedeliver(id, `its receiver is not a valid name of a ${kind.kind}`);
   if (user)
     for (const wanted of permissionsFor(kind, { ...to, verb: 'send' })) await authorize(host, user, wanted);
-  const notes = await notesIn(host, spec, user);
+  const given = await notesIn(host, spec, user);
+  const notes = spec.callerLeft ? { ...given, callerLeft: true } : given;
   // If an actor's own call fails again, the new dead letter must also end with it.
   const sentBy = spec.sender === keyOf(to) ? 'self' : hasUnknownSender(spec) && 'unknown';
   try {

@@ -5,6 +5,7 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { type DeadLetter, isCopy } from '../../../schemas/dead-letter.ts';
 import { type Notify, readModel, type SourceHost } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
+import { countedAmong } from './omitted.ts';
 
 export interface Amount {
   count: number;
@@ -20,6 +21,8 @@ export interface StoredLetter {
   readonly kind: string;
   readonly bytes: number;
   readonly revision: number;
+  /** Entries for review have limits of their own, so that refused requests cannot displace them. */
+  readonly isReview?: boolean;
 }
 
 /** The keys of the dead letters that exceed a limit. */
@@ -72,22 +75,31 @@ class Retention {
     this.excess.delete(key);
     const object = entry?.record.object;
     entry?.compact();
-    if (!entry || !object || object.metadata.deletionTimestamp || !isCopy(object)) {
+    if (
+      !entry ||
+      !object ||
+      object.metadata.deletionTimestamp ||
+      !isCopy(object) ||
+      object.spec?.review === 'Omitted'
+    ) {
       this.letters.delete(key);
       return;
     }
-    const { kind = '' } = object.spec ?? {};
+    const { kind = '', review } = object.spec ?? {};
     const bytes = Buffer.byteLength(JSON.stringify(object));
-    this.letters.set(key, { key, kind, bytes, revision: entry.revision });
+    this.letters.set(key, { key, kind, bytes, revision: entry.revision, isReview: review !== undefined });
     this.schedule();
   }
 
   private schedule(): void {
     this.timer ??= this.host.world.clock.after(COLLECT_MS, () => {
       this.timer = undefined;
-      this.excess = new Set(excessOf(this.letters.values()));
+      const all = [...this.letters.values()];
+      const copies = excessOf(all.filter(({ isReview }) => !isReview));
+      const reviews = excessOf(all.filter(({ isReview }) => isReview)).map((key) => this.letters.get(key)!);
+      this.excess = new Set([...copies, ...countedAmong(this.host, reviews)]);
       for (const key of this.excess) this.notify(key);
-      if (this.excess.size > 0) this.schedule();
+      if (copies.length + reviews.length > 0) this.schedule();
     });
   }
 }

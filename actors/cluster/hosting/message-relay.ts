@@ -145,7 +145,9 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   const hasCaller = type === CREATE && (event.body as DeadLetter | undefined)?.spec?.caller !== undefined;
   const isWithdrawal = 'isWithdrawal' in Object(event);
   if (plural === deadLetterKind.plural && (hasCaller || isWithdrawal || !allowsKind(grant, 'owns', plural))) {
-    const own = isWithdrawal ? await ownWithdrawal(grant, host.bucket, id) : ownDeadLetter(grant, id, event);
+    const own = isWithdrawal
+      ? await ownWithdrawal(grant, host.bucket, id, type)
+      : ownDeadLetter(grant, id, event);
     checkKindSize(deadLetterKind, id, given.data.length);
     const subject = host.subjects.mail(shardOf(own.id, host.limits.shards), own.id);
     return { subject, data: encode(own.event), headers: headersOf(caller, given, 'host') };
@@ -160,13 +162,24 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   const isHosted = await authorizeForeign(host, caller, { id, type, verb }, given);
   const from = given.headers[HEADER.from] ?? '';
   checkKind(grant, 'kinds', idOfKey(from).plural);
-  const { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, confirms, onRefused, ...others } =
-    parseOptionsHeader(given.headers) ?? {};
+  const {
+    mustHandle,
+    wants,
+    isSenderDeleted,
+    refuseIfBusy,
+    acks,
+    confirms,
+    onRefused,
+    callCount,
+    ...others
+  } = parseOptionsHeader(given.headers) ?? {};
   if (onRefused) checkNamespace(grant, idOfKey(from).plural, idOfKey(from).namespace);
   const headers = {
     ...headersOf(caller, given, from),
     [HEADER.options]: JSON.stringify(
-      verb ? others : { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, confirms, onRefused },
+      verb
+        ? others
+        : { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, confirms, onRefused, callCount },
     ),
     [HEADER.user]: userHeader(caller.user),
   };

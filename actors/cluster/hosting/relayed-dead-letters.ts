@@ -3,7 +3,13 @@
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { COPY, type DeadLetter, type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
+import {
+  COPY,
+  type DeadLetter,
+  type DeadLetterSpec,
+  deadLetterKind,
+  LIST_FOR_REVIEW,
+} from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
@@ -49,18 +55,19 @@ export function ownDeadLetter(
   return { id, event: { type: CREATE, body } };
 }
 
-/** Deletes the dead letter of a call whose caller has got the error. Errors: `NOT_FOUND`, also for another kind's. */
+/** Withdraws the dead letter of a call whose caller has got the error. Errors: `NOT_FOUND`, also for another kind's. */
 export async function ownWithdrawal(
   grant: ServiceGrant,
   bucket: Bucket,
   given: ActorId,
+  type?: string,
 ): Promise<{ id: ActorId; event: object }> {
   const id = { ...given, namespace: grant.namespace ?? given.namespace };
   const entry = await bucket.get(keyOf(id), { confirmed: true });
   const { spec } = ((entry && recordIn(entry)?.object) ?? {}) as Partial<DeadLetter>;
   if (!spec || spec.receiver?.kind !== spec.kind || !allowsKind(grant, 'kinds', storagePlural(spec.kind)))
     throw notFound(id);
-  return { id, event: { type: DELETE, body: {} } };
+  return { id, event: type === LIST_FOR_REVIEW.type ? LIST_FOR_REVIEW : { type: DELETE, body: {} } };
 }
 
 /** A reader of a stream asks whether a message is a dead letter already. Any other dead letter counts as absent. */

@@ -1,11 +1,12 @@
 // The stage that follows each step of an actor from `defineHandlers`. The step that starts a call leaves its request
 // pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
-import type { AnyEventObject } from 'xstate';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { type ActorRecord, type Decision, type FailedRun, hasKey } from '../../runtime/index.ts';
 import { shortMessageOf } from '../effects/user-code.ts';
+import { isOwnCall } from '../failures/dead-letters.ts';
 import { CALL_FAILED, type FailedCall, failureMessage, MUTATION_THREW } from '../failures/failed-calls.ts';
+import { listing, withdrawReview } from '../failures/reviews.ts';
 import {
   awaitsHandler,
   completionsOf,
@@ -14,27 +15,32 @@ import {
   formerResultsAfter,
   resultOf,
 } from '../handlers/call-outcomes.ts';
-import { failureIdOf, redeliveryMark } from '../handlers/confirmations.ts';
-import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
+import { failureIdOf, HAS_CALLS, redeliveryMark } from '../handlers/confirmations.ts';
+import {
+  deletedError,
+  detailsOfRun,
+  failedRunOf,
+  type Repeater,
+  runningEvent,
+  sentCallOf,
+} from '../handlers/failed-runs.ts';
+import { MUTATION_ENDED, type Mutated } from '../handlers/mutation-steps.ts';
 import { withoutCallsOf } from '../handlers/timed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
-import { callsAtFailure } from '../outbox/late-calls.ts';
 import { recordLimitsOn } from '../outbox/progress.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
-import { runOfInvocation } from '../outbox/runs.ts';
+import { isRunActive, runOfInvocation } from '../outbox/runs.ts';
+import { appliedCalls } from '../record/applied-calls.ts';
 import {
   type CallEnd,
   type CallEvent,
-  HANDLER,
   type HandlersContext,
   handlersContextOf,
-  type MutationEnd,
   RETURNED,
   type RunningCall,
   runningCallOf,
   withNewFields,
 } from '../record/stored-call.ts';
-import { withoutFailedCalls } from '../record/stored-calls.ts';
 import { hasFailed, outboxOf, withFields } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
@@ -42,12 +48,13 @@ import { ticketOf } from '../visits/visits.ts';
 import { causeOf, digestOfCause, failedRunIn, isRedelivery, notesOf } from '../xstate/causes.ts';
 import { describes } from '../xstate/charts.ts';
 import { readStored, textIfJson } from '../xstate/json.ts';
-import { REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
+import { localEffect, REPORT, RESTORE_RUNS, type ReportEvent, SEND } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 import { callerOf } from '../xstate/step-caller.ts';
 import { recommitted } from './decide.ts';
 import { isUserEvent } from './decide-durable.ts';
 import { withHeldCalls } from './decide-outbox.ts';
+import { hasLostOutcome, withDroppedCall, withReviews } from './decide-reviews.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
 /** A second copy of a larger input could keep a call from fitting in the record. */
@@ -59,11 +66,9 @@ export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (decision.effects[0]?.type === MUTATION_ENDED) return mutated(decision, turn);
   const running = runningCallOf(turn.before);
   if (handlersContextOf(decision.record).ended) return ended(decision, running ?? { type: '' }, turn);
-  if (!running) return runningCallOf(decision.record) ? started(decision, turn) : decision;
-  if (!decision.remove || !running.request) return decision;
-  const text = `"${running.type}" was started, but its actor was deleted before it returned`;
-  const error = new TroupeError('UNREACHABLE', text, { details: { applied: true } });
-  return { ...decision, completes: [{ request: running.request, result: { error } }] };
+  if (running) return decision.remove ? deleted(decision, running, turn) : decision;
+  if (runningCallOf(decision.record)) return started(decision, turn);
+  return turn.before?.actor.outgoing?.calls ? withDroppedCall(decision, turn) : decision;
 }
 
 export function withRedeliveryMark(decision: Commit, { definition, message }: DurableTurn): Commit {
@@ -110,22 +115,43 @@ function startedCall({ message, before }: DurableTurn, record: ActorRecord) {
 }
 
 /** Names the dead letter of a call that fails in this turn, and whose caller can get the error. */
-function newLetter({ message, before }: DurableTurn): string {
-  return digestOfCause(before?.object.metadata.uid, message.id, outboxOf(before)?.sequence);
+function newLetter({ message, before }: DurableTurn, thrown?: FailedRun): string {
+  const digest = digestOfCause(before?.object.metadata.uid, message.id, outboxOf(before)?.sequence);
+  return appliedCalls(thrown?.calls).length > 0 ? digest + HAS_CALLS : digest;
+}
+
+function repeaterOf({ request, isLimited }: Partial<RunningCall>, { definition }: DurableTurn): Repeater {
+  if (request?.isFromOutbox) return isLimited ? 'limited' : 'trusted';
+  return request?.hasKey && definition.keyRetention?.rerunFailed ? 'trusted' : 'none';
 }
 
 /** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
 function mutated(given: Commit, turn: DurableTurn): Commit {
   const { message, definition } = turn;
   const [first, ...effects]: readonly Effect[] = given.effects;
-  const result = first!.params as MutationEnd;
+  const result = first!.params as Mutated;
   const isAwaited = awaitsHandler(definition, message) || undefined;
   const { sendId, ...sent } = startedCall(turn, given.record);
   // A waiting caller must get the exception, also if the record has no room for its event.
   const fits = () => bytesOf([given.record, sent.event]) <= recordLimitsOn(turn.host).maxRecordBytes;
+  if (message.options?.callCount) throw forgottenCalls(sent.event.type);
+  const earlier = sent.run === undefined ? undefined : orElse(undefined, () => failedRunIn(sent.run!));
+  const hasThrown = result.error && !result.error.isRefusal;
   const letter =
-    result.error && (isAwaited ? !result.error.isRefusal && fits() : sendId) ? newLetter(turn) : undefined;
-  const end: CallEnd = { output: result.returned?.output, error: result.error, letter };
+    result.error && (isAwaited ? !result.error.isRefusal && fits() : sendId)
+      ? newLetter(turn, hasThrown ? earlier : undefined)
+      : undefined;
+  // An actor repeats a mutation as a new call, unless that has been a handler.
+  const request =
+    hasThrown && isAwaited && (earlier || hasKey(message.origin)) && turn.actor.pendingRequest(message);
+  const details = request
+    ? detailsOfRun(earlier, { error: result.error, letter }, repeaterOf({ request }, turn))
+    : undefined;
+  const end: CallEnd = { output: result.returned?.output, error: result.error, letter, details };
+  if (earlier && (!hasThrown || letter)) effects.push(...withdrawalOf(earlier, turn));
+  const skipped = earlier && !hasThrown && appliedCalls(earlier.calls, result.repeated);
+  if (skipped && skipped.length > 0)
+    effects.push(listing(turn, { ...sent, id: message.id }, 'SkippedCall', skipped));
   const { type, call, input } = sent.event as CallEvent;
   const code = definition.handlers!.mutations.get(type)!;
   turn.host.world.onMutation?.({
@@ -153,7 +179,8 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   const stack = result.error.isRefusal ? undefined : framesOf(result.thrown);
   // A sender can use its request ID again later, and each failure needs its own dead letter.
   const id = letter ? failureIdOf(letter) : `${message.id} ${outboxOf(turn.before)?.sequence ?? 0}`;
-  return withFailure(decision, turn, { id, ...sent, error, stack, isAwaited });
+  const notes = isAwaited && message.origin.type === 'request' ? { callerLeft: true as const } : sent.notes;
+  return withFailure(decision, turn, { id, ...sent, notes, error, stack, isAwaited });
 }
 
 function started(decision: Commit, turn: DurableTurn): Commit {
@@ -179,29 +206,58 @@ function started(decision: Commit, turn: DurableTurn): Commit {
       ...(sent && { sent }),
       ...(notes && { notes }),
     });
-    return run === undefined ? unawaited : withEarlierCalls(unawaited, failedRunIn(run));
+    return run === undefined ? unawaited : withEarlierCalls(unawaited, failedRunIn(run), turn);
   }
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
   const input = sent && (bytesOf(sent) <= MAX_SENT_BYTES ? { sent } : { isDecoded: true as const });
-  const pending = withRunning({ request: actor.pendingRequest(message), ticket, ...input });
-  return { ...pending, object: undefined, isPending: true };
+  if (message.options!.callCount) checkLateCalls(record, turn);
+  const limited = message.user && message.origin.type === 'outbox' && { isLimited: true as const };
+  const pending = withRunning({ request: actor.pendingRequest(message), ticket, ...input, ...limited });
+  return {
+    ...(run === undefined ? pending : withEarlierCalls(pending, failedRunIn(run), turn)),
+    object: undefined,
+    isPending: true,
+  };
 }
 
-/** A call that is redelivered does not repeat the calls that its failed run has made. */
-function withEarlierCalls(decision: Commit, { ref, calls }: FailedRun): Commit {
-  if (!calls) return decision;
-  const params = { calls: { [runOfInvocation(ref)]: calls } };
-  return { ...decision, effects: [...decision.effects, { type: RESTORE_RUNS, params }] };
+/** A call that is redelivered or repeated does not repeat the calls that its failed run has made. */
+function withEarlierCalls(decision: Commit, run: FailedRun, turn: DurableTurn): Commit {
+  const { ref, calls } = run;
+  const restored = calls
+    ? [{ type: RESTORE_RUNS, params: { calls: { [runOfInvocation(ref)]: calls } } }]
+    : [];
+  return { ...decision, effects: [...decision.effects, ...restored, ...withdrawalOf(run, turn)] };
+}
+
+/** The run that continues accounts for the calls, so they no longer need a review. */
+function withdrawalOf({ letter }: FailedRun, turn: DurableTurn): Effect[] {
+  return letter ? [localEffect(() => void withdrawReview(turn, failureIdOf(letter)))] : [];
+}
+
+/** For a repeat that has only the number of the earlier calls. Errors: `CONFLICT` unless the record has them all. */
+function checkLateCalls(record: ActorRecord, { before, message }: DurableTurn): void {
+  const { lateCalls = [] } = outboxOf(before) ?? {};
+  const known = lateCalls.filter(({ call, isQuery }) => !isQuery && isRunActive(record, call.run));
+  if (known.length < Number(message.options!.callCount)) throw forgottenCalls(message.event.type);
+}
+
+function forgottenCalls(type: string): TroupeError {
+  const text = `"${type}" has failed after calls that are no longer retained, so it does not run again`;
+  return new TroupeError('CONFLICT', text, { details: { applied: true } });
 }
 
 function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const { before, message, memory } = turn;
   const whole = handlersContextOf(given.record);
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
-  const letter = stored!.error && (running.request || running.sendId) ? newLetter(turn) : undefined;
-  const end: CallEnd = { ...readStored(stored!), letter };
+  const run = stored!.error && failedRunOf(withHeldCalls(before!, turn));
+  const thrown = stored!.error?.isRefusal ? undefined : run;
+  const letter = run && (running.request || running.sendId) ? newLetter(turn, thrown) : undefined;
+  const details = thrown && detailsOfRun(thrown, { ...stored, letter }, repeaterOf(running, turn));
+  const end: CallEnd = { ...readStored(stored!), letter, details };
+  const mayNeedReview = !thrown && (before!.actor.outgoing?.calls || memory.attempt);
   let decision = {
-    ...given,
+    ...(mayNeedReview ? withReviews(given, running, turn) : given),
     record: withFields(withoutCallsOf(given.record, end.timers), {
       context: { ...context, ...formerResultsAfter(whole, running) },
     }),
@@ -218,41 +274,49 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   }
   if (!end.error) return { ...decision, object: undefined };
   const error = failureOf({ ...end.error, fields: undefined });
-  const event = running.sent ? JSON.parse(running.sent) : runningEvent(before!);
   const report = (message.event as ReportEvent)[REPORT];
   const stack = report?.type === 'error' && !error.details.refused ? framesOf(report.value) : undefined;
+  // Each further `retry` would fail in the same way.
+  const isFutile = thrown && isRedelivery({ from }) && hasLostOutcome(turn, error);
   return withFailure(decision, turn, {
+    ...sentCallOf(before!, running),
+    ...(isFutile && { isReported: true }),
     id: letter ? failureIdOf(letter) : message.id,
-    from: request?.isFromOutbox ? 'actor' : from,
     isAwaited: request && true,
-    isReported: running.isDecoded,
-    notes: running.notes,
-    caller: running.caller,
-    event,
     error,
     stack,
-    run: failedRunOf(withHeldCalls(before!, turn)),
+    run: JSON.stringify(run),
   });
 }
 
-function failedRunOf(record: ActorRecord): string {
-  const { children, actors } = record.actor.machine!;
-  const ref = children![HANDLER]!;
-  const calls = callsAtFailure(outboxOf(record))?.[runOfInvocation(ref)];
-  const run: FailedRun = {
-    ref,
-    uid: record.object.metadata.uid,
-    cause: actors![ref]!.cause,
-    calls: calls && withoutFailedCalls(calls),
-  };
-  return JSON.stringify(run);
-}
-
-/** With `retry`, the input is in the context of the retry machine. */
-export function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
-  const child = machine!.actors![machine!.children![HANDLER]!]!;
-  const { input } = (child.context ?? child) as { readonly input: { readonly event: AnyEventObject } };
-  return readStored(input.event);
+/**
+ * Keeps the call that runs when its actor is deleted. A waiting client learns only that the outcome is unknown. A
+ * waiting actor gets a failure, so that its own `retry` continues the call.
+ */
+function deleted(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
+  const { before, actor } = turn;
+  const { request } = running;
+  const run = failedRunOf(withHeldCalls(before!, turn));
+  if (isOwnCall(actor.key, running) && appliedCalls(run.calls).length === 0) return given;
+  const letter = newLetter(turn, run);
+  const isAwaited = request?.isFromOutbox;
+  const error = deletedError(
+    running,
+    isAwaited && { letter, ...detailsOfRun(run, { letter }, repeaterOf(running, turn)) },
+  );
+  // The dead letter takes the place of the input, since the record may have no room for both.
+  const record = withFields(given.record, {
+    machine: { ...given.record.actor.machine, children: undefined, actors: undefined, timers: undefined },
+    context: { ...given.record.actor.context, running: { type: running.type } },
+  });
+  const decision = { ...given, record, completes: request && [{ request, result: { error } }] };
+  return withFailure(decision, turn, {
+    ...sentCallOf(before!, running),
+    id: failureIdOf(letter),
+    isAwaited,
+    error,
+    run: JSON.stringify(run),
+  });
 }
 
 /**

@@ -19,19 +19,27 @@ import {
   type StoredOutbox,
   UPGRADE,
 } from '../../runtime/index.ts';
+import { listing } from '../failures/reviews.ts';
 import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
 import { cycleError } from '../outbox/call-cycles.ts';
-import { callsOfRepeatedHandler, lateCallsAfter, withRestoredCalls } from '../outbox/late-calls.ts';
+import {
+  callsOfRepeatedHandler,
+  isOfFailedWork,
+  lateCallsAfter,
+  withRestoredCalls,
+} from '../outbox/late-calls.ts';
 import { applyProgress, type Progress, recordLimitsOn } from '../outbox/progress.ts';
 import { ownRefusalMessage, receiverOf } from '../outbox/refusals.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
+import { errorIn, isRefused, type ListedCall } from '../record/applied-calls.ts';
 import { withCallsOf } from '../record/stored-calls.ts';
 import { RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   bytesOf,
+  callId,
   callOf,
   fits,
   isLetter,
@@ -178,7 +186,8 @@ function withSends(
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0 && !hasRoom(added, sent, headroom))
     throw busyError(`the actor's outbox is full (${OUTBOX_LIMITS}); try again later`);
-  if (before?.calls || before?.lateCalls) added.lateCalls = lateCallsAfter(added, record, sent, nowMs);
+  if (before?.calls || before?.lateCalls)
+    added.lateCalls = lateCallsAfter(added, record, sent, nowMs, turn.memory.attempt?.notes);
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
   if (!decision.remove && !outbox.isDeleted) return stored;
@@ -188,7 +197,7 @@ function withSends(
 
 /** A dead letter of any size waits only for other dead letters, since it is the only copy of its event. */
 function hasRoom(added: StoredOutbox, sent: readonly NewMessage[], headroom: number): boolean {
-  if (!sent.every(isLetter)) return fits(added, headroom);
+  if (headroom === Infinity || !sent.every(isLetter)) return fits(added, headroom);
   const letters = added.messages!.filter(isLetter);
   return letters.length === sent.length || fits({ sequence: 0, messages: letters }, LETTERS_SHARE);
 }
@@ -235,8 +244,14 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
   if (!before || outbox === outboxOf(before)) return noChange(verdicts);
   const stepWith = (event: AnyEventObject, origin: Origin) =>
     step({ ...turn, message: { ...message, event, origin } });
+  const reviews = failed && !progress.isMinimal ? lateFailures(turn, before, progress) : [];
   const withProgress = (decision: Decision, headroom = Infinity) =>
-    withSends({ ...decision, object: undefined, value: verdicts }, outbox, headroom, turn);
+    withSends(
+      { ...decision, effects: [...decision.effects, ...reviews], object: undefined, value: verdicts },
+      outbox,
+      headroom,
+      turn,
+    );
   const mayStep = !outbox?.isDeleted && !progress.isMinimal;
   const result = answered && !failed && mayStep && resultOfAsk(before, answered, definition, message.id);
   if (result) {
@@ -263,6 +278,33 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
     }
   }
   return withProgress(storing(before));
+}
+
+/** Lists the calls that fail after their handler has returned or refused, unless they are dead letters themselves. */
+function lateFailures(turn: DurableTurn, before: ActorRecord, { uid, updates }: Progress): Effect[] {
+  const outbox = outboxOf(before)!;
+  const errors = new Map<number, Error | undefined>();
+  for (const one of updates)
+    if ('delivered' in one && !one.isListed) errors.set(one.delivered, errorIn(one.result));
+  const byHandler = new Map<string, { readonly id: string; readonly calls: ListedCall[] }>();
+  for (const message of outbox.messages ?? []) {
+    const error = errors.get(message.sequence);
+    if (!error || !('to' in message) || !message.by) continue;
+    const { to, event, call, by, sequence } = message;
+    if (isRunActive(before, call!.run) || isOfFailedWork(outbox, call!)) continue;
+    if (
+      isRefused(error) &&
+      outbox.lateCalls?.some((one) => one.wasAwaited && callId(one.call) === callId(call!))
+    )
+      continue;
+    if (!byHandler.has(by)) byHandler.set(by, { id: `${uid}-${sequence}`, calls: [] });
+    byHandler
+      .get(by)!
+      .calls.push({ label: { to, method: event.type }, outcome: 'failed', message: error.message });
+  }
+  return [...byHandler].map(([type, { id, calls }]) =>
+    listing(turn, { id, event: { type }, from: turn.actor.key }, 'UnawaitedCall', calls),
+  );
 }
 
 export function failureEvent(

@@ -9,6 +9,7 @@ import { hasCode, orElse } from '../../../schemas/errors.ts';
 import type { ActorMessage, ActorRecord, ActorReply } from '../../runtime/index.ts';
 import type { CallObserver, ObservedEnd, ObservedStart } from '../definition/call-observer.ts';
 import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
+import { runningEvent } from '../handlers/failed-runs.ts';
 import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
 import { NAMED_TIMER } from '../handlers/timed-calls.ts';
 import { purposeOfTimer } from '../handlers/timer-names.ts';
@@ -16,7 +17,6 @@ import { outboxMessageOf } from '../outbox/targets.ts';
 import { type CallEnd, handlersContextOf, type MutationEnd, runningCallOf } from '../record/stored-call.ts';
 import { localEffect, SEND } from '../xstate/protocol.ts';
 import { callerOf } from '../xstate/step-caller.ts';
-import { runningEvent } from './decide-calls.ts';
 import type { Commit, DurableTurn } from './turn.ts';
 
 export function sortOfMethod({ handlers, kind }: DurableDefinition, name: string): MethodSort | undefined {

@@ -15,6 +15,7 @@ import {
   hasKey,
 } from '../../runtime/index.ts';
 import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
+import type { CallNote } from '../definition/outbox-protocol.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { describes } from '../xstate/charts.ts';
@@ -55,6 +56,15 @@ export function isReadOnly(definition: MachineDefinition, { origin, event }: Act
   if (origin.type === 'outbox') return isQuery(definition, event);
   if (definition.kind.functions?.get(event.type) !== 'query' || !hasKey(origin)) return false;
   return typeof origin.identity !== 'object' || !origin.identity.isRetry;
+}
+
+/** A new note for a call to this kind, which may be only a name or a schema. */
+export function noteOfCall(receiver: unknown, type: string): CallNote {
+  const definition = Object(receiver) as MachineDefinition;
+  const functions = definition.kind?.functions;
+  return (functions ? functions.get(type) === 'query' : isQuery(definition, { type }))
+    ? { isQuery: true }
+    : {};
 }
 
 function declaresReply({ replies }: MachineDefinition, { type }: AnyEventObject): boolean {

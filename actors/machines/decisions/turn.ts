@@ -17,7 +17,7 @@ import type {
   Ref,
 } from '../../runtime/index.ts';
 import type { CommonDefinition, DurableDefinition, MachineHost } from '../definition/definition.ts';
-import type { HeldCalls } from '../definition/outbox-protocol.ts';
+import type { Attempt, HeldCalls } from '../definition/outbox-protocol.ts';
 import type { StuckTracker } from '../failures/stuck.ts';
 import type { Callers } from '../handlers/callers.ts';
 import type { LogWriter } from '../log/log-writer.ts';
@@ -66,6 +66,7 @@ export interface DurableTurn extends Turn {
     readonly invocations: { hasResult(ref: Ref): boolean } | undefined;
     readonly logWriter: LogWriter | undefined;
     readonly heldCalls?: HeldCalls;
+    readonly attempt?: Attempt;
     readonly callers: Callers | undefined;
     readonly deferrals: { checkTurn(message: ActorMessage): void } | undefined;
   };

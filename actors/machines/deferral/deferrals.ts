@@ -7,6 +7,7 @@ import { nextRecalled } from '../decisions/decide-deferred.ts';
 import type { Turn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import {
+  callsOfRun,
   type FailedMessage,
   isOwnCall,
   limitsRefusals,
@@ -74,7 +75,8 @@ export class Deferrals {
     const { host, actor } = this.owner;
     const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
     for (const entry of record.actor.deferred ?? [])
-      if (!isOwnCall(actor.key, entry)) await storeUntilStopped(host, this.dropped(record, entry, error));
+      if (!isOwnCall(actor.key, entry) || callsOfRun(entry.run))
+        await storeUntilStopped(host, this.dropped(record, entry, error));
   }
 
   /** Publishes the event, and returns its dead letter. */
@@ -96,6 +98,7 @@ export class Deferrals {
       event,
       error,
       run,
+      ...callsOfRun(run),
       notes,
       caller,
       release,

@@ -12,6 +12,7 @@ import type {
   ActorHandle,
   ActorLimits,
   ActorRecord,
+  KeyRetention,
   RecordCodec,
   Runtime,
   Sender,
@@ -27,7 +28,7 @@ import type { CallObserver } from './call-observer.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
 import type { DataUse } from './kind-functions.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
-import type { CallActor, HandlerMessages, HandlerRun } from './outbox-protocol.ts';
+import type { CallActor, EffectAccount, HandlerMessages, HandlerRun } from './outbox-protocol.ts';
 import type { StreamSubscription } from './subscription.ts';
 
 /** A Kubernetes Event to be shown by `describe`. */
@@ -75,6 +76,8 @@ export interface EffectScope<Own = KubeObject> {
   readonly storedContext?: unknown;
   /** @internal Sends an event through the outbox. Only for a user's kind. */
   readonly callActor?: CallActor;
+  /** @internal Only for an effect of a user's kind. */
+  readonly account?: EffectAccount;
   /** @internal Only for a user's kind. */
   readonly handlerMessages?: (run: HandlerRun) => HandlerMessages;
   /** @internal Only for a user's kind. */
@@ -124,6 +127,8 @@ export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition
 }
 
 interface DurableFields {
+  /** @internal The `requestIds` of a user's kind. */
+  readonly keyRetention?: KeyRetention;
   /** @internal */
   readonly layout: Layout;
   /** Runs the machine of a user's kind, which may use all of xstate. */

@@ -2,7 +2,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import type { Call, EventMessage } from '../../runtime/index.ts';
+import type { Call, CallLabel, CallLog, EventMessage } from '../../runtime/index.ts';
 import type { HandlerSend, TimerChange } from '../record/stored-call.ts';
 import type { Target } from '../record/stored-outbox.ts';
 
@@ -15,7 +15,37 @@ export type CallActor = (
   event: AnyEventObject,
   wants: 'object' | 'reply',
   invocation?: string,
+  note?: CallNote,
 ) => Promise<unknown>;
+
+/** What a run knows of one of its calls (outbox/call-notes.ts). */
+export interface CallNote {
+  readonly isQuery?: true;
+  /** Both are missing if the call is invalid. */
+  name?: string;
+  label?: CallLabel;
+  error?: unknown;
+  /** Some code has asked for its outcome. */
+  isAwaited?: boolean;
+  /** It has failed after its handler had ended. */
+  isLate?: boolean;
+}
+
+/** The calls of the latest attempt of the running handler. */
+export interface Attempt {
+  readonly run: HandlerRun;
+  readonly made: ReadonlySet<string>;
+  readonly notes: readonly CallNote[];
+  /** The calls that were stored before the first attempt in this activation. */
+  readonly inherited: Readonly<Record<string, CallLog>>;
+}
+
+/** The calls of one run of an effect. */
+export interface EffectAccount {
+  watch<T>(reply: Promise<T>, note: CallNote): Promise<T>;
+  /** Returns a promise, which never rejects, if it lists any for review. */
+  end(hasThrown: boolean, signal: AbortSignal | undefined): Promise<unknown> | undefined;
+}
 
 export interface Run {
   readonly id: string;
@@ -23,7 +53,7 @@ export interface Run {
   isResumed: boolean;
 }
 
-export interface NewCall {
+export interface NewCall extends Pick<CallLog, 'label' | 'isQuery'> {
   readonly message: EventMessage & { readonly call: Call };
   readonly isResumed: boolean;
   /** For a handler: the names of the calls that this run of it has made (outbox/handler-calls.ts). */
@@ -46,6 +76,10 @@ export interface HandlerRun {
   readonly uid: string;
   /** The same for all runs and attempts of the handler. */
   readonly run: string;
+  /** The name of the handler. */
+  readonly method: string;
+  /** Its function. */
+  readonly code: unknown;
   /** The stored state at the start of this attempt. */
   readonly state: unknown;
   readonly signal: AbortSignal;
@@ -57,8 +91,10 @@ export interface HandlerMessages {
   /** Set once the attempt has reached a limit: the error of each further call, or of each further send. */
   readonly callLimit: TroupeError | undefined;
   readonly sendLimit: unknown;
+  /** The handler adds one for each call. */
+  readonly notes: CallNote[];
   /** Resolves to the receiver's reply. `key` identifies the call in place of the event's fields. */
-  call(to: Target, event: AnyEventObject, key?: string): Promise<unknown>;
+  call(to: Target, event: AnyEventObject, key: string | undefined, note: CallNote): Promise<unknown>;
   /** Errors: `TOO_LARGE`, which `end` repeats. */
   send(send: HandlerSend): void;
   /** Errors: `TOO_LARGE` if the actor has no room for these timers and the delayed sends. */

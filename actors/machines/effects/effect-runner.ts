@@ -25,7 +25,7 @@ import type {
   EventDetails,
   MachineHost,
 } from '../definition/definition.ts';
-import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
+import type { CallActor, EffectAccount, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 import { logFieldsOf, runUserCode, stackOf } from './user-code.ts';
 
@@ -43,6 +43,7 @@ export interface EffectHooks extends DurableOwner {
   started(effect: Effect, signal: AbortSignal): () => AbortSignal;
   failed(effect: Effect, error: unknown, span: Span | undefined): void;
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor;
+  accountOf(record: ActorRecord, effect: Effect): EffectAccount;
   handlerMessages(run: HandlerRun): HandlerMessages;
 }
 
@@ -75,7 +76,7 @@ export class EffectRunner {
     // The result is queued in the mailbox before the effect counts as finished.
     const call = () => perform(effect.params, scope);
     const start = this.hooks ? () => this.runAsUsers(span, signal, call) : call;
-    return this.run(effect, origin, span, start, signalOfResult).finally(end);
+    return this.run(effect, origin, span, start, signalOfResult, scope.account).finally(end);
   }
 
   /** A user's effect that is resumed continues the trace of the last commit. */
@@ -116,6 +117,7 @@ export class EffectRunner {
     span: Span | undefined,
     perform: () => Promise<AnyEventObject | undefined>,
     signalOfResult?: () => AbortSignal,
+    account?: EffectAccount,
   ): Promise<void> {
     const { actor, host } = this;
     let origin = started;
@@ -135,6 +137,8 @@ export class EffectRunner {
       }
     }
     span?.end();
+    const listing = account?.end(event?.type === EFFECT_FAILED, started.signal);
+    if (listing) await listing;
     if (event) this.deliver(event, origin, span?.traceparent);
   }
 
@@ -192,6 +196,7 @@ export class EffectRunner {
       },
       storedContext: record.actor.context,
       callActor: this.hooks?.callsOf(record, effect, traceparent),
+      account: effect && this.hooks?.accountOf(record, effect),
       handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
       readLog: this.hooks && ((log, query) => this.hooks!.readLog(record, log, query)),
       recordEvent,

@@ -90,3 +90,8 @@ export function callErrorHook(owner: DurableOwner, error: unknown, source: CodeS
     trace.log('warn', 'onError failed', { message: shortMessageOf(thrown), stack: stackOf(thrown) }),
   );
 }
+
+/** Reports that the scope of this handler or mutation was used after its end. */
+export function reportLateUse(owner: DurableOwner, error: unknown, name: string): void {
+  reportError(owner, error, { type: 'handler', name });
+}

@@ -14,9 +14,10 @@ import {
   DEAD_LETTER_RETENTION,
   type DeadLetterSpec,
   deadLetterKind,
+  type NamedCalls,
   partNames,
 } from '../../../schemas/dead-letter.ts';
-import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
+import { type ErrorCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorMessage,
@@ -26,9 +27,11 @@ import {
   type Runtime,
 } from '../../runtime/index.ts';
 import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
+import { appliedCalls, namedCalls } from '../record/applied-calls.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { framesOf } from '../record/stored-stuck.ts';
+import { failedRunIn } from '../xstate/causes.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 import { callerOf } from '../xstate/step-caller.ts';
@@ -53,7 +56,19 @@ export type DeadLetterHost = Pick<Runtime, 'world' | 'router'>;
 export interface FailedMessage
   extends Pick<
     DeadLetterSpec,
-    'origin' | 'sender' | 'caller' | 'streamMessage' | 'final' | 'handled' | 'run' | 'stack' | 'release'
+    | 'origin'
+    | 'sender'
+    | 'caller'
+    | 'streamMessage'
+    | 'final'
+    | 'handled'
+    | 'run'
+    | 'stack'
+    | 'release'
+    | 'type'
+    | 'review'
+    | 'calls'
+    | 'moreCalls'
   > {
   readonly id: string;
   /** The actor that gives up on the message. The dead letter is in its namespace, and counts for its kind. */
@@ -157,6 +172,13 @@ export function isOwnCall(key: string, { from, notes }: SentCall): boolean {
   return from === key || notes?.sentBy === 'self';
 }
 
+/** The applied calls of a failed run, if it has any. */
+export function callsOfRun(run: string | undefined): NamedCalls | undefined {
+  return run === undefined
+    ? undefined
+    : orElse(undefined, () => namedCalls(appliedCalls(failedRunIn(run).calls)));
+}
+
 /** The JSON in a `packedEvent`. Throws if there is none. */
 export function unpackEvent(packed: string): string {
   return inflateRawSync(Buffer.from(packed, 'base64'), { maxOutputLength: MAX_EVENT_BYTES }).toString();
@@ -175,8 +197,8 @@ async function storeCopy(host: DeadLetterHost, failed: FailedMessage): Promise<v
 }
 
 /** False if a caller has got the error, or if the event is also in a stream or was never stored. */
-function mustKeepEvent({ origin, final, error, isLimited }: FailedMessage): boolean {
-  const isAnswer = final === 'Answered' || error.details.refused || isLimited;
+function mustKeepEvent({ origin, final, error, isLimited, review }: FailedMessage): boolean {
+  const isAnswer = final === 'Answered' || error.details.refused || isLimited || review;
   return !isAnswer && origin !== 'stream' && origin !== 'invocation';
 }
 
@@ -228,7 +250,7 @@ async function createWhole(host: DeadLetterHost, failed: FailedMessage): Promise
 function* contentsOf(failed: FailedMessage): Generator<Content> {
   const { final, streamMessage } = failed;
   const [event, publication] = [failed.event, failed.publication].map(textIfJson);
-  const isCopy = final === 'Answered';
+  const isCopy = final === 'Answered' || failed.review !== undefined;
   const position = streamMessage && { ...streamMessage, data: undefined, headers: undefined };
   if (!isCopy || Buffer.byteLength(event ?? '') <= MAX_COPY_BYTES)
     yield { event, publication, streamMessage, truncated: failed.event && !event ? true : undefined };
@@ -284,7 +306,8 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
     message: error.message.slice(0, MAX_TEXT_LENGTH),
     stack: failed.stack ?? told(error.details.stack) ?? framesOf(error.cause),
     release: told(error.details.release) ?? failed.release,
-    sender,
+    // What an actor has sent to itself would end with it, but its calls stay applied.
+    sender: failed.calls ? undefined : sender,
     caller: failed.caller,
     receiver: to && {
       kind: fromToken(to.plural),
@@ -292,11 +315,15 @@ function specOf(failed: FailedMessage): DeadLetterSpec {
       name: to.name,
       uid: isForOwner ? failed.uid : undefined,
     },
-    type: (failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
+    type: (failed.type ?? failed.event?.type ?? failed.publication?.subject)?.slice(0, MAX_TEXT_LENGTH),
     run,
     dueAt: failed.notes?.dueAt,
     onRefused: failed.notes?.onRefused,
     handled: failed.handled,
+    review: failed.review,
+    calls: failed.calls,
+    moreCalls: failed.moreCalls,
+    callerLeft: final ? undefined : failed.notes?.callerLeft,
     final: final ?? (error.details.refused ? 'Refused' : undefined),
   };
 }

@@ -5,15 +5,24 @@
 
 import type { AnyEventObject } from 'xstate';
 import { failureTitle } from '../../../messaging/history.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { type NamedCalls, NO_RUN, type ReviewReason } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord, StoredFailure } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { logFieldsOf, reportError, runSpan, shortMessageOf } from '../effects/user-code.ts';
-import { fateOf, marksOf } from '../record/fate.ts';
+import { type FateEvent, fateAfter, fateOf, marksOf } from '../record/fate.ts';
 import { Refusal } from '../record/stored-call.ts';
 import type { Effect } from '../xstate/step.ts';
-import { limitsRefusals, originOfSender, partiesOf, storeDeadLetter } from './dead-letters.ts';
+import {
+  callsOfRun,
+  type FailedMessage,
+  limitsRefusals,
+  originOfSender,
+  partiesOf,
+  storeDeadLetter,
+} from './dead-letters.ts';
 
 /** The effect whose parameters are a {@link FailedCall}. */
 export const CALL_FAILED = 'troupe.callFailed';
@@ -21,14 +30,14 @@ export const CALL_FAILED = 'troupe.callFailed';
 /** The effect whose parameter is the name of a mutation, and whose `thrown` is its exception. */
 export const MUTATION_THREW = 'troupe.mutationThrew';
 
-export interface FailedCall extends Pick<StoredFailure, 'isAwaited' | 'isReported' | 'notes'> {
+export interface FailedCall
+  extends Pick<StoredFailure, 'isAwaited' | 'isReported' | 'notes' | 'review' | 'release'> {
   readonly id: string;
   readonly from: string | undefined;
   readonly caller: string | undefined;
   readonly event: AnyEventObject;
   readonly error: TroupeError;
   readonly stack?: string;
-  readonly release: string;
   /** See `Cause.run`. */
   readonly run?: string;
 }
@@ -67,7 +76,10 @@ export function reportMutationError(
 }
 
 /** The outbox does not send this message, but stores it as a dead letter. */
-export function failureMessage({ key }: ActorHandle, { event, error, ...fields }: FailedCall): EventMessage {
+export function failureMessage(
+  { key }: Pick<ActorHandle, 'key'>,
+  { event, error, ...fields }: FailedCall,
+): EventMessage {
   const { code, message, details } = error;
   return {
     to: key,
@@ -76,30 +88,53 @@ export function failureMessage({ key }: ActorHandle, { event, error, ...fields }
   };
 }
 
-/** Stores the dead letter of a {@link failureMessage}. Errors: those of `storeDeadLetter`. */
+/** Stores the dead letter of a {@link failureMessage}, if it needs one after `event`. Errors: of `storeDeadLetter`. */
 export function storeFailedCall(
-  { host, actor: { id: to, key }, definition }: DurableOwner,
-  { event, failure }: EventMessage,
+  { host, actor, definition }: DurableOwner,
+  message: EventMessage,
   uid: string,
+  event?: FateEvent,
 ): Promise<void> {
-  const { id, from, caller, stack, release, run, notes, code } = failure!;
-  const fate = fateOf(failure!, 'callerLeft');
-  const hasNoMethod = definition.handlers && fate === 'reported' && code === 'CONFLICT';
-  const error = errorOfFailure(failure!);
-  const content = {
+  const letter = letterOfFailure(actor.id, message, uid, event);
+  if (letter.final === 'Answered') return Promise.resolve();
+  const { from, code, isRefusal } = message.failure!;
+  const hasNoMethod = definition.handlers && letter.final === 'Reported' && code === 'CONFLICT';
+  return storeDeadLetter(host, {
+    ...letter,
+    isLimited: (isRefusal || hasNoMethod) && limitsRefusals(definition, from),
+  });
+}
+
+export function letterOfFailure(
+  to: ActorId,
+  message: EventMessage,
+  uid: string,
+  event: FateEvent = 'callerLeft',
+): FailedMessage {
+  const failure = message.failure!;
+  const { id, from, caller, stack, release, run, notes, review, isRefusal } = failure;
+  const key = keyOf(to);
+  // A run that has refused accounts for its own calls.
+  const named = (review as NamedCalls | undefined) ?? (isRefusal ? undefined : callsOfRun(run));
+  const fate = fateAfter(fateOf(failure, event), named && 'leftCalls');
+  return {
+    id: `${key} ${id}`,
+    owner: to,
+    to,
     origin: originOfSender(from),
     caller,
-    event: event.call,
-    error,
+    event: message.event.call,
+    error: errorOfFailure(failure),
     stack,
     release,
-    run,
+    run: fate === 'listed' ? NO_RUN : run,
     notes,
+    calls: named?.calls,
+    moreCalls: named?.moreCalls,
+    review: fate === 'listed' ? ((review?.reason ?? 'PartlyApplied') as ReviewReason) : undefined,
     ...marksOf(fate),
-    isLimited: (fate === 'refused' || hasNoMethod) && limitsRefusals(definition, from),
     ...partiesOf(key, uid, { from, notes }),
   };
-  return storeDeadLetter(host, { ...content, id: `${key} ${id}`, owner: to, to });
 }
 
 export function errorOfFailure({ code = 'STEP_FAILED', message, isRefusal }: StoredFailure): TroupeError {

@@ -102,12 +102,14 @@ export function nameOfSend(sendId: string): string {
 
 export function resultOf(
   { type, call, request }: RunningCall,
-  { output, error, letter }: CallEnd,
+  { output, error, letter, details: ofRun }: CallEnd,
   isForActor: boolean | undefined = request?.isFromOutbox,
 ): Completion['result'] {
   if (error) {
     const { code, message, details } = failureOf(error);
-    return { error: new TroupeError(code, message, { details: { ...details, ...(letter && { letter }) } }) };
+    return {
+      error: new TroupeError(code, message, { details: { ...details, ...ofRun, ...(letter && { letter }) } }),
+    };
   }
   const value = { call, output };
   if (!isForActor || bytesOf(value) <= MAX_REPLY_BYTES) return { value: { kind: 'Reply', value } };

@@ -2,13 +2,19 @@
 // This translates that outcome, and gives a caller with `until` its ticket early if the handler takes long.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
-import { appliedWithoutResult, asFinal, letterOf, wasApplied } from '../../../messaging/outcome.ts';
+import {
+  appliedWithoutResult,
+  asFinal,
+  letterOf,
+  wasApplied,
+  withoutRun,
+} from '../../../messaging/outcome.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import { WAIT, type WaitRequest, type WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, type ActorReply, hasKey } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
-import { READ } from '../outbox/transport.ts';
+import { optionsOfRun, READ } from '../outbox/transport.ts';
 import { RETURNED, type RunningCall, runningCallOf } from '../record/stored-call.ts';
 import { hasOption } from '../record/stored-deferred.ts';
 import {
@@ -74,17 +80,41 @@ export class Callers {
     if (!awaitsHandler(this.owner.definition, message) || hasOption(message, IS_RECEIVED)) return message;
     const options = { ...message.options, [IS_RECEIVED]: true };
     if (!message.options!.until)
-      return { ...message, options, answer: (reply) => this.answerAsk(message, reply) };
+      return this.withReruns({ ...message, options, answer: (reply) => this.answerAsk(message, reply) });
     this.unanswered.add(message);
     if (this.running?.request?.id === message.id) this.startTimer();
-    return {
+    return this.withReruns({
       ...message,
       options,
       answer: (reply) => {
         if (reply.ok || !wasApplied(reply.error) || !hasKey(message.origin)) this.answerUntil(message, reply);
         else void this.replyAfterSend(message).then((found) => this.answerUntil(message, found ?? reply));
       },
-    };
+    });
+  }
+
+  private withReruns(message: ActorMessage): ActorMessage {
+    if (!this.owner.definition.keyRetention?.rerunFailed) return message;
+    const answer = (reply: ActorReply) =>
+      reply.ok || reply.receipt === undefined
+        ? message.answer(reply)
+        : void this.rerun(message, reply.error, reply.receipt);
+    return { ...message, answer };
+  }
+
+  /**
+   * Delivers a repeat again, with the run that has failed. It first withdraws the dead letter, so that `retry` cannot
+   * apply the call as well. If it cannot continue that run, the repeat gets the stored outcome.
+   */
+  private async rerun(message: ActorMessage, error: TroupeError, receipt: number): Promise<void> {
+    const { actor } = this.owner;
+    const letter = letterOf(error);
+    const { run, callCount } = optionsOfRun(String(error.details.run));
+    if (error.details.run === undefined || callCount) return actor.deliver({ ...message, replaces: 0 });
+    const withdrawal = letter === undefined ? undefined : await this.openConfirmations().confirm(letter);
+    if (withdrawal && !withdrawal.ok) return message.answer(withdrawal);
+    const wasRetried = (withdrawal?.value as Reply | undefined)?.value === false;
+    actor.deliver({ ...message, options: { ...message.options, run }, replaces: wasRetried ? 0 : receipt });
   }
 
   /** The outcome of the `send` that this message repeats, or a ticket for it. Never rejects. */
@@ -135,9 +165,11 @@ export class Callers {
   private whenConfirmed(
     message: ActorMessage,
     confirms: unknown,
-    reply: ActorReply,
+    given: ActorReply,
     answer: (reply: ActorReply) => void,
   ): void {
+    const reply =
+      given.ok || message.origin.type === 'outbox' ? given : { ...given, error: withoutRun(given.error) };
     if (reply.ok || confirms || !letterOf(reply.error)) answer(reply);
     else void this.openConfirmations().confirmFor(message, reply.error).then(answer);
   }

@@ -5,11 +5,14 @@
 // the dead letter. The outbox waits a moment for this, so normally none is stored. A later confirmation deletes it,
 // and is refused if it has been redelivered. If another owner of the actor may be storing it, it is stored and then
 // deleted, so that its request ID stops that late copy.
+//
+// The dead letter of a run with applied calls is not deleted. It becomes an entry for review, which `retry` skips.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { letterOf, redeliveredError, withoutLetter } from '../../../messaging/outcome.ts';
 import { WAIT, type WaitRequest } from '../../../messaging/state-wait.ts';
+import { LIST_FOR_REVIEW } from '../../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
@@ -34,6 +37,8 @@ const CONFIRM_MS = 1_000;
 /** Only a redelivery that has read its dead letter before the deletion can still arrive. */
 const MAX_DELETED = 256;
 const REDELIVERED = 'troupe.redelivered';
+/** Ends the `details.letter` of a run with applied calls. No digest has this character. */
+export const HAS_CALLS = '+';
 
 /** A dead letter that is still in the outbox. */
 interface Queued {
@@ -133,8 +138,9 @@ export class Confirmations {
     if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
+    const event = id.endsWith(HAS_CALLS) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
     try {
-      await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: actor.key });
+      await host.router.ask(letter, { ...event, isWithdrawal: true }, { from: actor.key });
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
     }

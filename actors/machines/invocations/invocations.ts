@@ -16,6 +16,7 @@ import {
   logFieldsOf,
   recordException,
   reportError,
+  reportLateUse,
   runSpan,
   runUserCode,
   shortMessageOf,
@@ -283,6 +284,7 @@ export class Invocations implements StepRuntime {
     const actor = new LiveActor(run.ref, {
       world: this.host.world,
       record: run.started.record,
+      onLateUse: (error, method) => reportLateUse(this.owner, error, method),
       scope: () => this.scopeOf(run),
       stored: () => this.current.record.actor.machine,
       // A callback keeps its permit, since it has other work while it waits.

@@ -19,6 +19,8 @@ export interface InvocationStart {
   readonly world: World;
   /** The record that has started it. */
   readonly record: ActorRecord;
+  /** For a handler: reports a use of its scope after its end. */
+  readonly onLateUse: (error: unknown, method: string) => void;
 }
 
 export interface LiveActorHost extends InvocationStart {

@@ -83,11 +83,16 @@ export class CallDraft {
     return callLogOf(this.changed.get(run) ?? this.before?.[run], name);
   }
 
-  add(call: Call, log: CallLog | undefined): void {
+  add(
+    call: Call,
+    log: CallLog | undefined,
+    { label, isQuery }: Pick<CallLog, 'label' | 'isQuery'> = {},
+  ): void {
     const { count = 0, skipped = [] } = log ?? {};
     const gap = call.index > count && { skipped: [...skipped, [count, call.index] as const] };
     if (!log) this.addedBytes += call.name.length + '"":{"count":1},'.length;
-    this.set(call, { ...log, ...gap, count: call.index + 1 });
+    const about = !log && (label ? { label } : isQuery && { isQuery });
+    this.set(call, { ...about, ...log, ...gap, count: call.index + 1 });
   }
 
   addResult(call: Call, result: DeliveryResult): void {

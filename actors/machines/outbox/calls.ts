@@ -7,6 +7,7 @@ import type { CallActor } from '../definition/outbox-protocol.ts';
 import { checkMessageFits } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
+import { Labels } from './call-notes.ts';
 import type { Outbox } from './outbox.ts';
 import { invocationOfRun, runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
@@ -27,7 +28,8 @@ export function callsOf(
   const stored = runOfEffect(record, effect?.slot);
   let run = stored && outbox.startRun(stored);
   const counts = new Map<string, number>();
-  return async (to, event, wants, invocation) => {
+  let labels: Labels | undefined;
+  return async (to, event, wants, invocation, note) => {
     run ??= { id: invocation ?? host.world.random.uuid(), isResumed: invocation !== undefined };
     const given = eventMessage(to, event, id);
     const name = callName(given);
@@ -37,9 +39,16 @@ export function callsOf(
     const message = { ...given, wants, traceparent, call: { run: run.id, name, index }, cause };
     checkMessageFits(message);
     counts.set(name, index + 1);
+    if (note) {
+      labels ??= new Labels();
+      note.name = name;
+      note.label = { to: given.to, method: event.type };
+    }
     const response = await outbox.call(record.object.metadata.uid ?? '', {
       message,
       isResumed: run.isResumed,
+      isQuery: note?.isQuery,
+      label: index === 0 && !note?.isQuery ? labels?.next(given) : undefined,
     });
     return isReply(response) ? rules.received(response.value) : response;
   };

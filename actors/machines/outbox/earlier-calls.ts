@@ -12,8 +12,8 @@ import { eventMessage } from './targets.ts';
 
 export interface EarlierCalls {
   readonly logs: CallLogs;
-  /** The names of the calls that this run has made itself. */
-  readonly made?: ReadonlySet<string>;
+  /** The names of the calls that this run has made itself. It gets those that a send replaces. */
+  readonly made?: Set<string>;
   /** Gets the error for a send that may or may not repeat a call. Default: it is thrown. */
   readonly onAmbiguous?: (error: TroupeError) => void;
 }
@@ -24,19 +24,20 @@ export function withoutEarlierCalls(
   sender: ActorId,
   earlier: EarlierCalls,
 ): readonly HandlerSend[] {
-  const counts = unrepeatedStems(earlier);
-  if (counts.size === 0) return sends;
+  const names = unrepeatedNames(earlier);
+  if (names.size === 0) return sends;
   const kept = new Map<HandlerSend, EventMessage>();
   for (const send of sends) {
     const message = eventMessage(send.to, send.event, sender);
     // The call of a handler has this field, and that of a machine does not.
     const stem = [message, { ...message, event: { ...message.event, call: 0 } }]
       .map((one) => stemOf(one, undefined))
-      .find((one) => counts.get(one));
-    if (stem && !send.delayMs) counts.set(stem, counts.get(stem)! - 1);
+      .find((one) => names.get(one)?.length);
+    const replaced = stem && !send.delayMs && names.get(stem)!.pop();
+    if (replaced) earlier.made?.add(replaced);
     else kept.set(send, message);
   }
-  const left = [...counts.keys()].filter((stem) => counts.get(stem));
+  const left = [...names.keys()].filter((stem) => names.get(stem)!.length > 0);
   // The name of a call with a key does not show its receiver or its method.
   const hasKey = left.some((stem) => stem.endsWith('.'));
   const groups = new Set(left.map((stem) => stem.split('.')[0]));
@@ -48,16 +49,18 @@ export function withoutEarlierCalls(
   return [...kept.keys()];
 }
 
-/** Counts the calls that are applied or under way, and that this run has not made. */
-function unrepeatedStems({ logs, made }: EarlierCalls): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const [name, { results, skipped }] of Object.entries(withoutPacks(logs))) {
+/** By stem, the calls that are applied or under way, and that this run has not made. */
+function unrepeatedNames({ logs, made }: EarlierCalls): Map<string, string[]> {
+  const names = new Map<string, string[]>();
+  for (const [name, { count, results, skipped }] of Object.entries(withoutPacks(logs))) {
     const refusal = results?.[0]?.refusal;
-    if (made?.has(name) || skipped || (refusal && !fromStatus(refusal).details.applied)) continue;
+    if (made?.has(name) || count === 0 || skipped || (refusal && !fromStatus(refusal).details.applied))
+      continue;
     const stem = name.slice(0, name.lastIndexOf('.'));
-    counts.set(stem, (counts.get(stem) ?? 0) + 1);
+    if (!names.has(stem)) names.set(stem, []);
+    names.get(stem)!.push(name);
   }
-  return counts;
+  return names;
 }
 
 function mayRepeat({ to, event }: EventMessage): TroupeError {

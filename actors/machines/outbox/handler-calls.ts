@@ -4,36 +4,46 @@
 // A call is identified by its receiver and its event, because concurrent calls start in any order. An event that no
 // earlier run has sent is therefore either a further call, or an earlier one with another input. It is known to be a
 // further call once this run has repeated all earlier calls with that receiver and type, and it waits until then.
+
 import type { AnyEventObject } from 'xstate';
 import { isReply } from '../../../messaging/envelope.ts';
-import { withValues } from '../../../schemas/custom/tagged-values.ts';
+import { eventJson, withValues } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { stableText } from '../../../schemas/json.ts';
-import type { EventMessage } from '../../runtime/index.ts';
+import type { CallLabel, EventMessage } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
-import type { HandlerRun, NewCall } from '../definition/outbox-protocol.ts';
-import { CALL_LIMITS } from '../record/stored-calls.ts';
+import type { Attempt, CallNote, HandlerRun, NewCall } from '../definition/outbox-protocol.ts';
+import { CALL_LIMITS, type CallLogs, withoutPacks } from '../record/stored-calls.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import { checkMessageFits, type Target } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
+import { Labels } from './call-notes.ts';
 import { callName } from './calls.ts';
+import { KeyChanges, withoutCurrentTime } from './key-changes.ts';
 import type { Outbox } from './outbox.ts';
 import { STATE_EDITED, UNREPEATED } from './progress-writer.ts';
+import { isRunActive } from './runs.ts';
 import { eventMessage } from './targets.ts';
 
 /** How long a call waits for the run to repeat the next of its earlier calls. */
 const REPEAT_WITHIN_MS = 30_000;
 
-export class HandlerCalls {
+export class HandlerCalls implements Attempt {
   /** Set once this run has made as many calls as it may. */
   limit: TroupeError | undefined;
   private readonly owner: DurableOwner;
   private readonly outbox: Outbox;
-  private readonly run: HandlerRun;
+  readonly run: HandlerRun;
   private readonly restart: () => void;
   /** The names of this run's calls. */
   readonly made = new Set<string>();
-  /** By a name without its number, how many calls have had it. */
+  readonly notes: CallNote[] = [];
+  readonly inherited: CallLogs;
+  private readonly labels = new Labels();
+  /** Set if an earlier run has made calls. */
+  private readonly earlier: KeyChanges | undefined;
+  /** By a name without its number, the number of its latest call. */
   private readonly counts = new Map<string, number>();
   /** Each ends the wait of one call for the next to be made. */
   private readonly waits: AbortController[] = [];
@@ -44,19 +54,24 @@ export class HandlerCalls {
     this.outbox = outbox;
     this.run = run;
     this.restart = restart;
+    const stored = outboxOf(outbox.record)?.calls?.[run.run];
+    const logs = stored ? withoutPacks(stored) : {};
+    this.inherited = outbox.attempt?.inherited ?? logs;
+    this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, digestOf(String(run.code)));
+    if (!run.signal.aborted && outbox.record && isRunActive(outbox.record, run.run)) outbox.attempt = this;
   }
 
-  async call(to: Target, event: AnyEventObject, key?: string): Promise<unknown> {
+  async call(to: Target, event: AnyEventObject, key: string | undefined, note: CallNote): Promise<unknown> {
     const { actor } = this.owner;
-    const { run, state, traceparent } = this.run;
-    const given = eventMessage(to, event, actor.id);
+    const { run, state, traceparent, method } = this.run;
+    const given = this.messageOf(to, event, note);
+    const { isQuery } = note;
     if (given.to === actor.key) throw cycleError(cycleText(event.type, [actor.key]));
-    const stem = stemOf(given, key);
-    const number = this.counts.get(stem) ?? 0;
-    const call = { run, name: `${stem}.${number}`, index: 0 };
+    const name = this.nameOf(given, key);
+    const call = { run, name, index: 0 };
     const message = { ...given, wants: 'reply', traceparent, call } as const;
     checkMessageFits(message);
-    this.counts.set(stem, number + 1);
+    note.name = name;
     this.made.add(call.name);
     if (this.made.size >= CALL_LIMITS.count)
       this.limit ??= new TroupeError('TOO_LARGE', `one handler may make at most ${CALL_LIMITS.count} calls`);
@@ -70,9 +85,13 @@ export class HandlerCalls {
       this.outbox.openCycles().watch();
       settle();
     };
-    const response = await this.ask({ message, isResumed: true, made: this.made, state, onStored }).finally(
-      settle,
-    );
+    const about = isQuery
+      ? { message, isQuery }
+      : { message: { ...message, by: method }, label: this.labelOf(given, key) };
+    const response = await this.ask(
+      { ...about, isResumed: true, made: this.made, state, onStored },
+      key !== undefined,
+    ).finally(settle);
     return isReply(response) ? withValues(response.value) : undefined;
   }
 
@@ -82,13 +101,47 @@ export class HandlerCalls {
     await Promise.all(this.unstored);
   }
 
-  private async ask(call: NewCall): Promise<unknown> {
+  private messageOf(to: Target, event: AnyEventObject, note: CallNote): EventMessage {
+    // The list of failures also names a call whose input is invalid.
+    const message = eventMessage(to, { type: event.type }, this.owner.actor.id);
+    note.label = { to: message.to, method: event.type };
+    return { ...message, event: eventJson(event) };
+  }
+
+  private nameOf(message: EventMessage, key: string | undefined): string {
+    const stem = stemOf(message, key);
+    let number = this.counts.get(stem) ?? 0;
+    while (this.made.has(`${stem}.${number}`)) number += 1;
+    this.counts.set(stem, number);
+    const name = `${stem}.${number}`;
+    if (!this.earlier || this.earlier.has(name)) return name;
+    return this.earlier.repeatedBy(message, key !== undefined, this.inputsOf(message).map(digestOf)) ?? name;
+  }
+
+  private labelOf(message: EventMessage, key: string | undefined): CallLabel | undefined {
+    const label = this.labels.next(message);
+    if (!label) return undefined;
+    const [whole, timeless] = this.inputsOf(message);
+    if (key !== undefined)
+      return { ...label, input: digestOf(timeless), code: digestOf(String(this.run.code)) };
+    return whole === timeless ? label : { ...label, input: digestOf(timeless) };
+  }
+
+  private inputsOf({ event }: EventMessage): [whole: string, timeless: string] {
+    const text = stableText(event);
+    return [text, withoutCurrentTime(text, this.owner.host.world.clock.now())];
+  }
+
+  private async ask(call: NewCall, hasKey: boolean): Promise<unknown> {
     const { uid, signal } = this.run;
     // Not retry(): it is repeated when the run has made another call.
     for (;;) {
       signal.throwIfAborted();
       const count = this.made.size;
-      const response = await this.outbox.call(uid, call);
+      const { message, isQuery } = call;
+      const isUncertain =
+        !isQuery && this.earlier?.has(message.call.name) === false && this.earlier.mayRepeat(message, hasKey);
+      const response = isUncertain ? UNREPEATED : await this.outbox.call(uid, call);
       if (response === STATE_EDITED) {
         // A call cannot be undone, and the run on the edited state may not want it.
         if (!signal.aborted) this.restart();
@@ -96,7 +149,8 @@ export class HandlerCalls {
       }
       if (response !== UNREPEATED) return response;
       if (this.made.size === count) await this.nextCall();
-      if (this.made.size === count && !signal.aborted) throw changedInput(call.message);
+      if (this.made.size === count && !signal.aborted)
+        throw (isUncertain ? changedKey : changedInput)(message);
     }
   }
 
@@ -121,4 +175,11 @@ function changedInput({ to, event }: EventMessage): TroupeError {
     `an earlier run of this handler called "${event.type}" of ${describeActor(to)} with another input, so this call ` +
     'is not sent; if the input differs between runs, identify the call with call(Kind, id, { key })';
   return new TroupeError('CONFLICT', text);
+}
+
+function changedKey({ to, event }: EventMessage): TroupeError {
+  const text =
+    `an earlier run of this handler called "${event.type}" of ${describeActor(to)} with another input, and only one ` +
+    'of the two calls has a key, so this call may repeat it and is not sent; finish this work by hand';
+  return new TroupeError('CONFLICT', text, { details: { lost: true } });
 }

@@ -17,13 +17,15 @@ import { eventMessage } from './targets.ts';
 export function messagesOfInvocation(
   self: Pick<AnyActorRef, 'sessionId'>,
   signal: AbortSignal,
+  method: string,
+  code: unknown,
 ): HandlerMessages {
   const scope = scopeOfInvocation(self);
   if (!scope?.handlerMessages)
     throw new TroupeError('UNSUPPORTED', 'call and send work only in a served kind');
   const run = runOfInvocation(refOfWork(self));
   const state = startOfInvocation(self)?.record.actor.context.state;
-  return scope.handlerMessages({ uid: scope.uid, run, state, signal });
+  return scope.handlerMessages({ uid: scope.uid, run, method, code, state, signal });
 }
 
 /** `restart` aborts this attempt, and runs it again on the current state. */
@@ -42,9 +44,10 @@ export function handlerMessages(
     get sendLimit() {
       return sends.sendLimit;
     },
-    call(to, event, key) {
+    notes: calls.notes,
+    call(to, event, key, note) {
       const { host, actor } = owner;
-      const reply = calls.call(to, event, key);
+      const reply = calls.call(to, event, key, note);
       if (!host.callObserver) return reply;
       const receiver = orElse(undefined, () => eventMessage(to, { type: event.type }, actor.id).to);
       host.callObserver.called(actor.key, { type: 'call', to: receiver, method: event.type }, reply);

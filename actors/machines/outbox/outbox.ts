@@ -24,15 +24,16 @@ import {
   type StoredOutbox,
   senderOf,
 } from '../../runtime/index.ts';
-import type { NewCall, Run } from '../definition/outbox-protocol.ts';
+import type { Attempt, NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { whileStoring } from '../failures/letters-under-way.ts';
-import { type Fate, fateAfter, fateOf, marksOf } from '../record/fate.ts';
+import { type Fate, type FateEvent, fateAfter, fateOf, marksOf } from '../record/fate.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callId, callOf, isPlainEvent, laneOf } from '../record/stored-outbox.ts';
 import { STUCK_AFTER_MS } from '../record/stored-stuck.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
+import { isOfFailedWork, withLateOutcomes } from './late-calls.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { ownRefusalMessage } from './refusals.ts';
 import { isOverload, RetryLine } from './retry-line.ts';
@@ -51,10 +52,11 @@ const SEND_AHEAD = { minMessages: 100, share: 16 };
 
 /** What the outbox needs of its actor's machine. */
 export interface OutboxHooks {
+  readonly rerunFailed: boolean | undefined;
   logFields(): object;
   onBlocked(sequence: number, text: string): void;
   blockedKinds(): readonly string[];
-  storeFailedCall(message: EventMessage, uid: string): Promise<void>;
+  storeFailedCall(message: EventMessage, uid: string, event?: FateEvent): Promise<void>;
   /** Resolves to true if the caller of a failed call has got its error. */
   isConfirmed(failureId: string): Promise<boolean>;
   /** Such a call has become a dead letter instead. */
@@ -101,6 +103,7 @@ export class Outbox {
   private readonly heads = new Map<string, OutboxMessage>();
   private outbox: StoredOutbox | undefined;
   record: ActorRecord | undefined;
+  attempt: Attempt | undefined;
   private cycles: CallCycles | undefined;
   /** By the kind of the receivers, so that a service that is down delays no other. */
   private windows: Map<string, SendWindow> | undefined;
@@ -125,6 +128,7 @@ export class Outbox {
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
     for (const run of this.writer.held?.runs ?? [])
       if (!record || !isRunActive(record, run)) this.writer.release();
+    if (this.attempt && !(record && isRunActive(record, this.attempt.run.run))) this.attempt = undefined;
     this.heads.clear();
     if (!this.outbox?.messages) this.windows = undefined;
     if (!isPending(this.outbox)) return;
@@ -263,7 +267,7 @@ export class Outbox {
     let { sequence } = message;
     const following = refuseIfBusy ? [] : this.eventsBehind(message);
     const applied: number[] = [];
-    const attempt = () => this.attempt(lane, message, uid, refuseIfBusy);
+    const attempt = () => this.sendOnce(lane, message, uid, refuseIfBusy);
     const attemptAll = async () => {
       let last = await attempt();
       for (const next of following) {
@@ -297,6 +301,8 @@ export class Outbox {
       isHeld: receipt.isHeld && !mayLoseAck,
       result,
       isKept,
+      endsRun: receipt.endsRun,
+      isListed: Boolean(isStored || receipt.letter) && fate !== 'answered',
       isUnhandled: isKept && isReported === false,
     };
     await this.writer.update(uid, update, callOf(message), receipt);
@@ -305,13 +311,14 @@ export class Outbox {
       acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
   }
 
-  /** True for a call, unless its handler or invocation has ended. An effect can outlive its state. */
+  /** True for a call, unless its handler or invocation has ended for good. An effect can outlive its state. */
   private isAwaited(message: OutboxMessage): boolean {
     const run = callOf(message)?.run;
     if (run === undefined) return false;
     const { record } = this;
     return (
       invocationOfRun(run) === undefined ||
+      isOfFailedWork(this.outbox, callOf(message)!) ||
       (!!record && !outboxOf(record)?.isDeleted && isRunActive(record, run))
     );
   }
@@ -340,7 +347,7 @@ export class Outbox {
     return this.windows.get(plural);
   }
 
-  private async attempt(
+  private async sendOnce(
     lane: Lane,
     message: OutboxMessage,
     uid: string,
@@ -363,8 +370,11 @@ export class Outbox {
     refuseIfBusy?: string,
   ): Promise<Receipt> {
     if ('to' in message && message.failure) {
-      await this.storeFailure(message, uid);
-      return { isHeld: false };
+      const isAnswered = await this.storeFailure(message, uid);
+      return {
+        isHeld: false,
+        endsRun: isAnswered && message.failure.from !== 'actor' && !this.hooks.rerunFailed,
+      };
     }
     const send = (since: number) =>
       this.transport.send(message, uid, since, this.outbox?.isDeleted, refuseIfBusy);
@@ -387,17 +397,27 @@ export class Outbox {
     }
   }
 
-  private async storeFailure(message: EventMessage & OutboxMessage, uid: string): Promise<void> {
+  /** Resolves to true if its caller has got the error in time. */
+  private async storeFailure(message: EventMessage & OutboxMessage, uid: string): Promise<boolean> {
+    const { hooks, outbox } = this;
     const { id } = message.failure!;
-    const store = () => this.hooks.storeFailedCall(message, uid);
-    if (fateOf(message.failure!) !== 'awaited') return store();
-    if ((await this.hooks.isConfirmed(id)) || this.actor.closed) return;
+    const store = () => hooks.storeFailedCall(message, uid);
+    if (fateOf(message.failure!) !== 'awaited') {
+      await hooks.storeFailedCall(outbox?.isDeleted ? withLateOutcomes(message, outbox) : message, uid);
+      return false;
+    }
+    if (await hooks.isConfirmed(id)) {
+      await hooks.storeFailedCall(message, uid, 'confirmed');
+      return true;
+    }
+    if (this.actor.closed) return false;
     await whileStoring(this.host, id, store, async () => {
       // The caller may have confirmed the error to a later owner.
       if (!(await this.isStillQueued(message, uid))) return;
       await store();
-      this.hooks.onUnconfirmed(message);
+      hooks.onUnconfirmed(message);
     });
+    return false;
   }
 
   /** A former owner must not renew the stamp of a message that its successor has delivered and acked. */

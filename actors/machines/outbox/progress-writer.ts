@@ -1,11 +1,11 @@
 // Commits the progress of an outbox through its actor's mailbox, in batches, and answers the effects that wait for the
 // outcome of a call.
 
-import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import { appliedWithoutResult, withoutRun } from '../../../messaging/outcome.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import { exponential, onCodes, retry } from '../../../messaging/retry.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorHandle,
   type ActorRecord,
@@ -291,7 +291,7 @@ export class ProgressWriter {
     const logs = outboxOf(this.delivery.record)?.calls?.[message.call.run];
     const result = logs && resultOfCall(logs, message.call);
     const refusal = receipt?.refusal ?? result?.refusal;
-    if (refusal) throw fromStatus(refusal);
+    if (refusal) throw errorOfCall(refusal);
     if (receipt?.response !== undefined) return receipt.response;
     if (result) return { kind: 'Reply', ...result };
     const log = callLogOf(logs, message.call.name);
@@ -299,10 +299,11 @@ export class ProgressWriter {
       throw new TroupeError(
         'TIMEOUT',
         'a failed run has made this call, and its outcome is no longer retained',
+        { details: { lost: true } },
       );
     if (!receipt && !log) throw new TroupeError('TIMEOUT', 'another host has delivered the event');
     const lost = appliedWithoutResult('its result is no longer retained');
-    if (message.wants !== 'object') throw lost;
+    if (message.wants !== 'object') throw asLost(lost);
     // The event was applied by an earlier run, so an outage of the receiver must not fail this one.
     const isOutage = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
     const policy = {
@@ -318,6 +319,17 @@ export class ProgressWriter {
       throw lost;
     }
   }
+}
+
+function errorOfCall(refusal: Status): TroupeError {
+  const error = fromStatus(refusal);
+  const { applied, run } = error.details;
+  return applied && run === undefined && error.code !== 'TOO_LARGE' ? asLost(error) : withoutRun(error);
+}
+
+/** Marks the error of a call that is not made again, and whose outcome no run can get. */
+function asLost({ code, message, details }: TroupeError): TroupeError {
+  return new TroupeError(code, message, { details: { ...details, lost: true } });
 }
 
 /** Only what shrinks the record, so that a record at the size limit cannot block its outbox. */

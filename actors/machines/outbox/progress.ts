@@ -1,6 +1,7 @@
 // Applies a batch of progress to an outbox: the outcomes of deliveries, receivers that forgot the sender, and new calls
 // from effects. Pure. Applying a batch again changes nothing, so one whose commit has an unknown outcome can be
 // repeated.
+
 import type { Status } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import type {
@@ -12,10 +13,11 @@ import type {
   StoredOutbox,
 } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
+import { FAILED_CALL } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { ACTOR_HEADROOM, callId, callOf, laneOf, OutboxSize } from '../record/stored-outbox.ts';
 import { bytesBesideCalls, CallDraft, maxCallBytes, type RecordLimits } from './call-draft.ts';
-import { withLateResult } from './late-calls.ts';
+import { withEndedRun, withLateResult } from './late-calls.ts';
 import { isRunActive } from './runs.ts';
 
 /** Room in a NATS message for headers and for the smallest outcome table. */
@@ -33,6 +35,10 @@ export type Update =
       readonly result?: DeliveryResult;
       /** It has become a dead letter that `retry` applies. */
       readonly isKept?: boolean;
+      /** It has become a dead letter that the list of failures shows. */
+      readonly isListed?: boolean;
+      /** See `Receipt.endsRun`. */
+      readonly endsRun?: boolean;
       /** It is kept because the machine does not handle its failure, so a later state must not do so either. */
       readonly isUnhandled?: boolean;
     }
@@ -108,6 +114,7 @@ function withUpdates(
     if (!message) continue;
     isChanged = queued.delete(message.sequence);
     if (update.isHeld) owed.set(laneOf(message), message.sequence);
+    if (update.endsRun && 'to' in message) lateCalls = withEndedRun(lateCalls, message);
     const call = callOf(message);
     if (call && update.result) {
       draft.addResult(call, update.result);
@@ -139,7 +146,15 @@ function withCalls(
   let size: OutboxSize | undefined;
   let roomBytes: number | undefined;
   let unedited: unknown;
-  const add = ({ message, isResumed, made, state, wasWithinLimit }: NewCall): Verdict | undefined => {
+  const add = ({
+    message,
+    isResumed,
+    made,
+    state,
+    wasWithinLimit,
+    label,
+    isQuery,
+  }: NewCall): Verdict | undefined => {
     const { call } = message;
     const log = draft.logOf(call);
     const id = callId(call);
@@ -151,7 +166,8 @@ function withCalls(
     unedited = state;
     if (made && draft.mayReplaceEarlier(call, made)) return 'unrepeated';
     if (isActive && !wasWithinLimit && draft.excessBytes > 0) return 'tooMany';
-    const numbered = { ...message, sequence: sequence + 1 };
+    const run = draft.logOf({ ...call, name: FAILED_CALL + call.name })?.run;
+    const numbered = { ...message, ...(run && { run }), sequence: sequence + 1 };
     size ??= new OutboxSize(outbox);
     size.add(numbered);
     if (!size.fits(ACTOR_HEADROOM)) return undefined;
@@ -163,7 +179,7 @@ function withCalls(
     sequence += 1;
     messages.push(numbered);
     queued.add(id);
-    if (isActive) draft.add(call, log);
+    if (isActive) draft.add(call, log, { label, isQuery });
     return 'stored';
   };
   for (const call of calls) {

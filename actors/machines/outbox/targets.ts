@@ -15,7 +15,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { PREFIX } from '../../../messaging/subjects.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { eventJson, plainJson } from '../../../schemas/custom/tagged-values.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { checkDefinition, checkedLater, fields, mandatory, ofType } from '../../../schemas/options.ts';
@@ -51,7 +51,7 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
   const id = resolveActor(to.kind, to.address, sender.namespace);
   if (labelErrors(id.namespace || 'default').length > 0) throw badTarget('the namespace is not valid');
   checkKey(keyOf(id));
-  return { to: keyOf(id), event: taggedJson(event), ...(to.onRefused && { onRefused: to.onRefused }) };
+  return { to: keyOf(id), event: eventJson(event), ...(to.onRefused && { onRefused: to.onRefused }) };
 }
 
 /** The message that the parameters of a `sendTo`, a failed call or a refusal describe. Throws if they are invalid. */

@@ -3,7 +3,7 @@ import { Attempts } from '../../../messaging/attempts.ts';
 import { asTroupeError, HEADER, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { letterOf, withoutFinal, withoutLetter } from '../../../messaging/outcome.ts';
-import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, orElse, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
   type EventMessage,
@@ -38,6 +38,8 @@ export interface Receipt {
   readonly refusal?: Status;
   /** The receiver keeps the failed call as a dead letter, unless the sender confirms the refusal with this. */
   readonly letter?: string;
+  /** For a failure: its caller has got the error, and cannot continue its run. */
+  readonly endsRun?: boolean;
   /** The response of an actor; undefined if it applied the event and no longer has the response. */
   readonly response?: unknown;
 }
@@ -84,6 +86,7 @@ export class Transport {
           acks,
           onRefused,
           confirms: call && true,
+          ...(message.run && optionsOfRun(message.run)),
         },
       };
       const { to, event, traceparent } = message;
@@ -106,7 +109,7 @@ export class Transport {
         const { [UNSTORED]: isUnstored, ...details } = withoutLetter(withoutFinal(error)).details;
         const refusal = new TroupeError(error.code, error.message, { details });
         const status = statusOf(refusal);
-        const isKeptWhole = isThrownByHandler(error) && bytesOf(status) <= MAX_REPLY_BYTES;
+        const isKeptWhole = (isThrownByHandler(error) || details.run) && bytesOf(status) <= MAX_REPLY_BYTES;
         return {
           isHeld: !isUnstored,
           refusal: isKeptWhole ? status : storedRefusal(refusal),
@@ -187,6 +190,12 @@ export class Transport {
 
 export function isThrownByHandler({ code, details }: TroupeError): boolean {
   return code === 'STEP_FAILED' && details.name !== undefined;
+}
+
+/** The options with which the repeat of a call continues its failed run (handlers/failed-runs.ts). */
+export function optionsOfRun(run: string): { readonly run?: string; readonly callCount?: number } {
+  const { ref, callCount } = orElse({}, () => JSON.parse(run) ?? {});
+  return { run: ref && run, callCount };
 }
 
 /** The receiver derives its idempotency keys from this. A message's number can be issued again, but not a ref. */

@@ -15,6 +15,8 @@ export type Fate =
   | 'reported'
   /** It is listed, and `retry` skips it, because its receiver has refused it. */
   | 'refused'
+  /** It has ended, and is listed for review with its calls. Nothing applies it again. */
+  | 'listed'
   /** An operator has sent it again, so no caller may get the first error. */
   | 'redelivered'
   /** Its sender has handled the refusal, so nothing is left to do. */
@@ -29,6 +31,8 @@ export type FateEvent =
   | 'refused'
   /** A sender that does not wait has learned of the failure. */
   | 'senderTold'
+  /** The work has made calls that stay applied. */
+  | 'leftCalls'
   | 'retried';
 
 /** An event that a row lacks leaves the fate as it is. */
@@ -37,8 +41,9 @@ const TRANSITIONS: Readonly<Record<Fate, Partial<Record<FateEvent, Fate>>>> = {
   kept: { confirmed: 'answered', refused: 'refused', senderTold: 'reported', retried: 'redelivered' },
   refused: { confirmed: 'answered', senderTold: 'ended' },
   reported: { confirmed: 'answered' },
-  answered: {},
+  answered: { leftCalls: 'listed' },
   redelivered: {},
+  listed: {},
   ended: {},
 };
 
@@ -46,10 +51,11 @@ const MARKS: Readonly<Partial<Record<Fate, Pick<DeadLetterSpec, 'final' | 'handl
   answered: { final: 'Answered' },
   reported: { final: 'Reported' },
   refused: { final: 'Refused' },
+  listed: { final: 'Reported' },
   ended: { final: 'Refused', handled: true },
 };
 
-type Flags = Pick<StoredFailure, 'isAwaited' | 'isReported' | 'isRefusal'>;
+type Flags = Pick<StoredFailure, 'isAwaited' | 'isReported' | 'isRefusal' | 'review'>;
 
 /** Applies the events in order, and skips those that are false. */
 export function fateAfter(first: Fate, ...events: readonly (FateEvent | false | undefined)[]): Fate {
@@ -59,7 +65,8 @@ export function fateAfter(first: Fate, ...events: readonly (FateEvent | false | 
 }
 
 /** The fate of a failure in an outbox, after `event` if there is one. */
-export function fateOf({ isAwaited, isReported, isRefusal }: Flags, event?: FateEvent): Fate {
+export function fateOf({ isAwaited, isReported, isRefusal, review }: Flags, event?: FateEvent): Fate {
+  if (review) return 'listed';
   return fateAfter(isAwaited ? 'awaited' : 'kept', event, isReported && 'senderTold', isRefusal && 'refused');
 }
 

@@ -94,6 +94,10 @@ export interface MutationRun {
   /** Set for a dead letter that is redelivered: the run in which it has failed as a handler. */
   readonly failedRun?: string;
   readonly dueAt?: number;
+  /** Gets the names of the calls of `failedRun` that a send replaces. */
+  readonly repeated?: Set<string>;
+  /** Reports a use of the scope after the mutation has ended. */
+  readonly onLateUse?: (error: unknown, method: string) => void;
 }
 
 export type MutationEnd =
@@ -110,6 +114,8 @@ export interface CallEnd {
   readonly output?: unknown;
   /** Names the dead letter of a failure whose caller can get the error (handlers/confirmations.ts). */
   readonly letter?: string;
+  /** What the error says of the failed run (handlers/failed-runs.ts). */
+  readonly details?: object;
   readonly error?: NonNullable<CallResult['error']> & {
     readonly fields?: object;
     readonly isRefusal?: true;
@@ -131,6 +137,8 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
   readonly sent?: string;
   /** In place of a large `sent`, if a caller waits. Its dead letter has the schema's output, so `retry` skips it. */
   readonly isDecoded?: true;
+  /** The caller is an actor of another, limited service. */
+  readonly isLimited?: true;
   /** The request ID of a `send`, if its event has `call`. An ask with this ID gets the outcome. */
   readonly sendId?: string;
   readonly notes?: CallNotes;

@@ -27,6 +27,9 @@ const MAX_UNPACKED_BYTES = 16 * 2 ** 20;
 /** An upper bound for the JSON of a pack without its text, and with the fields around it. */
 const PACK_FIELD_BYTES = 128;
 
+/** Followed by the name of a failed call, it names a log that has no call, and only the receiver's `run`. */
+export const FAILED_CALL = 'failed ';
+
 /** By name. */
 export type CallLogs = Readonly<Record<string, CallLog>>;
 
@@ -180,17 +183,25 @@ export function withCallsOf(outbox: StoredOutbox, isActive: (run: string) => boo
 
 /** Drops the calls that have failed without a decision of their receiver, so that the next run makes them again. */
 export function withoutFailedCalls(logs: CallLogs): CallLogs {
-  const hasFailed = ({ count, skipped, results }: CallLog) => {
-    const error = results?.[0]?.refusal && fromStatus(results[0].refusal);
-    return count === 1 && (skipped || (error && !error.details.refused && !error.details.applied));
-  };
-  const kept = Object.fromEntries(Object.entries(withoutPacks(logs)).filter(([, log]) => !hasFailed(log)));
+  const kept: Record<string, CallLog> = {};
+  const runs: Record<string, CallLog> = {};
+  for (const [name, log] of Object.entries(withoutPacks(logs))) {
+    const { count, skipped, results, label } = log;
+    const details = results?.[0]?.refusal && fromStatus(results[0].refusal).details;
+    if (count === 1 && details?.run) runs[FAILED_CALL + name] = { count: 0, label, run: String(details.run) };
+    else if (count !== 1 || !(skipped || (details && !details.refused && !details.applied))) kept[name] = log;
+  }
+  Object.assign(kept, runs);
   return logs.packs ? withPacks({}, [packOf(kept)]) : kept;
 }
 
 /** True if a value from outside has the form that {@link withoutFailedCalls} returns. */
 export function areCallLogs(value: unknown): value is CallLogs {
-  const isLog = (log: unknown) => isPlainObject(log) && typeof log.count === 'number' && !log.skipped;
+  const isLog = (log: unknown) =>
+    isPlainObject(log) &&
+    typeof log.count === 'number' &&
+    !log.skipped &&
+    (!log.label || typeof Object(log.label).to === 'string');
   const areLogs = (logs: unknown) => isPlainObject(logs) && Object.values(logs).every(isLog);
   if (!isPlainObject(value) || !value.packs) return areLogs(value);
   const logs = value as CallLogs;

@@ -35,6 +35,7 @@ const SEEN_LENGTH = 5;
 
 export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRecord): Cause {
   const { type, identity } = origin;
+  if (type === 'outbox' && typeof options?.run === 'string') return { type: 'once', id, run: options.run };
   if (type === 'stream' || type === 'outbox') return { type: 'once', id };
   if (type === 'timer') return { type: 'reusable', id: `${before?.actor.deadlines[origin.deadline]}` };
   const hasKey = identity === 'key' || (typeof identity === 'object' && identity.hasKey);
@@ -42,7 +43,7 @@ export function causeOf({ origin, id, options }: ActorMessage, before?: ActorRec
   return hasKey ? { type: 'reusable', id } : { id };
 }
 
-export function isRedelivery({ from }: ActorMessage): boolean {
+export function isRedelivery({ from }: Pick<ActorMessage, 'from'>): boolean {
   return from?.startsWith(`${deadLetterKind.plural}.`) === true;
 }
 
@@ -57,10 +58,16 @@ export function notesOf(message: ActorMessage): CallNotes | undefined {
 
 /** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */
 export function failedRunIn(text: string): FailedRun {
-  const { ref, cause, uid, calls } = orElse({}, () => JSON.parse(text) ?? {});
+  const { ref, cause, uid, calls, letter } = orElse({}, () => JSON.parse(text) ?? {});
   const hasCalls = calls === undefined || areCallLogs(calls);
   if (Number.isFinite(ref) && ref > 0 && typeof (cause ?? '') === 'string' && hasCalls)
-    return { ref, cause, calls, ...(typeof uid === 'string' && { uid }) };
+    return {
+      ref,
+      cause,
+      calls,
+      ...(typeof uid === 'string' && { uid }),
+      ...(typeof letter === 'string' && { letter }),
+    };
   throw new TroupeError('BAD_REQUEST', 'the `run` of the dead letter is not valid');
 }
 

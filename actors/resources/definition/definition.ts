@@ -12,7 +12,6 @@ import type { MachineDefinition } from '../../machines/index.ts';
 import type {
   ActorRecord,
   ActorResponse,
-  KeyRetention,
   Router,
   Runtime,
   Sender,
@@ -145,8 +144,6 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;
-  /** @internal The `requestIds` of a user's kind. */
-  readonly keyRetention?: KeyRetention;
   // Untyped: a program may read any field of its kind's `crd`.
   readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */

@@ -112,6 +112,7 @@ export const KIND_OPTIONS = fields<Options>({
   requestIds: fields<RequestIdOptions>({
     retention: mandatory(checkedLater('a duration')),
     maxBytes: checkedLater('a whole number'),
+    rerunFailed: ofType('boolean'),
   }),
   subscribes: arrayOf(
     fields<StreamSubscription>({

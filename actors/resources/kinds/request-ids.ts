@@ -11,6 +11,11 @@ export interface RequestIdOptions {
    * range is 16 KiB to 64 MiB. Default: 8 MiB.
    */
   readonly maxBytes?: number;
+  /**
+   * If true, a repeat of a call that has thrown runs again, as a webhook needs. A handler keeps its key, and repeats
+   * none of its calls. By default, the repeat gets the same exception.
+   */
+  readonly rerunFailed?: boolean;
 }
 
 /** An actor reads all of its pages before it accepts an ID, which must take less time than a request may. */
@@ -31,5 +36,5 @@ export function keyRetentionOf(
   const { min, max } = ALLOWED_BYTES;
   if (!Number.isInteger(maxBytes) || maxBytes < min || maxBytes > max)
     throw refuse(`requestIds.maxBytes must be a whole number from ${min} to ${max}`);
-  return { retentionMs, maxBytes };
+  return { retentionMs, maxBytes, ...(given.rerunFailed && { rerunFailed: true }) };
 }

@@ -9,7 +9,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
-import { type EffectScope, targetOf } from '../../machines/index.ts';
+import { type EffectScope, noteOfCall, targetOf } from '../../machines/index.ts';
 import { objectRevisionOf, type ViewEntry } from '../../runtime/index.ts';
 import type { Observe } from '../definition/observation.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
@@ -56,6 +56,17 @@ export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<
       `${child.kind} "${child.metadata.name}" exists and is not owned by this ${object.kind}`,
     );
   };
+  const call = (
+    kind: { readonly kind: Kind },
+    id: ActorAddress,
+    event: AnyEventObject,
+    wants: 'object' | 'reply',
+  ) => {
+    const note = noteOfCall(kind, event?.type);
+    const ask = async () =>
+      scope.callActor!(targetOf(kind, id), event, wants, undefined, note) as Promise<never>;
+    return scope.account ? scope.account.watch(ask(), note) : ask();
+  };
   return {
     id: idOf(object),
     object,
@@ -74,9 +85,8 @@ export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<
       const entries = children.flatMap((child) => view.get(writeFor(child as KubeObject).key) ?? []);
       await writeObjects({ writes: entries.map(deleteObject) }, scope);
     },
-    send: async (kind, id, event) =>
-      scope.callActor!(targetOf(kind, id), event as AnyEventObject, 'object') as Promise<never>,
-    ask: async (kind, id, event) => scope.callActor!(targetOf(kind, id), event, 'reply') as Promise<never>,
+    send: (kind, id, event) => call(kind, id, event as AnyEventObject, 'object'),
+    ask: (kind, id, event) => call(kind, id, event, 'reply'),
   };
 }
 

@@ -185,12 +185,12 @@ class FirstKeys {
 
 function queuedLetterOf(letter: DeadLetter, revision: number): QueuedLetter {
   const { metadata } = letter;
-  const { kind, origin, code, sender, release, receiver } = letter.spec!;
+  const { kind, origin, code, sender, release, receiver, callerLeft } = letter.spec!;
   return {
     id: { plural, namespace: metadata.namespace ?? '', name: metadata.name },
     order: orderOf({ ...letter, metadata: { ...metadata, resourceVersion: `${revision}` } }),
     isRetried: isRetried(letter),
-    object: { metadata, spec: { kind, origin, code, sender, release, receiver } },
+    object: { metadata, spec: { kind, origin, code, sender, release, receiver, callerLeft } },
   };
 }
 

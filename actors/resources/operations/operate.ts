@@ -12,12 +12,12 @@ import { onCodes, retry } from '../../../messaging/retry.ts';
 import { mayHaveDuplicates } from '../../../messaging/session.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { outboxOf, READ, runningCallOf } from '../../machines/index.ts';
+import { keepPartlyApplied, outboxOf, READ, runningCallOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
@@ -31,6 +31,7 @@ import {
   removePagesOf,
   senderOf,
   throwNoLeader,
+  withInputs,
 } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
@@ -210,10 +211,26 @@ async function remove(
   checkStored(kind, message, entry);
   const record = recordIn(entry);
   if (!isDryRun(message.options)) {
+    // A damaged record must not keep its actor from being deleted.
+    const warn = (error: unknown) =>
+      void host.world.trace.log('warn', 'failed to keep the work of a deleted actor', {
+        key: keyOf(id),
+        message: String(error),
+      });
+    const mayHaveCalls = record && outboxOf(record) && orElse(false, () => hasHandlers(record));
+    const whole =
+      mayHaveCalls &&
+      (await Promise.resolve(withInputs(host.bucket, keyOf(id), recordIn(entry)!)).catch(warn));
     const revision = await writer.remove();
     if (record) {
       host.facts.announce(id, kind.kind, { fact: 'deleted' }, { record, revision });
       void removePagesOf(host, id, record);
+      if (whole)
+        keepPartlyApplied(
+          { world: host.world, router: host.router, stopped: host.view.stopped },
+          id,
+          whole,
+        ).catch(warn);
       void releaseReceivers(host, id, { record, revision });
     }
   }

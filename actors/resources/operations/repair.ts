@@ -24,7 +24,7 @@ import type { OperationRequest } from './operate.ts';
 const REPLY_MS = 2_000;
 const SETTLE_CHECK_MS = 50;
 
-type Redelivered = Pick<RepairResult, 'messages' | 'skipped' | 'continue'>;
+type Redelivered = Pick<RepairResult, 'messages' | 'skipped' | 'callerLeft' | 'continue'>;
 
 /** Errors: `BAD_REQUEST`, `NOT_FOUND`, `CONFLICT`, `NO_HOST`, `STEP_FAILED`, `UNSUPPORTED`, and those of the store. */
 export async function repair(host: ResourceHost, request: OperationRequest): Promise<ActorResponse> {
@@ -98,7 +98,7 @@ async function redeliver(
   const isDry = isDryRun(request.message.options);
   const { letters, end } = await nextLetters(host, request.id, range);
   if (hasContinued && !isDry && letters.length > 0) await untilSettled(host, request, untilMs);
-  const counts = { messages: 0, skipped: 0 };
+  const counts: { messages: number; skipped: number; callerLeft?: number } = { messages: 0, skipped: 0 };
   for (const letter of letters) {
     const { type } = await receiverOf(host.bucket, letter.object);
     if (type !== 'ended') {
@@ -107,6 +107,7 @@ async function redeliver(
       const isSent =
         letter.isRetried && type !== 'unknown' && (isDry || (await send(host, request, letter, condition)));
       counts[isSent ? 'messages' : 'skipped'] += 1;
+      if (isSent && letter.object.spec!.callerLeft) counts.callerLeft = (counts.callerLeft ?? 0) + 1;
     }
     if (clock.monotonic() > untilMs) return { ...counts, continue: `${letter.order}-${range.upTo}` };
   }

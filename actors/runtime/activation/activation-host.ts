@@ -5,7 +5,6 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Behavior } from '../behavior.ts';
 import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
-import type { KnownReleases } from '../store/format-7.ts';
 import type { IndexReader } from '../store/index-reader.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { RevisionAges } from '../store/revision-ages.ts';
@@ -30,8 +29,6 @@ export interface ActivationHost {
   readonly index: IndexReader;
   /** @internal */
   readonly revisionAges: RevisionAges;
-  /** @internal */
-  readonly peers: KnownReleases;
   readonly deadlines: Pick<Deadlines, 'backlog' | 'set' | 'revisionOf'>;
   readonly facts: FactPublisher;
   /** Undefined while the host does not record messages. */

@@ -354,10 +354,12 @@ export class Activation implements GroupingActor {
       throw new TroupeError('GONE', `"${this.id.name}" has been erased, and so are its earlier dead letters`);
     const preparing = requests.prepare(received);
     if (preparing) await preparing;
-    const earlier = requests.earlierReply(received);
+    const found = requests.earlierReply(received);
+    const earlier = found && found !== 'joined' ? await found : found;
     if (earlier) {
-      if (earlier !== 'joined') received.answer(await earlier);
-      requests.skip(received);
+      if (earlier !== 'joined') received.answer(earlier);
+      // A request with a `receipt` is delivered again, and its successors wait for that.
+      if (earlier === 'joined' || !('receipt' in earlier)) requests.skip(received);
       return true;
     }
     if (requests.park(received)) return true;

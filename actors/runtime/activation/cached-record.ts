@@ -237,12 +237,12 @@ export class CachedRecord {
     let stored = recordWith(this.outcomesWith(current));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
     const json = this.jsonOf(object);
-    const formatted = inStoredFormat(stored, this.id.plural, host.peers);
+    const formatted = inStoredFormat(stored);
     const shared = this.encodeShared(formatted, json, pages, maxBytes, large);
     let value = shared ?? encodeRecord(formatted, json);
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
-      value = encodeRecord(inStoredFormat(stored, this.id.plural, host.peers));
+      value = encodeRecord(inStoredFormat(stored));
     }
     const isInView = host.view.follows(this.id.plural);
     if (isInView) host.view.expect(key, value, stored, codec.isModifiedInPlace);

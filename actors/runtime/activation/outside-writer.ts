@@ -14,7 +14,7 @@ import {
 import { storedTypeOf } from '../ledger/request-shape.ts';
 import type { ActorMessage } from '../message.ts';
 import { readMark } from '../store/compaction-mark.ts';
-import { inStoredFormat, type KnownReleases } from '../store/format-7.ts';
+import { inStoredFormat } from '../store/format-7.ts';
 import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index-terms.ts';
 import { removeInputs, withInputs } from '../store/input-pages.ts';
 import {
@@ -31,7 +31,7 @@ import { outcomesIn } from './cached-record.ts';
 import { commit } from './commit.ts';
 import { stamped } from './stamp.ts';
 
-type WriterHost = Pick<ActivationHost, 'world' | 'bucket' | 'limits'> & { readonly peers: KnownReleases };
+type WriterHost = Pick<ActivationHost, 'world' | 'bucket' | 'limits'>;
 
 export class OutsideWriter {
   private readonly host: WriterHost;
@@ -76,7 +76,7 @@ export class OutsideWriter {
     const outcomes = this.outcomes(pruneOutcomes, isOutcomeOnly);
     const { object, actor } = stamped(record, isOutcomeOnly ? { id: this.message.id } : this.message);
     const whole = { object, actor: { ...actor, requests: undefined, outcomes } };
-    const value = encodeRecord(inStoredFormat(whole, pluralOf(key), host.peers));
+    const value = encodeRecord(inStoredFormat(whole));
     const revision = await this.write(value, (expected) => host.bucket.update(key, value, expected));
     void removeInputs(host, key, inputPagesOf(decoded));
     return revision;

@@ -1,12 +1,17 @@
 // The receipts of one activation: decides what each one keeps, and answers repeated requests from them.
 
 import { asTroupeError, HEADER, isReply, type Reply, statusOf } from '../../../messaging/envelope.ts';
-import { asFinal } from '../../../messaging/outcome.ts';
+import { asFinal, withoutRun } from '../../../messaging/outcome.ts';
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { busyError, fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';
 import type { Result } from '../ledger/ledger.ts';
-import { type CurrentRequest, DEFAULT_KEY_RETENTION, type GroupedRequest } from '../ledger/outcomes.ts';
+import {
+  type CurrentRequest,
+  DEFAULT_KEY_RETENTION,
+  type GroupedRequest,
+  hasOutcome,
+} from '../ledger/outcomes.ts';
 import type { Completion } from '../ledger/pending.ts';
 import {
   asExtra,
@@ -206,14 +211,37 @@ export class ReceiptBook {
     return reply ? this.replyIn(reply, signed) : completionInVersion(this.actor, key, Math.abs(signed));
   }
 
-  /** The first outcome of a request with a key; undefined if it has no receipt. */
-  earlierReply(message: ActorMessage): Promise<ActorReply> | undefined {
+  /** The first outcome of a request with a key; undefined if it has no receipt. Resolves to undefined for a rerun. */
+  earlierReply(message: ActorMessage): Promise<ActorReply | undefined> | undefined {
     const key = digestOf(message.id);
     if (this.pages.find(key) === undefined) return undefined;
     return this.pages.get(key).then((receipt) => {
-      if (receipt) return refusalOfOtherType(receipt[4], message) ?? this.replyTo(message, receipt);
+      if (receipt)
+        return (
+          refusalOfOtherType(receipt[4], message) ??
+          (receipt[2] < 0 ? this.errorFor(message, receipt) : this.replyTo(message, receipt))
+        );
       throw new TroupeError('UNAVAILABLE', `this request ID of "${this.actor.key}" has just expired`);
     });
+  }
+
+  /** A step that has thrown has done nothing. Work that was pending may have, so its behavior prepares the rerun. */
+  private async errorFor(message: ActorMessage, receipt: Receipt): Promise<ActorReply | undefined> {
+    const { decider, cache } = this.actor;
+    const { identity } = message.origin;
+    const reply = await this.replyTo(message, receipt);
+    if (reply.ok) return reply;
+    const isCopy = typeof identity === 'object' && hasOutcome(cache.outcomes, identity);
+    if (
+      this.retention.rerunFailed &&
+      reply.error.code === 'STEP_FAILED' &&
+      !isCopy &&
+      message.event.type !== REFUSED
+    ) {
+      if (!decider.joins || message.replaces === receipt[2]) return undefined;
+      if (message.replaces === undefined && decider.joins(message)) return { ...reply, receipt: receipt[2] };
+    }
+    return { ok: false, error: withoutRun(reply.error) };
   }
 
   /** A repeat that wants another sort of reply, such as an ask after a send, needs the version of the first. */

@@ -130,7 +130,7 @@ export class RequestDeduplicator {
   }
 
   /** Undefined if the request is new; `joined` if it waits for its first copy. Errors: those of {@link Ledger.find}. */
-  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply> | 'joined' | undefined {
+  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply | undefined> | 'joined' | undefined {
     const { decider } = this.actor;
     // A request can be pending for longer than the table remembers it.
     const pending = decider.pending && this.pendingFor(message);
@@ -141,8 +141,15 @@ export class RequestDeduplicator {
       return 'joined';
     }
     const reply = this.book && hasKey(message.origin) && this.book.earlierReply(message);
-    if (reply) return reply;
+    if (reply)
+      return this.actor.kind.behavior.keyRetention?.rerunFailed
+        ? reply.then((found) => found ?? this.replyToCopy(message))
+        : reply;
     if (pending) return { ok: true, value: { kind: 'Reply' } };
+    return this.replyToCopy(message);
+  }
+
+  private replyToCopy(message: ActorMessage): ActorReply | Promise<ActorReply> | undefined {
     const duplicate = this.findEarlier(message);
     return duplicate && repeatedReply(this.actor, message, duplicate);
   }

@@ -15,6 +15,8 @@ export interface KeyRetention {
   readonly retentionMs: number;
   /** The size of one actor's receipts at which it refuses new keys. Its extra replies may take as much again. */
   readonly maxBytes: number;
+  /** A repeat of a request that has thrown is decided again. */
+  readonly rerunFailed?: boolean;
 }
 
 /** Empty for the usual reply to an event that needs no body. */

@@ -261,7 +261,9 @@ function headersOf(sender: Sender, id: string): Headers {
   if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;
   if (sender.user) headers[HEADER.user] = userHeader(sender.user);
   if (sender.options)
-    headers[HEADER.options] = (sender.options.caller ? asciiJson : JSON.stringify)(sender.options);
+    headers[HEADER.options] = (sender.options.caller || sender.options.run ? asciiJson : JSON.stringify)(
+      sender.options,
+    );
   return headers;
 }
 

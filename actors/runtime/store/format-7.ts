@@ -3,17 +3,13 @@
 
 import { type ActorRecord, type ActorState, type CallNotes, FORMAT_7_OFFSET, KEPT_KEY } from './record.ts';
 
-export interface KnownReleases {
-  allRun(release: number, plural?: string): boolean;
-}
-
 type StoredCall = { readonly notes?: CallNotes } | undefined;
 
 /** The record to encode. */
-export function inStoredFormat(record: ActorRecord, plural: string, peers: KnownReleases): ActorRecord {
+export function inStoredFormat(record: ActorRecord): ActorRecord {
   const { object, actor } = record;
   // Only a user's actor has a `release`.
-  if (!actor.release || !needsFormat7(actor) || !peers.allRun(7, plural)) return record;
+  if (!actor.release || !needsFormat7(actor)) return record;
   return { object, actor: { ...actor, version: (actor.version ?? 1) + FORMAT_7_OFFSET } };
 }
 

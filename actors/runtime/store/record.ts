@@ -198,6 +198,8 @@ export interface Cause {
 export interface CallNotes {
   /** For a redelivery: the actor had sent the call to itself, or a dead letter of 0.6.0 does not tell. */
   readonly sentBy?: 'self' | 'unknown';
+  /** A client had waited for it, and may have repeated it. */
+  readonly callerLeft?: true;
   /** When its timer or schedule was due, in epoch milliseconds. */
   readonly dueAt?: number;
   /** The key of the actor, and its method, that get a refusal. */
@@ -313,6 +315,10 @@ export interface EventMessage {
   readonly wants?: 'object' | 'reply';
   /** The sender's method that gets a refusal. */
   readonly onRefused?: string;
+  /** For a handler's call that is no query: the name of that handler. */
+  readonly by?: string;
+  /** For a call that is made again: see {@link CallLog.run}. */
+  readonly run?: string;
   /** The message is not sent: it becomes the dead letter of the failed call in `event.call`. */
   readonly failure?: StoredFailure;
 }
@@ -328,6 +334,12 @@ export interface StoredFailure extends Pick<StuckCause, 'message' | 'stack' | 'r
   readonly isAwaited?: true;
   /** `retry` skips it, normally because its sender was told that it was not applied. */
   readonly isReported?: true;
+  /** The work has ended, and is only listed. It also has `isReported`, so that the `retry` of 0.7.0 skips it. */
+  readonly review?: {
+    readonly reason: string;
+    readonly calls?: readonly object[];
+    readonly moreCalls?: number;
+  };
   readonly notes?: CallNotes;
   readonly run?: Cause['run'];
 }
@@ -338,6 +350,10 @@ export interface FailedRun extends Pick<StoredChild, 'cause'> {
   /** Of the actor on which it has run. */
   readonly uid?: string;
   readonly calls?: Readonly<Record<string, CallLog>>;
+  /** In an error: names the entry that lists the run for review. */
+  readonly letter?: string;
+  /** In an error without room for `calls`: their number, without queries. */
+  readonly callCount?: number;
 }
 
 export interface FailedMachine extends Pick<StuckCause, 'since' | 'stack' | 'release' | 'name'> {
@@ -388,14 +404,33 @@ export interface Call {
 }
 
 /** A call of a run that has failed. */
-export interface LateCall {
+export interface LateCall extends Pick<CallLog, 'label' | 'isQuery' | 'run'> {
   readonly call: Call;
   readonly untilMs: number;
   readonly result?: DeliveryResult;
+  /** Its run has refused, or a client has got its error, so no `retry` continues it. */
+  readonly hasEnded?: true;
+  /** That run was waiting for it, as in a `Promise.all`. */
+  readonly wasAwaited?: true;
+}
+
+/** Names a call in errors and in the list of failures. */
+export interface CallLabel {
+  /** The receiver's key. */
+  readonly to: string;
+  readonly method: string;
+  /** A digest of its event without the current time, unless the call's name has the same. */
+  readonly input?: string;
+  /** For a call with a key: a digest of its handler's source. */
+  readonly code?: string;
 }
 
 export interface CallLog {
   readonly count: number;
+  readonly label?: CallLabel;
+  readonly isQuery?: true;
+  /** For a call that has failed: its receiver's {@link FailedRun} as JSON, which the next attempt hands back. */
+  readonly run?: string;
   /** Ranges of indexes whose calls were too large to store. */
   readonly skipped?: readonly (readonly [from: number, before: number])[];
   /** Its run failed before the call had an outcome. Without a result, it may not have been applied. */

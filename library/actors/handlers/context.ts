@@ -1,23 +1,28 @@
 // `call` and `send` in the context of a handler: methods that turn into events for other actors.
+
 import type { AnyEventObject } from 'xstate';
 import {
+  type CallNote,
   type HandlerMessages,
   type HandlerSend,
   isPresenceEvent,
+  noteOfCall,
   type TimerChange,
   targetOf,
+  watchAwait,
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { callerError } from '../../../client/caller-error.ts';
 import { type ActorAddress, resolveActor } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { currentWaiter, waitForActor } from '../../../messaging/system/waiter.ts';
-import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { eventJson } from '../../../schemas/custom/tagged-values.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkArgument, described, fields, text, warnOnce } from '../../../schemas/options.ts';
 import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { throwWithOwnFields } from './errors.ts';
+import type { ScopeEnd } from './scope-end.ts';
 import type { AnyKind, HandlerScope, ScopeCallOptions, ScopeSendOptions } from './types.ts';
 
 type HandlerReply = { readonly call?: unknown; readonly output?: unknown } | undefined;
@@ -53,55 +58,67 @@ export class OtherActors {
   private messages: HandlerMessages | undefined;
   /** Taken at the start, since a callback of the handler can lose its async context. */
   private readonly waiter = currentWaiter();
-  private hasEnded = false;
+  private readonly scope: ScopeEnd;
   private refused: Promise<never> | undefined;
 
   readonly send: HandlerScope<unknown>['send'];
 
-  constructor(sender: ActorDefinition, open: () => HandlerMessages) {
-    this.send = sendWith(sender, () => this.use('send'), this.unused);
+  constructor(sender: ActorDefinition, scope: ScopeEnd, open: () => HandlerMessages) {
+    this.scope = scope;
+    this.send = sendWith(sender, scope, () => this.use(), this.unused);
     this.open = open;
   }
 
   readonly call: HandlerScope<unknown>['call'] = (kind, id, options = {}) => {
     checkArgument(CALL_OPTIONS, options, 'call');
     const to = targetFor(kind, id);
-    const ask = async (type: string, args: unknown[]) => {
+    const ask = async (type: string, args: unknown[], note: CallNote) => {
+      const late = this.scope.lateUse(`call "${type}"`);
+      // After an exception, the other branches of a `Promise.all` go on until the next attempt.
+      if (this.scope.how === 'returned') throw late;
+      const messages = this.use();
+      messages.notes.push(note);
       const event = eventOf(kind, type, args);
-      if (kind.kind.functions?.get(type) !== 'handler') return this.use('call').call(to, event, options.key);
+      if (kind.kind.functions?.get(type) !== 'handler') return messages.call(to, event, options.key, note);
       // COMPAT(0.5.0): `call` is part of the events that running handlers have stored, and a result echoes it.
-      const reply = (await this.use('call').call(to, { ...event, call: 0 }, options.key)) as HandlerReply;
+      const reply = (await messages.call(to, { ...event, call: 0 }, options.key, note)) as HandlerReply;
       if (reply?.call === 0) return reply.output;
       throw appliedWithoutResult(
         `the release that serves ${kind.kind.kind} gives no result for "${type}" to an actor`,
       );
     };
     return methods((type, args) => {
-      const limit = this.hasEnded ? undefined : this.messages?.callLimit;
+      const limit = this.scope.how ? undefined : this.messages?.callLimit;
       if (limit) return this.refusal(limit);
       const handlerOf = kind.kind.functions?.get(type) === 'handler' ? to.kind.plural : undefined;
+      const note = noteOfCall(kind, type);
       const fail = (thrown: unknown): never => {
+        const { isAwaited } = note;
         if (thrown instanceof TroupeError && !thrown.details.refused) this.failures.push(thrown.message);
         const receiver = orElse(undefined, () => resolveActor(kind.kind, id));
         const error = receiver ? callerError(thrown, kind.kind.kind, receiver, type) : thrown;
         // The handler may await it later or never, which must not end the process. This reaction follows the capture
         // of the stack, which it would cut off.
         result.catch(() => {});
+        Object.assign(note, { error: thrown, isAwaited, isLate: this.scope.how !== undefined });
         return throwWithOwnFields(error);
       };
-      const result = waitForActor(() => ask(type, args).catch(fail), handlerOf, this.waiter);
-      return result;
+      const result = waitForActor(() => ask(type, args, note).catch(fail), handlerOf, this.waiter);
+      return watchAwait(result, note);
     }, this.unused);
   };
 
+  get notes(): readonly CallNote[] {
+    return this.messages?.notes ?? [];
+  }
+
   /** Errors: `TOO_LARGE`. */
   checkTimers(changes: readonly TimerChange[]): void {
-    this.use('set a timer').checkTimers(changes);
+    this.use().checkTimers(changes);
   }
 
   /** Call it when the handler has returned. Resolves to what it has sent. Errors: `TOO_LARGE`, `CONFLICT`. */
   end(isMutation: boolean): Promise<readonly HandlerSend[] | undefined> | undefined {
-    this.hasEnded = true;
     // Its last calls may wait for room in the outbox, and their receivers for this permit.
     this.waiter?.finish();
     return this.messages?.end(isMutation);
@@ -116,8 +133,8 @@ export class OtherActors {
     return this.refused;
   }
 
-  private use(what: string): HandlerMessages {
-    if (this.hasEnded) throw new TroupeError('GONE', `a handler cannot ${what} after it has returned`);
+  /** From its first call on, the kernel counts this attempt as the latest. */
+  use(): HandlerMessages {
     this.messages ??= this.open();
     return this.messages;
   }
@@ -126,6 +143,7 @@ export class OtherActors {
 /** The `send` of a handler or a mutation. `open` returns what collects the messages. */
 export function sendWith(
   sender: ActorDefinition,
+  scope: ScopeEnd,
   open: () => Pick<HandlerMessages, 'send' | 'sendLimit'>,
   unused: Unused,
 ): HandlerScope<unknown>['send'] {
@@ -135,13 +153,14 @@ export function sendWith(
     if (onRefused !== undefined) checkOwnMethod(sender, onRefused);
     const to = { ...targetFor(kind, id), ...(onRefused && { onRefused }) };
     return methods((type, args) => {
+      if (scope.lateUse(`send "${type}"`)) return;
       const messages = open();
       if (messages.sendLimit) throw messages.sendLimit;
       if (kind.kind.functions?.get(type) === 'query')
         throw new TroupeError('BAD_REQUEST', `"${type}" is a query of ${kind.kind.kind}, so use call for it`);
       const event = eventOf(kind, type, args);
       // The receiver would refuse it only after this handler has committed.
-      (kind as Partial<ActorDefinition>).decodeEvent?.(taggedJson(event));
+      (kind as Partial<ActorDefinition>).decodeEvent?.(eventJson(event));
       messages.send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
     }, unused);
   };

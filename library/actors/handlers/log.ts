@@ -1,4 +1,5 @@
 // `log` in the context of a handler. It belongs to one attempt, and its changes are committed with the result.
+
 import type { AnyActorRef } from 'xstate';
 import {
   appendedBytes,
@@ -9,21 +10,24 @@ import {
   trimming,
 } from '../../../actors/machines/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { ScopeEnd } from './scope-end.ts';
 import type { HandlerLog } from './types.ts';
 
 /** Call `end` when the handler has returned. A mutation has no `self`. */
 export function handlerLog(
   declared: Log<unknown> | undefined,
   self: Pick<AnyActorRef, 'sessionId'> | undefined,
+  scope: ScopeEnd,
 ): { readonly log: HandlerLog<unknown>; end(): readonly LogChange[] | undefined } {
   const changes: LogChange[] = [];
-  let [bytes, hasEnded] = [0, false];
+  let bytes = 0;
   const use = (): Log<unknown> => {
     if (!declared) throw new TroupeError('INVALID', 'the kind has no log; set its option log to defineLog()');
-    if (hasEnded) throw new TroupeError('GONE', 'a handler cannot use the log after it has returned');
+    if (scope.how === 'returned') throw scope.lateUse('read the log');
     return declared;
   };
   const add = (added: readonly LogChange[]): void => {
+    if (scope.lateUse('change the log')) return;
     use();
     checkAppendedBytes(bytes + appendedBytes(added));
     bytes += appendedBytes(added);
@@ -36,7 +40,6 @@ export function handlerLog(
       read: self ? async (query) => use().read(self, query) : cannotRead,
     },
     end() {
-      hasEnded = true;
       return changes.length > 0 ? changes : undefined;
     },
   };

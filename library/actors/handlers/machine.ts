@@ -36,6 +36,7 @@ import { checkResult, errorOf, markedIfQuoting, refuse, storedForm } from './err
 import { handlerLog } from './log.ts';
 import type { KindCode } from './mutations.ts';
 import { runObserved } from './observed.ts';
+import { ScopeEnd } from './scope-end.ts';
 import { namedTimers } from './timers.ts';
 import type { HandlerFunction, HandlerScope, Refusing, Timing } from './types.ts';
 
@@ -49,7 +50,7 @@ function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
   return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
-    const { world, record } = startOfInvocation(self) ?? {};
+    const { world, record, onLateUse } = startOfInvocation(self) ?? {};
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
@@ -57,12 +58,15 @@ function handlerLogic(code: KindCode) {
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const stored = contextOf(actor, self);
     const state = copyOfState(stored, initial);
-    const others = new OtherActors(code.kind(), () => messagesOfInvocation(self, signal));
+    const ending = new ScopeEnd(event.type, onLateUse);
+    const others = new OtherActors(code.kind(), ending, () =>
+      messagesOfInvocation(self, signal, event.type, handlers[event.type]),
+    );
     const { call, send } = others;
-    const { log, end } = handlerLog(declaredLog, self);
-    const progress = (name: string) => progressOf(self, name);
+    const { log, end } = handlerLog(declaredLog, self, ending);
+    const progress = ending.reporting('show progress', (name: string) => progressOf(self, name));
     const now = world?.clock.now() ?? stepTime();
-    const timed = namedTimers(code.kind(), now);
+    const timed = namedTimers(code.kind(), now, ending);
     const context = Object.freeze({
       state,
       id: actor.id,
@@ -72,23 +76,28 @@ function handlerLogic(code: KindCode) {
       send,
       log,
       progress,
-      refuse,
+      refuse: ending.reporting('refuse', refuse),
       now,
       dueAt: stored.running?.notes?.dueAt,
       timers: timed.timers,
       ...invocationOf(self),
     });
+    // Even an attempt without calls must replace the one before it.
+    if (record && (context.attempt > 1 || record.actor.outgoing?.calls)) others.use();
     const run = handlers[event.type]!;
     const scope = context as HandlerScope<never> & Refusing & Timing;
     const notes = world?.simulateInvocation && WORK_NOTES.get(scopeOfInvocation(self)!.signal);
+    if (notes) notes.calls = () => others.notes;
     let output: unknown;
     try {
       output = await (notes
         ? runObserved(handlers, scope, event, notes)
         : run.call(handlers, scope, event.input as never));
     } catch (thrown) {
+      ending.how = 'thrown';
       throw markedIfQuoting(thrown, others.failures);
     }
+    ending.how = 'returned';
     checkResult(output);
     const changes = end();
     const timers = timed.end();

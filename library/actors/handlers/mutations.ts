@@ -1,4 +1,5 @@
 // Runs the `mutations` of `defineHandlers`. Each runs inside a step, on copies of the stored state and of its input.
+
 import {
   asDurable,
   CallSends,
@@ -14,10 +15,10 @@ import {
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import { sendWith, warnOfNoMethod } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
 import { handlerLog } from './log.ts';
+import { ScopeEnd } from './scope-end.ts';
 import { namedTimers } from './timers.ts';
 import type { HandlerFunction, MutationFunction } from './types.ts';
 
@@ -37,10 +38,9 @@ export const NO_PROMISE = 'remove async and await, or move it from mutations to 
 export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
   const { id, event, nowMs: now, context, record } = run;
   let sends: CallSends | undefined;
-  let hasEnded = false;
+  const ending = new ScopeEnd(event.type, run.onLateUse);
   const unused = { count: 0 };
   const open = (): CallSends => {
-    if (hasEnded) throw new TroupeError('GONE', 'a mutation cannot send after it has returned');
     sends ??= new CallSends(run.actor);
     return sends;
   };
@@ -50,16 +50,16 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     // Only the initial values need the clone, which turns a Buffer into a Uint8Array.
     const state =
       whole === copy ? copy : withNewFields({ ...context, state: copy }, structuredClone(code.initial));
-    const logged = handlerLog(code.log, undefined);
-    const timed = namedTimers(code.kind(), now);
+    const logged = handlerLog(code.log, undefined, ending);
+    const timed = namedTimers(code.kind(), now, ending);
     const scope = {
       state: state as never,
       id,
       now,
       dueAt: run.dueAt,
       caller: stepCaller(),
-      refuse,
-      send: sendWith(code.kind(), open, unused),
+      refuse: ending.reporting('refuse', refuse),
+      send: sendWith(code.kind(), ending, open, unused),
       call: cannotCall,
       progress: hasNoProgress,
       log: logged.log,
@@ -87,15 +87,16 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
       output,
       timers,
       changes: logged.end(),
-      sends: sends?.end(record, logs && { logs }),
+      sends: sends?.end(record, logs && { logs, made: run.repeated }),
     };
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     return { returned, storedState };
   } catch (thrown) {
+    ending.how = 'thrown';
     return { error: errorOf(thrown), thrown };
   } finally {
-    hasEnded = true;
+    ending.how ??= 'returned';
   }
 }
 

@@ -7,6 +7,7 @@ import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { daysAdvice } from '../../../schemas/time.ts';
 import { checkOwnMethod, MAX_DELAY_MS, methods, msOf } from './context.ts';
+import type { ScopeEnd } from './scope-end.ts';
 import type { Timers } from './types.ts';
 
 const MAX_NAME_LENGTH = 200;
@@ -18,12 +19,12 @@ const MAX_CHANGES = 4_096;
 export function namedTimers(
   kind: ActorDefinition,
   nowMs: number,
+  scope: ScopeEnd,
 ): { readonly timers: Timers; end(): readonly TimerChange[] | undefined } {
   /** Undefined for a name whose `set` still lacks its method. */
   let changes: Map<string, TimerChange | undefined> | undefined;
-  let hasEnded = false;
   const change = (name: string, timer: Omit<TimerChange, 'id'> | undefined): void => {
-    if (hasEnded) throw new TroupeError('GONE', 'a function cannot use timers after it has returned');
+    if (scope.how) return void (timer && scope.lateUse('use timers'));
     if (typeof name !== 'string' || name.length === 0 || name.length > MAX_NAME_LENGTH)
       throw invalid(`the name must be a string of 1 to ${MAX_NAME_LENGTH} characters`);
     changes ??= new Map();
@@ -47,7 +48,6 @@ export function namedTimers(
   return {
     timers: { set, cancel: (name) => change(name, {}) },
     end() {
-      hasEnded = true;
       return changes && Array.from(changes, ([name, timer]) => timer ?? lacksMethod(name));
     },
   };

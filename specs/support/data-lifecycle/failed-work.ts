@@ -12,6 +12,8 @@ export const noFailedWork = () => ({
   loaded: '',
   /** The rounds in which the Purse has paid. Each number is also the due time of a timer that fails. */
   paid: [] as number[],
+  /** The rounds in which the Hook has failed after a call. Each but the last has been repeated. */
+  hooks: [] as number[],
   isSetAside: false,
 });
 
@@ -99,6 +101,32 @@ export const FAILED_WORK: Record<string, Data> = {
       const state = { refunded: paid, settled: paid.slice(0, -1) };
       await eventually(async () => expect(await round.service.call('Purse', 'main', 'read')).toEqual(state));
       await eventually(() => compareLettersOfPurse(round));
+    },
+  },
+
+  'entries for review, and the runs in stored errors': {
+    async write(round) {
+      const { service, model, number, isIndexed } = round;
+      const { hooks } = model.records;
+      const notify = (one: number) =>
+        service.call('Hook', 'main', 'notify', one, { requestId: `hook-${one}` });
+      if (!isIndexed) return;
+      if (hooks.length > 0) {
+        await service.call('Hook', 'main', 'fix', hooks.at(-1));
+        await notify(hooks.at(-1)!);
+      }
+      await expect(notify(number)).rejects.toThrow('the hook is broken');
+      hooks.push(number);
+      await this.compare(round);
+    },
+    async compare({ troupe, service, model }) {
+      const { hooks } = model.records;
+      const spec = { review: 'PartlyApplied', calls: [{ id: 'till', method: 'count', outcome: 'applied' }] };
+      await eventually(async () => {
+        const { items } = await troupe.list('deadletters', { fieldSelector: 'spec.type=notify' });
+        expect(items).toMatchObject(hooks.length > 0 ? [{ spec }] : []);
+        expect(await service.call('Hook', 'till', 'read')).toEqual(hooks);
+      });
     },
   },
 

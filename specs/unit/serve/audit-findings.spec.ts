@@ -292,7 +292,8 @@ test.each([0, 1])('a cycle through a deleted actor ends, with %d sends before th
     .then(() => a.delete());
   await run(deleted.then(() => clock.sleep(30_000)));
   expect((await run<any>(b.get())).status).toMatchObject({ phase: 'idle', state: { told: 'CONFLICT' } });
-  expect(await run(client.failures())).toHaveLength(sends);
+  // The handler of the deleted actor is kept too.
+  expect(await run(client.failures())).toHaveLength(sends + 1);
   await expect(run(a.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 

@@ -54,7 +54,10 @@ async function start() {
   const booked = async (id = 'a') => ((await app.actor(Account, id).get()) as any).status.state.booked;
   const listed = async () => {
     await app.advance('2s');
-    return (await app.failures()).map(({ name, reason, messages }) => `${messages} ${name} ${reason}`);
+    // sagas.long.spec.ts covers the entries for review.
+    return (await app.failures())
+      .filter(({ reason }) => reason !== 'PartlyApplied')
+      .map(({ name, reason, messages }) => `${messages} ${name} ${reason}`);
   };
   const repair = async () => {
     bank.isDown = false;
@@ -127,7 +130,7 @@ test.each<[string, Caller]>([
     'a client without the definition',
     ({ app, Account }) => app.actor({ kind: { ...Account.kind, functions: undefined } }, 'a').ask(PAY),
   ],
-])('an error that %s has got is neither listed nor retried', async (_, caller) => {
+])('an error that %s has got is neither kept nor retried', async (_, caller) => {
   await using site = await start();
   site.hold();
   const outcome = caller(site).catch((error) => [error.code, error.details.letter]);

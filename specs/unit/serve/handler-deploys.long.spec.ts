@@ -82,7 +82,10 @@ describe.each(['crash', 'dead letter'])('after a %s', (cause) => {
         send(Book, 'b').add(-6),
       ],
     );
-    expect(end).toMatchObject({ entries: [5, 6, 5, -6], letters: [] });
+    expect(end).toMatchObject({
+      entries: [5, 6, 5, -6],
+      letters: [expect.stringContaining('did not repeat')],
+    });
   });
 });
 
