@@ -115,7 +115,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'volume',
-    summary: 'Restore the claims of lost nodes from their snapshots',
+    summary: 'List the snapshots of volumes, and restore claims from them',
     load: () => import('./commands/volume.ts'),
   },
   {

@@ -3,7 +3,6 @@ import type { Client } from '../../client/index.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { claimNameOf } from '../../schemas/pod/volume-claims.ts';
 import type { MeasureAnswer } from '../../schemas/protocols/volume.ts';
@@ -11,17 +10,20 @@ import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { homeOf, RELEASED_FOR_RESTORE } from '../../schemas/volume/local-path.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import type { Session } from '../session.ts';
+import { pathOf } from './objects.ts';
 
 export const CLAIMS_AT_ONCE = 4;
 
+/** The `loss` of a claim on a ready node whose restore was interrupted. */
+export const INTERRUPTED = 'has released it';
+
 export interface LostClaim {
   readonly claim: VolumeClaim;
+  readonly volume: PersistentVolume;
   readonly node: string;
   /** Continues a sentence about the node, such as `is not ready`. */
   readonly loss: string;
 }
-
-export const pathOf = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`;
 
 /** Looks in all namespaces unless the command names one, and on all nodes unless `onlyNode` does. */
 export async function findLostClaims(session: Session, onlyNode: string | undefined): Promise<LostClaim[]> {
@@ -41,9 +43,8 @@ export async function findLostClaims(session: Session, onlyNode: string | undefi
     const holder = volume.spec?.claimRef?.uid;
     const isInterrupted = holder === RELEASED_FOR_RESTORE && claim.status?.phase === 'Lost';
     if (holder !== uid && !isInterrupted) return;
-    const loss =
-      home.loss ?? (isInterrupted ? 'has released it' : await missingData(session, claim, home.name));
-    if (loss) lost.set(claim, { claim, node: home.name, loss });
+    const loss = home.loss ?? (isInterrupted ? INTERRUPTED : await missingData(session, claim, home.name));
+    if (loss) lost.set(claim, { claim, volume, node: home.name, loss });
   });
   return claims.flatMap((claim) => lost.get(claim) ?? []);
 }

@@ -1,16 +1,6 @@
 // Lists the snapshots of a restic repository. A node reads it, and answers through temporary VolumeSnapshotContents.
-import { randomUUID } from 'node:crypto';
-import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { LOCAL_PATH } from '../../schemas/volume/local-path.ts';
-import {
-  CONTENT_SECRET,
-  formatHandle,
-  noSnapshotMessage,
-  type ResticParameters,
-} from '../../schemas/volume/restic.ts';
-import { SNAPSHOT_API } from '../../schemas/volume/snapshot.ts';
-import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
+import { formatHandle, noSnapshotMessage } from '../../schemas/volume/restic.ts';
 import {
   LIST_SELECTOR,
   LISTING,
@@ -19,11 +9,7 @@ import {
   type SnapshotOrigin,
 } from '../../schemas/volume/snapshot-tags.ts';
 import type { Session } from '../session.ts';
-
-const CONTENTS = 'volumesnapshotcontents';
-const WAIT = { delayMs: 250, withinMs: 180_000 };
-
-type Repository = Pick<ResticParameters, 'repository' | 'secret'>;
+import { lookUp, type Repository } from './import-snapshot.ts';
 
 export interface ListedSnapshot extends SnapshotOrigin {
   readonly id: string;
@@ -62,29 +48,7 @@ async function readPage(
   { repository, secret }: Repository,
   selector: string,
 ): Promise<ListingPage> {
-  const { clock, io } = session;
-  const client = await session.client();
-  const name = `lookup-${randomUUID()}`;
-  const annotations = {
-    [`${CONTENT_SECRET}-namespace`]: secret.namespace,
-    [`${CONTENT_SECRET}-name`]: secret.name,
-  };
-  await client.create({
-    apiVersion: SNAPSHOT_API,
-    kind: 'VolumeSnapshotContent',
-    metadata: { name, annotations, labels: { 'troupe.dev/snapshot-lookup': 'true' } },
-    spec: {
-      driver: LOCAL_PATH,
-      deletionPolicy: 'Retain',
-      source: { snapshotHandle: formatHandle(repository, selector) },
-      volumeSnapshotRef: { namespace: secret.namespace, name },
-    },
-  });
-  const answered = await poll({ clock, ...WAIT }, io.signal, async () => {
-    const content = (await client.get(CONTENTS, name)) as SnapshotContent;
-    return content.status?.readyToUse || content.status?.error ? content : undefined;
-  }).finally(() => client.delete(CONTENTS, name));
-  if (!answered) throw new TroupeError('SETUP', `no node has read the repository ${repository} in time`);
+  const answered = await lookUp(session, { repository, secret }, selector);
   const text = answered.metadata.annotations?.[LISTING];
   if (text !== undefined) return JSON.parse(text);
   const cause = answered.status?.error?.message;

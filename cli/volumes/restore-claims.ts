@@ -1,68 +1,167 @@
-// Gives lost claims new volumes from their snapshots.
+// Gives claims new volumes from snapshots, or gives them a replaced volume back.
 //
-// The claims are never deleted, so no StatefulSet can create an empty one in their place. No pod is scheduled with a
-// `Lost` claim, and the command finds such a claim again, so it can be interrupted after any step.
-import { poll } from '../../messaging/retry.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+// An existing claim is never deleted, so no StatefulSet can create an empty one in its place. It goes from `Bound` to
+// `Lost`, with which no pod starts, and from there to `Pending` with a data source. A deleted claim is created with its
+// data source. Each step reads the claim again, so the command can be interrupted after any of them and run again.
+import { randomUUID } from 'node:crypto';
+import { isConditionTrue } from '../../schemas/conditions.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Node } from '../../schemas/node.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import { RELEASED_FOR_RESTORE, RESTORE_FROM } from '../../schemas/volume/local-path.ts';
+import {
+  RELEASED_FOR_RESTORE,
+  REPLACED_VOLUME,
+  RESTORE_FROM,
+  RESTORE_ID,
+} from '../../schemas/volume/local-path.ts';
+import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
+import { SNAPSHOT_GROUP } from '../../schemas/volume/snapshot.ts';
 import type { Session } from '../session.ts';
-import { importSnapshot, type LastSnapshot } from './last-snapshot.ts';
-import { pathOf, scheduledPodsOf } from './lost-claims.ts';
+import { importSnapshot } from './import-snapshot.ts';
+import { scheduledPodsOf } from './lost-claims.ts';
+import { CLAIMS, find, ignoring, isVolumeOf, pathOf, VOLUMES, waitFor } from './objects.ts';
+import { CHOSEN_SOURCE, type ClaimRestore, referenceTo } from './plan.ts';
 
-const STEP = { delayMs: 200, withinMs: 60_000 };
-
-export interface ClaimRestore {
-  readonly claim: VolumeClaim;
-  readonly snapshot: LastSnapshot;
-}
+const RELEASED = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
 
 /** Resolves when each claim waits for its new volume. Each step covers all claims, since a pod can use several. */
 export async function restoreClaims(session: Session, restores: readonly ClaimRestore[]): Promise<void> {
+  for (const restore of restores) await prepareSource(session, restore);
+  const withVolume: ClaimRestore[] = [];
+  for (const restore of restores) if (!(await restoreUnbound(session, restore))) withVolume.push(restore);
+  for (const restore of withVolume) await releaseVolume(session, restore);
+  await deletePods(session, withVolume);
+  for (const restore of withVolume) await restoreLost(session, restore);
+  for (const { claim, source } of restores)
+    session.print(`claim ${pathOf(claim)} is being restored from ${source.name}`);
+  session.print('Each claim is Bound once a pod needs it and its data is back: see "troupe get pvc -A".');
+}
+
+async function prepareSource(session: Session, { claim, source }: ClaimRestore): Promise<void> {
   const client = await session.client();
-  for (const { claim, snapshot } of restores)
-    if (!snapshot.isKnown) await importSnapshot(client, claim, snapshot);
-  for (const { claim } of restores) await releaseVolume(session, claim);
-  for (const { claim } of restores) await deletePods(session, claim);
-  for (const { claim, snapshot } of restores) {
-    const metadata = { uid: claim.metadata.uid, annotations: { [RESTORE_FROM]: snapshot.name } };
-    await client.patch('persistentvolumeclaims', pathOf(claim), { metadata });
-    await waitFor(session, claim, 'has not begun its restore, which needs hosts of 0.7 or later', (now) => {
-      return now.spec?.volumeName !== claim.spec?.volumeName;
-    });
-    session.print(`claim ${pathOf(claim)} is being restored from ${snapshot.name}`);
+  const { uid, namespace = '' } = claim.metadata;
+  if (!uid && !(await find(session, 'namespaces', namespace))) {
+    await client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
+    session.print(`namespace ${namespace} created`);
+  }
+  if (source.snapshot) await importSnapshot(session, { namespace, name: source.name }, source.snapshot);
+  // A claim prefers a volume that is reserved for it to its data source. An interrupted `--volume` leaves one.
+  for (const volume of (await client.list(VOLUMES)).items as PersistentVolume[])
+    if (isVolumeOf(volume, claim) && !volume.spec?.claimRef?.uid && volume.metadata.name !== source.name)
+      await client.patch(VOLUMES, volume.metadata.name, { spec: RELEASED });
+}
+
+/** Restores a deleted or `Pending` claim. Resolves to false if the claim has a volume, or gets one meanwhile. */
+async function restoreUnbound(session: Session, restore: ClaimRestore): Promise<boolean> {
+  const { claim, source } = restore;
+  if (!claim.metadata.uid && (await createClaim(session, restore))) return true;
+  const { metadata, spec, status } = await read(session, claim);
+  if (status?.phase !== 'Pending') return false;
+  const { [RESTORE_FROM]: requested, [REPLACED_VOLUME]: replaced = '' } = metadata.annotations ?? {};
+  await reserveVolume(session, restore);
+  if (!requested && spec?.dataSource?.name === source.name) return true;
+  // A `Pending` claim accepts a source only if it has the second annotation. The API refuses it for a `Bound` one.
+  const annotations = { [RESTORE_FROM]: source.name, [REPLACED_VOLUME]: replaced };
+  await annotate(session, claim, annotations).catch(ignoring('INVALID'));
+  const hasSource = (now: VolumeClaim) =>
+    now.spec?.dataSource?.name === source.name || now.spec?.volumeName === source.name;
+  const isSettled = (now: VolumeClaim) => hasSource(now) || now.status?.phase !== 'Pending';
+  return hasSource(await waitForClaim(session, claim, 'is still being provisioned', isSettled));
+}
+
+/** Resolves to false if another client has created the claim meanwhile. */
+async function createClaim(session: Session, { claim, source }: ClaimRestore): Promise<boolean> {
+  const client = await session.client();
+  const dataSource = { apiGroup: SNAPSHOT_GROUP, kind: 'VolumeSnapshot', name: source.name };
+  const annotations = { ...claim.metadata.annotations, [REPLACED_VOLUME]: '' };
+  const object = {
+    ...claim,
+    metadata: { ...claim.metadata, annotations },
+    spec: { ...claim.spec, dataSource },
+  };
+  return (await client.create(object).catch(ignoring('ALREADY_EXISTS'))) !== undefined;
+}
+
+/** The volume is retained, because it can have newer data than its replacement. */
+async function releaseVolume(session: Session, { claim, source }: ClaimRestore): Promise<void> {
+  const client = await session.client();
+  const { metadata, spec } = await read(session, claim);
+  // A request that came too late for a `Pending` claim would take effect before the pods have stopped.
+  if (metadata.annotations?.[RESTORE_FROM]) await annotate(session, claim, { [RESTORE_FROM]: null });
+  const volume = await find<PersistentVolume>(session, VOLUMES, spec!.volumeName!);
+  if (volume && isVolumeOf(volume, claim)) {
+    const { name } = volume.metadata;
+    const annotations = { [CHOSEN_SOURCE]: referenceTo(source) };
+    await client.patch(VOLUMES, name, { metadata: { annotations }, spec: RELEASED });
+    if (name !== source.name) session.print(`volume ${name} retained`);
+  }
+  await waitForClaim(session, claim, 'has not released its volume', ({ status }) => status?.phase === 'Lost');
+}
+
+/** A pod that still has its data stops gracefully, and before its successor can start. */
+async function deletePods(session: Session, restores: readonly ClaimRestore[]): Promise<void> {
+  const client = await session.client();
+  const deleted = new Map<string, Pod>();
+  for (const { claim, isLost } of restores) {
+    for (const pod of await scheduledPodsOf(client, claim)) {
+      const node = await find<Node>(session, 'nodes', pod.spec!.nodeName!);
+      const isForced = isLost || !isConditionTrue(node?.status?.conditions, 'Ready');
+      const options = {
+        ...(isForced && { gracePeriodSeconds: 0 }),
+        preconditions: { uid: pod.metadata.uid },
+      };
+      await client.delete('pods', pathOf(pod), options).catch(ignoring('NOT_FOUND', 'CONFLICT'));
+      if (isForced) session.print(`pod ${pathOf(pod)} deleted`);
+      else deleted.set(pathOf(pod), pod);
+    }
+  }
+  for (const [path, { metadata, spec }] of deleted) {
+    const isGone = async () => (await find(session, 'pods', path))?.metadata.uid !== metadata.uid;
+    const graceMs = (spec?.terminationGracePeriodSeconds ?? 0) * 1_000;
+    await waitFor(session, `pod ${path} has not stopped`, isGone, graceMs);
+    session.print(`pod ${path} deleted`);
   }
 }
 
-/** The volume is retained, because it may have newer data than the snapshot if its node returns. */
-async function releaseVolume(session: Session, claim: VolumeClaim): Promise<void> {
-  const client = await session.client();
-  const spec = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
-  await client.patch('persistentvolumes', claim.spec!.volumeName!, { spec });
-  await waitFor(session, claim, 'has not released its volume', ({ status }) => status?.phase === 'Lost');
+/** No VolumeSnapshot has a volume's name, so with that as its data source a claim can only bind the reserved volume. */
+async function restoreLost(session: Session, restore: ClaimRestore): Promise<void> {
+  const { claim, source } = restore;
+  const { spec } = await read(session, claim);
+  await reserveVolume(session, restore);
+  // A `Lost` claim binds its own volume again without being asked.
+  if (spec?.volumeName !== source.name)
+    await annotate(session, claim, { [RESTORE_FROM]: source.name, [RESTORE_ID]: randomUUID() });
+  const failure = 'has not begun its restore, which needs hosts of 0.7 or later';
+  await waitForClaim(session, claim, failure, ({ status }) => status?.phase !== 'Lost');
 }
 
-async function deletePods(session: Session, claim: VolumeClaim): Promise<void> {
-  const client = await session.client();
-  for (const pod of await scheduledPodsOf(client, claim)) {
-    const options = { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } };
-    await client.delete('pods', pathOf(pod), options).catch((error: unknown) => {
-      if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
-    });
-    session.print(`pod ${pathOf(pod)} deleted`);
-  }
+/** A `claimRef` without a UID makes a volume available to the claim of that name, and to no other. */
+async function reserveVolume(session: Session, { source }: ClaimRestore): Promise<void> {
+  if (source.snapshot) return;
+  await (await session.client()).patch(VOLUMES, source.name, { spec: { claimRef: { uid: null } } });
 }
 
-async function waitFor(
+async function read(session: Session, claim: VolumeClaim): Promise<VolumeClaim> {
+  const now: VolumeClaim = await (await session.client()).get(CLAIMS, pathOf(claim));
+  const { uid = now.metadata.uid } = claim.metadata;
+  if (now.metadata.uid === uid && !now.metadata.deletionTimestamp) return now;
+  throw new TroupeError('SETUP', `claim ${pathOf(claim)} was deleted meanwhile; run the command again`);
+}
+
+async function annotate(session: Session, claim: VolumeClaim, annotations: Record<string, string | null>) {
+  const client = await session.client();
+  await client.patch(CLAIMS, pathOf(claim), { metadata: { uid: claim.metadata.uid, annotations } });
+}
+
+function waitForClaim(
   session: Session,
   claim: VolumeClaim,
   failure: string,
   isDone: (now: VolumeClaim) => boolean,
-) {
-  const { clock, io } = session;
-  const client = await session.client();
-  const check = async () => isDone(await client.get('persistentvolumeclaims', pathOf(claim)));
-  if (await poll({ clock, ...STEP }, io.signal, check)) return;
-  if (io.signal.aborted) throw session.interrupted();
-  throw new TroupeError('SETUP', `claim ${pathOf(claim)} ${failure}; run the command again to continue`);
+): Promise<VolumeClaim> {
+  return waitFor(session, `claim ${pathOf(claim)} ${failure}`, async () => {
+    const now = await read(session, claim);
+    return isDone(now) ? now : undefined;
+  });
 }

@@ -10,6 +10,8 @@ export const PROVISIONED_BY = 'pv.kubernetes.io/provisioned-by';
 export const RESTORE_FROM = 'troupe.dev/restore-from';
 /** The annotation of a restored claim that names the volume that it had before. */
 export const REPLACED_VOLUME = 'troupe.dev/replaced-volume';
+/** The annotation that differs for each restore of a claim, so that its new volume never has an earlier one's name. */
+export const RESTORE_ID = 'troupe.dev/restore-id';
 /** As a volume's `claimRef.uid`, it matches no claim, so the volume is `Released` and its claim is `Lost`. */
 export const RELEASED_FOR_RESTORE = 'released-for-restore';
 

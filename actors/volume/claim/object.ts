@@ -6,7 +6,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { REPLACED_VOLUME, RESTORE_FROM } from '../../../schemas/volume/local-path.ts';
+import { REPLACED_VOLUME, RESTORE_FROM, RESTORE_ID } from '../../../schemas/volume/local-path.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
 import { csiSecretRefs, deletionAnnotations, provisionerSecret } from '../driver-secrets.ts';
@@ -85,8 +85,8 @@ export function withRestoreSource(claim: VolumeClaim, snapshot: string): KubeObj
 
 /** Returns the name of a claim's provisioned volume. It is deterministic, so the volume is created only once. */
 export function volumeNameFor({ metadata }: KubeObject): string {
-  const replaced = metadata.annotations?.[REPLACED_VOLUME];
-  return `pvc-${metadata.uid}${replaced ? `-${sha256(replaced).slice(0, 8)}` : ''}`;
+  const { [REPLACED_VOLUME]: replaced, [RESTORE_ID]: id = '' } = metadata.annotations ?? {};
+  return `pvc-${metadata.uid}${replaced ? `-${sha256(replaced + id).slice(0, 8)}` : ''}`;
 }
 
 /** Builds the PersistentVolume for a provisioned volume. `labels` are the labels of the node that provisioned it. */

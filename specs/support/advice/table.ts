@@ -87,9 +87,14 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   ],
   '`specs/unit/cli/down.spec.ts` runs it.': ['daemon/state-files.ts: down'],
   '`specs/unit/volume/local-snapshots.spec.ts` runs it.': [
-    'cli/commands/volume.ts',
+    'cli/volumes/restore-claims.ts',
     'schemas/diagnosis/lost-volume.ts',
     'schemas/volume/claim.ts',
+  ],
+  '`specs/unit/volume/restore-choices.long.spec.ts` runs it.': [
+    'cli/commands/volume.ts',
+    'cli/volumes/choice.ts',
+    'cli/volumes/plan.ts',
   ],
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',

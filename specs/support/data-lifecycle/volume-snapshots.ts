@@ -5,6 +5,7 @@ import {
   RELEASED_FOR_RESTORE,
   REPLACED_VOLUME,
   RESTORE_FROM,
+  RESTORE_ID,
 } from '../../../schemas/volume/local-path.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import { until } from '../real-cluster.ts';
@@ -88,7 +89,9 @@ async function restore(round: Round, name: string, volume: string): Promise<void
   const spec = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
   await round.troupe.patch('persistentvolumes', volume, { spec });
   await waitFor(round, CLAIMS, name, ({ status }) => status.phase === 'Lost');
-  await round.troupe.patch(CLAIMS, name, { metadata: { annotations: { [RESTORE_FROM]: name } } });
+  await round.troupe.patch(CLAIMS, name, {
+    metadata: { annotations: { [RESTORE_FROM]: name, [RESTORE_ID]: name } },
+  });
   await waitFor(round, CLAIMS, name, ({ metadata }) => metadata.annotations[REPLACED_VOLUME] === volume);
   await waitFor(round, CLAIMS, name, ({ status }) => status.phase === 'Bound');
   await waitFor(round, 'persistentvolumes', volume, ({ status }) => status.phase === 'Released');

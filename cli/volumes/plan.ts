@@ -1,0 +1,150 @@
+// Decides what each claim is restored from, and refuses a restore that could not finish. It changes no claim.
+import { volumeMismatch } from '../../actors/volume/fit.ts';
+import { inParallel } from '../../messaging/parallel.ts';
+import type { Node } from '../../schemas/node.ts';
+import type { VolumeClaim } from '../../schemas/volume/claim.ts';
+import { homeOf, LOCAL_PATH } from '../../schemas/volume/local-path.ts';
+import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
+import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
+import type { Session } from '../session.ts';
+import { type CatalogEntry, objectNameOf, readCatalog } from './catalog.ts';
+import { type Choice, chooseByName, chooseByTime, chooseLast } from './choice.ts';
+import { CLAIMS_AT_ONCE, findLostClaims, INTERRUPTED, type LostClaim } from './lost-claims.ts';
+import { CLAIMS, find, isVolumeOf, pathOf, refusal, VOLUMES } from './objects.ts';
+
+/** The annotation of a released volume that says what replaces it, so that an interrupted restore keeps its choice. */
+export const CHOSEN_SOURCE = 'troupe.dev/replaced-by';
+
+interface Source {
+  /** The name of a VolumeSnapshot, or without `snapshot`, of a PersistentVolume. */
+  readonly name: string;
+  readonly snapshot?: CatalogEntry;
+}
+
+export interface PlannedClaim {
+  /** A deleted claim has no UID. */
+  readonly claim: VolumeClaim;
+  /** The node of its volume, and what is wrong with it. */
+  readonly place: string;
+  /** True if its pods have no data to write to. */
+  readonly isLost: boolean;
+  readonly source?: Source;
+  readonly doubt?: string;
+}
+
+export interface ClaimRestore extends PlannedClaim {
+  readonly source: Source;
+}
+
+export type Wanted =
+  | { readonly snapshot: string }
+  | { readonly volume: string }
+  | { readonly untilMs: number; readonly cluster?: string };
+
+export const referenceTo = ({ name, snapshot }: Source): string =>
+  snapshot ? `snapshot/${snapshot.id}` : `volume/${name}`;
+
+export async function planLostClaims(session: Session, node: string | undefined): Promise<PlannedClaim[]> {
+  const claims = await findLostClaims(session, node);
+  const plan: PlannedClaim[] = [];
+  await inParallel([...claims.entries()], CLAIMS_AT_ONCE, async ([at, lost]) => {
+    const { claim, loss } = lost;
+    const wanted = interruptedChoice(lost);
+    const chosen = wanted
+      ? await resolve(session, claim, wanted)
+      : sourceOf(chooseLast(await readCatalog(session, claim), lost));
+    plan[at] = { claim, place: `${lost.node} ${loss}`, isLost: loss !== INTERRUPTED, ...chosen };
+  });
+  return plan;
+}
+
+function interruptedChoice({ claim, volume }: LostClaim): Wanted | undefined {
+  const [kind, name] = volume.metadata.annotations?.[CHOSEN_SOURCE]?.split('/') ?? [];
+  if (claim.status?.phase !== 'Lost' || !name) return undefined;
+  return kind === 'volume' ? { volume: name } : { snapshot: name };
+}
+
+/** Resolves to the claim, or to one with only its name if it does not exist. */
+export async function claimNamed(session: Session, name: string): Promise<VolumeClaim> {
+  const metadata = { namespace: session.namespace, name };
+  const absent = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata };
+  return (await find<VolumeClaim>(session, CLAIMS, pathOf(absent))) ?? absent;
+}
+
+export async function planClaim(session: Session, name: string, wanted: Wanted): Promise<PlannedClaim> {
+  const claim = await claimNamed(session, name);
+  const { uid, deletionTimestamp, ownerReferences } = claim.metadata;
+  if (deletionTimestamp)
+    throw refusal(
+      `claim ${pathOf(claim)} is being deleted: scale its workload to 0, and run the command again`,
+    );
+  if (ownerReferences?.some(({ kind }) => kind === 'Pod'))
+    throw refusal(`claim ${pathOf(claim)} would be deleted with its pod`);
+  const chosen = await resolve(session, claim, wanted);
+  if (!uid) {
+    const manifest = chosen.source?.snapshot?.manifest;
+    if (!manifest)
+      throw refusal(`the snapshot does not describe claim ${pathOf(claim)}: create the claim first`);
+    const metadata = { ...manifest.metadata, ...claim.metadata };
+    return {
+      claim: { ...claim, metadata, spec: manifest.spec },
+      place: '<deleted>',
+      isLost: false,
+      ...chosen,
+    };
+  }
+  const { home } = await locate(session, claim.spec?.volumeName);
+  const place = home ? `${home.name} ${home.loss ?? ''}`.trim() : '<none>';
+  return { claim, place, isLost: home?.loss !== undefined, ...chosen };
+}
+
+type Resolved = Pick<PlannedClaim, 'source' | 'doubt'>;
+
+async function resolve(session: Session, claim: VolumeClaim, wanted: Wanted): Promise<Resolved> {
+  if ('volume' in wanted) {
+    await checkVolume(session, claim, wanted.volume);
+    return { source: { name: wanted.volume } };
+  }
+  const catalog = await readCatalog(session, claim);
+  if ('snapshot' in wanted) return sourceOf(chooseByName(catalog, claim, wanted.snapshot));
+  return sourceOf(chooseByTime(catalog, claim, wanted.untilMs, wanted.cluster));
+}
+
+function sourceOf({ snapshot, doubt }: Choice): Resolved {
+  return { source: snapshot && { name: objectNameOf(snapshot), snapshot }, doubt };
+}
+
+async function locate(session: Session, name: string | undefined) {
+  const volume = name ? await find<PersistentVolume>(session, VOLUMES, name) : undefined;
+  const nodes = (await (await session.client()).list('nodes')).items as Node[];
+  return { volume, home: volume && homeOf(volume, nodes) };
+}
+
+async function checkVolume(session: Session, claim: VolumeClaim, name: string): Promise<void> {
+  if (!claim.spec) throw refusal(`claim ${pathOf(claim)} does not exist: create it first`);
+  const { volume, home } = await locate(session, name);
+  if (!volume || !home || !isVolumeOf(volume, claim))
+    throw refusal(
+      `"${name}" is not a volume of ${LOCAL_PATH} that claim ${pathOf(claim)} has had: see "troupe get pv"`,
+    );
+  const isReclaimed =
+    volume.status?.phase !== 'Bound' && volume.spec?.persistentVolumeReclaimPolicy === 'Delete';
+  if (volume.metadata.deletionTimestamp || isReclaimed) throw refusal(`volume ${name} is being deleted`);
+  if (home.loss) throw refusal(`volume ${name} is on node ${home.name}, which ${home.loss}`);
+  const mismatch = volumeMismatch(volume.spec!, claim.spec);
+  if (mismatch) throw refusal(`volume ${name} does not fit claim ${pathOf(claim)}: ${mismatch}`);
+}
+
+/** Refuses a claim that could not be provisioned from its snapshot. */
+export async function checkClasses(session: Session, restores: readonly ClaimRestore[]): Promise<void> {
+  const classes = (await (await session.client()).list('storageclasses')).items as StorageClass[];
+  for (const { claim } of restores.filter(({ source }) => source.snapshot)) {
+    if (claim.spec?.selector)
+      throw refusal(`claim ${pathOf(claim)} has a selector, so it gets no new volume`);
+    const name = claim.spec?.storageClassName ?? defaultStorageClassOf(classes)?.metadata.name ?? '';
+    if (!classes.some(({ metadata, provisioner }) => metadata.name === name && provisioner === LOCAL_PATH))
+      throw refusal(
+        `claim ${pathOf(claim)} needs the StorageClass "${name}" with the provisioner ${LOCAL_PATH}`,
+      );
+  }
+}
