@@ -1,5 +1,7 @@
 // The end of the demo: what to try next, with and without a running cluster.
+
 import { dirname, join, relative } from 'node:path';
+import { shellWord } from '../../daemon/printed-command.ts';
 import { formatRoute } from '../../dashboard/model/route.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 import { alignRows } from '../print/table.ts';
@@ -20,7 +22,7 @@ export function printKeptCluster({ print }: DemoOptions, dashboardUrl: string, k
   print('\nThe cluster is still running. Open its dashboard, and do not share the link:');
   print(`  ${dashboardUrl.replace(/#.*\?/, `${conversation}&`)}`);
   print('Then change something, and watch the messages:');
-  print(`  export KUBECONFIG=${kubeconfig}`);
+  print(`  export KUBECONFIG=${shellWord(kubeconfig)}`);
   print('  kubectl scale deployment web --replicas=4');
 }
 

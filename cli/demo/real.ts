@@ -1,10 +1,12 @@
 // The demo on real containers: starts a cluster in a temporary directory and runs the steps. It then removes the
 // cluster and verifies that the computer is unchanged.
+
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realProbe } from '../../daemon/checks/probe.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { nodeResourceNames } from '../../daemon/state-directory.ts';
@@ -140,7 +142,7 @@ function printKeptHints({ paths }: StartedCluster, dashboardUrl: string, options
   print(`  ${command} ${context} get pods -o wide`);
   print(`  ${command} ${context} facts`);
   print('Remove it with:');
-  print(`  ${command} down --directory ${paths.directory} --volumes`);
+  print(`  ${command} down --directory ${shellWord(paths.directory)} --volumes`);
 }
 
 function temporaryDirectory(): string {
