@@ -48,6 +48,14 @@ export function inUseError(directory: string): TroupeError {
   );
 }
 
+/** A program with real containers would restart what a command stops, on a store that may be erased. Errors: `SETUP`. */
+export async function checkNoProgramRuns(directory: string): Promise<void> {
+  const unlock = await tryLock(lockName(directory, 'node'));
+  if (!unlock)
+    throw new TroupeError('SETUP', `a program runs the cluster in ${directory}: stop that program first`);
+  unlock();
+}
+
 /**
  * Processes are recognized by the path in their command line, so a start through a symlink would run a second
  * nats-server on the store. Errors: `SETUP`.

@@ -20,6 +20,7 @@ import {
 import type { Clock } from '../messaging/ports.ts';
 import { openSuspension } from './agent-suspension.ts';
 import { removeContext } from './context.ts';
+import { checkNoProgramRuns } from './directory-lock.ts';
 import { startDnsStandby } from './dns-standby/start.ts';
 import type { Progress, Step } from './reporting.ts';
 import { roleProcesses, terminateProcesses } from './roles.ts';
@@ -63,6 +64,7 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
   const paths = statePaths(options.directory);
   const plan = readPlan(paths);
   if (!plan && roleProcesses(paths.directory).length === 0) return false;
+  if (plan?.embedded) await checkNoProgramRuns(paths.directory);
   const step = options.progress.step('terminating processes');
   try {
     const node = options.keepContainers ? undefined : realNodeOf(options, step);

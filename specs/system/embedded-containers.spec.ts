@@ -54,6 +54,10 @@ test('close leaves only the state directory, which can be reused by one cluster 
   );
   await using cluster = await startCluster(options);
   await expect(startCluster(options)).rejects.toThrow('is in use by another cluster');
+  for (const command of [['stop'], ['down', '--yes', '--volumes']])
+    expect((await troupe([...command, '--directory', directory])).stderr).toContain(
+      'stop that program first',
+    );
   expect(await compute(cluster)).toBe('42\n');
 }, 180_000);
 
