@@ -1,5 +1,6 @@
 // Scheduled snapshots as backups: their retention, what they outlive, their catalogue, and a damaged repository.
 
+import { StorageRequestHandler } from '../../../actors/node/agent/storage/request-handler.ts';
 import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
 import { damageSnapshot } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
 import { answerForHandle } from '../../../actors/node/ports/snapshot-rules.ts';
@@ -68,6 +69,17 @@ test('a listing that exceeds the size of an object has every snapshot once', asy
   expect((await list(world)).snapshots.map(({ id }) => id)).toEqual(snapshots.map(({ id }) => id));
   expect(pages).toHaveBeenCalledTimes(3);
   pages.mockRestore();
+});
+
+test('a snapshot is verified if damage is found during its upload', async () => {
+  const { clock } = new SnapshotWorld();
+  const snapshot = async ({ verifies }: any) =>
+    verifies ? { done: true, isVerified: true } : clock.sleep(150).then(() => ({ done: true }));
+  const limits = { maxStorageOperations: 1, storageReplyMs: 100 };
+  const handler = new StorageRequestHandler({ clock, limits, storage: { driver: { snapshot } } } as any);
+  const request = { name: 's', driver: 'd', source: { volumeHandle: 'v' }, parameters: {} };
+  const ask = (verifies: boolean) => clock.until(handler.handle('snapshot', { ...request, verifies })!);
+  expect([await ask(false), await ask(true)]).toEqual([{ done: false }, { done: true, isVerified: true }]);
 });
 
 test('a copy that nearly fills its room gets an Event and a gauge', async () => {

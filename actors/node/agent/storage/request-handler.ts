@@ -59,7 +59,10 @@ export class StorageRequestHandler {
       }
       case 'snapshot': {
         const request = readSnapshot(body);
-        return this.runOperation(`snapshot ${request.name}`, () => this.snapshots.take(request));
+        const take = () => this.runOperation(`snapshot ${request.name}`, () => this.snapshots.take(request));
+        if (!request.verifies) return take();
+        // The operation may have begun before the damage was known. Another one only reads its snapshot back.
+        return take().then((answer) => (answer === IN_PROGRESS || 'isVerified' in answer ? answer : take()));
       }
       case 'unsnapshot': {
         const request = readUnsnapshot(body);
