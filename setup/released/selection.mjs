@@ -7,6 +7,16 @@ const DEFAULT_WAIT = 'probes/defaultTimes: the seconds that ask?until= waits';
  * `difference`, only that one is accepted. An entry that no longer differs fails too.
  */
 export const CORRECTED = [
+  ...[
+    'a handler that fails after the timeout of a calling handler has ended the wait is kept',
+    'a repeat before a retry gets the error only if that ends the call',
+    ...['a method', 'an ask', 'a handler', 'a client without the definition'].map(
+      (who) => `an error that ${who} has got is neither listed nor retried`,
+    ),
+  ].map((title) => ({
+    name: `0.7.0 specs/unit/serve/call-ends.spec.ts: ${title}`,
+    reason: 'The handler has applied a call before it throws, which was listed nowhere.',
+  })),
   {
     name: '0.7.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',

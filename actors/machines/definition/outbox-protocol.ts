@@ -80,6 +80,8 @@ export interface HandlerRun {
   readonly method: string;
   /** Its function. */
   readonly code: unknown;
+  /** The attempt has thrown before its first call, so a later one may be running. */
+  readonly hasThrown: boolean;
   /** The stored state at the start of this attempt. */
   readonly state: unknown;
   readonly signal: AbortSignal;

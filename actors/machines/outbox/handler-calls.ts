@@ -58,7 +58,8 @@ export class HandlerCalls implements Attempt {
     const logs = stored ? withoutPacks(stored) : {};
     this.inherited = outbox.attempt?.inherited ?? logs;
     this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, digestOf(String(run.code)));
-    if (!run.signal.aborted && outbox.record && isRunActive(outbox.record, run.run)) outbox.attempt = this;
+    if (!run.signal.aborted && !run.hasThrown && outbox.record && isRunActive(outbox.record, run.run))
+      outbox.attempt = this;
   }
 
   async call(to: Target, event: AnyEventObject, key: string | undefined, note: CallNote): Promise<unknown> {

@@ -17,15 +17,14 @@ import { eventMessage } from './targets.ts';
 export function messagesOfInvocation(
   self: Pick<AnyActorRef, 'sessionId'>,
   signal: AbortSignal,
-  method: string,
-  code: unknown,
+  handler: Pick<HandlerRun, 'method' | 'code' | 'hasThrown'>,
 ): HandlerMessages {
   const scope = scopeOfInvocation(self);
   if (!scope?.handlerMessages)
     throw new TroupeError('UNSUPPORTED', 'call and send work only in a served kind');
   const run = runOfInvocation(refOfWork(self));
   const state = startOfInvocation(self)?.record.actor.context.state;
-  return scope.handlerMessages({ uid: scope.uid, run, method, code, state, signal });
+  return scope.handlerMessages({ uid: scope.uid, run, ...handler, state, signal });
 }
 
 /** `restart` aborts this attempt, and runs it again on the current state. */

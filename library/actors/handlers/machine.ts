@@ -60,7 +60,11 @@ function handlerLogic(code: KindCode) {
     const state = copyOfState(stored, initial);
     const ending = new ScopeEnd(event.type, onLateUse);
     const others = new OtherActors(code.kind(), ending, () =>
-      messagesOfInvocation(self, signal, event.type, handlers[event.type]),
+      messagesOfInvocation(self, signal, {
+        method: event.type,
+        code: handlers[event.type],
+        hasThrown: ending.how === 'thrown',
+      }),
     );
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self, ending);

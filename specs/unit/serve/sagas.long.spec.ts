@@ -102,6 +102,16 @@ test('a handler that calls one method with and without keys can use a new key', 
   expect([await bank.entries(), await bank.failures()]).toEqual([[-1, -30, -2], []]);
 });
 
+test('a branch of an attempt that has thrown does not count as the last run', async () => {
+  const bank = await sagaBank({ retry: { attempts: 2 } });
+  bank.code.pay = async (scope) => {
+    const slow = bank.clock.sleep(1_500).then(() => debit(scope));
+    await Promise.all([slow, scope.attempt === 1 ? fail() : scope.call(Wallet, 'ada').credit(1)]);
+  };
+  await bank.ask();
+  expect([await bank.entries(), await bank.failures()]).toEqual([[1, -30], []]);
+});
+
 test('a send that replaces a call counts as its repeat', async () => {
   const bank = await sagaBank();
   bank.code.pay = debitAndFail;
