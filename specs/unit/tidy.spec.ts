@@ -146,7 +146,7 @@ const MESSAGE_READERS = [
   // A receiver of 0.6.0 gives no details for a message that a later one has overtaken.
   'actors/runtime/ledger/deliveries.ts',
   // Kubernetes' VolumeSnapshotError has only a message and a time.
-  'cli/volumes/last-snapshot.ts',
+  'cli/volumes/catalog.ts',
   // nats-server and its client
   'messaging/nats/',
   'daemon/members/replica-guard.ts',
