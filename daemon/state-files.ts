@@ -29,6 +29,8 @@ const VOLUMES = 'node/persistent';
 const PLAN = 'up.json';
 /** The name of the plan while `troupe down` erases the directory. */
 export const ERASING_PLAN = 'up.json.erasing';
+/** Exists while `troupe restore` creates the store. */
+export const FIRST_RESTORE = 'nats/first-restore';
 
 const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
 const HOST = fileNames('host-context.json kubeconfig api.port api.key', processFiles('host'));
@@ -37,6 +39,7 @@ const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni vol
 const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');
 const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
 const STORE = fileNames(
+  FIRST_RESTORE,
   inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
   inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
   inside('nats', 'members.json route.key request.json previous discarded'),
@@ -60,9 +63,9 @@ function plannedFiles({ joined }: ComputerMembership): RegExp[] {
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
   const found = [STORAGE];
-  if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup')) found.push(STORE);
+  if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
   if (has('node.ready')) found.push(AGENT);
-  if (has('api.port')) found.push(fileNames('kubeconfig api.port api.key'));
+  if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));
   if (basename(directory).startsWith('troupe-demo-')) found.push(DEMO);
   for (const role of ['host', 'node']) {
     if (has(`${role}.nk`)) found.push(fileNames(`${role}.nk ${role}-token.creds`));

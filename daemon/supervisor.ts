@@ -15,7 +15,13 @@ import { keepRunning, type RestartOptions, type SupervisedProcess } from './rest
 import { roleProcesses } from './roles.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from './state-directory.ts';
 import { checkIsNotErasing } from './state-files.ts';
-import { backUpInChildProcess, backupSeries, runBackupSchedule } from './store/backup-schedule.ts';
+import {
+  backUpInChildProcess,
+  backupSeries,
+  contentFlags,
+  runBackupSchedule,
+} from './store/backup-schedule.ts';
+import { runUploads } from './store/repository/scheduled-uploads.ts';
 import { localMembers, SupervisedNatsServer, SupervisedRole } from './supervised-process.ts';
 
 export interface SupervisorOptions extends RestartOptions {
@@ -62,7 +68,14 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
     loops.push(
       runBackupSchedule(series, {
         ...options,
-        backUp: backUpInChildProcess(paths, series, options),
+        backUp: backUpInChildProcess(paths, contentFlags(series), options),
+      }),
+    );
+  if (series?.repositoryConfig)
+    loops.push(
+      runUploads(series, {
+        ...options,
+        upload: backUpInChildProcess(paths, ['--upload-scheduled'], options),
       }),
     );
   const files = [...['up', 'host', 'node'].map(paths.log), join(paths.node, 'containerd', 'containerd.log')];

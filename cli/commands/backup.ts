@@ -4,13 +4,18 @@ import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
-import { readBackup } from '../../daemon/store/backup-file.ts';
 import { readBackupKeys } from '../../daemon/store/backup-keys.ts';
+import { shortId } from '../../daemon/store/repository/catalogue.ts';
+import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
+import { BackupRepository } from '../../daemon/store/repository/repository.ts';
+import { uploadScheduled } from '../../daemon/store/repository/scheduled-uploads.ts';
+import { checkIsPrivate, clusterLabels } from '../../daemon/store/repository/transfers.ts';
 import { streamSummary } from '../../daemon/store/saved-stream.ts';
 import { takeBackup } from '../../daemon/store/take-backup.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
+import { openBackup } from '../up/backup-source.ts';
 import { withTransfer } from '../up/transfer.ts';
 
 interface BackupFlags {
@@ -18,13 +23,16 @@ interface BackupFlags {
   readonly encryptionKeyFile?: string;
   readonly keys?: boolean;
   readonly streams?: boolean;
+  readonly repositoryConfig?: string;
+  /** Set by the supervisor: the file is a scheduled backup, which is only uploaded. */
+  readonly uploadScheduled?: boolean;
 }
 
 export const command: CommandDefinition<BackupFlags> = {
   declare: (on: Command) =>
     on
       .argument('<file>', 'the backup file to write, or "verify" to check an existing one')
-      .argument('[existing]', 'verify: the backup file to check')
+      .argument('[existing]', 'verify: the backup file to check, or "latest" or an ID in the repository')
       .option(
         '--directory <path>',
         'the state directory of the cluster, if it is not the default, or a local store',
@@ -34,7 +42,12 @@ export const command: CommandDefinition<BackupFlags> = {
       .option(
         '--encryption-key-file <path>',
         "the key that encrypts the file (default: the store's key, if it has one)",
-      ),
+      )
+      .option(
+        '--repository-config <path>',
+        'also upload it to the restic repository that this file names; verify: read from it',
+      )
+      .addOption(on.createOption('--upload-scheduled').hideHelp()),
   run: async (session, [file, existing], flags) => {
     const { globals, io } = session;
     const { directory, encryptionKeyFile, keys: withKeys } = flags;
@@ -43,6 +56,13 @@ export const command: CommandDefinition<BackupFlags> = {
     if (existing !== undefined) return verify(session, existing, flags);
     if (file === 'verify') session.warn('writing a backup named "verify"; to check one, pass its file too');
     if (file === '-') throw new UsageError('a backup cannot be written to standard output', 'backup');
+    if (flags.uploadScheduled)
+      return withTransfer(session, 'uploading', (transfer) =>
+        uploadScheduled(statePaths(directory ?? '.'), file!, transfer),
+      );
+    const config =
+      flags.repositoryConfig === undefined ? undefined : readRepositoryConfig(flags.repositoryConfig);
+    const takenAt = session.clock.now();
     const contextFile = globals.contextFile ?? (directory && statePaths(directory).context);
     const { cluster, server, ...credentials } = await session.context(directory);
     // The administrator's credentials are in the private server's directory.
@@ -70,23 +90,31 @@ export const command: CommandDefinition<BackupFlags> = {
     session.print(
       key ? `The file is encrypted with ${key.file}.` : `The file includes ${secrets} and is not encrypted.`,
     );
+    if (!config) return;
+    checkIsPrivate(config, backup);
+    const stored = await withTransfer(session, 'uploading', async (transfer) => {
+      const repository = new BackupRepository(config, transfer);
+      // Unlike an upload, this has a short time limit.
+      await repository.list();
+      return repository.upload(file!, { ...clusterLabels(backup), takenAt });
+    });
+    session.print(`uploaded it to ${config.repository} as backup ${shortId(stored)}`);
   },
 };
 
 /** Reads the whole file as a restore would. It needs no cluster. */
 async function verify(session: Session, file: string, flags: BackupFlags): Promise<void> {
   const { globals, io } = session;
-  const { directory, encryptionKeyFile } = flags;
+  const { directory, encryptionKeyFile, repositoryConfig } = flags;
   if (flags.keys) throw new UsageError('--keys does not apply to "troupe backup verify"', 'backup');
   if (flags.streams === false)
     throw new UsageError('--no-streams does not apply to "troupe backup verify"', 'backup');
-  const named = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-  const { nats } = statePaths(directory ?? defaultStateDirectory(named, io.env));
-  const key = encryptionKeyFile === undefined ? storeKey(nats) : readKeyFile(encryptionKeyFile);
-  const { cluster, records, revision, keys, streams } = await withTransfer(session, `reading ${file}`, () =>
-    readBackup(file, key),
-  );
+  const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
+  const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
+  const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
+  await using source = await openBackup(session, file, { repositoryConfig, key, paths });
+  const { cluster, records, revision, keys, streams } = source.backup;
   const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
-  session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
+  session.print(`${source.name} is valid: ${contents}${keys ? ', and its keys' : ''}`);
   if (streams?.length) session.print(`It holds ${streamSummary(streams)}.`);
 }

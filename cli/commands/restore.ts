@@ -1,6 +1,8 @@
 // `troupe restore FILE`: replaces the objects of a stopped cluster or of running members, and restores their streams.
 
 import { existsSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
@@ -18,14 +20,14 @@ import {
   type StateDirectory,
   statePaths,
 } from '../../daemon/state-directory.ts';
-import { checkNamesAreFree } from '../../daemon/state-files.ts';
+import { checkNamesAreFree, FIRST_RESTORE, namesIn } from '../../daemon/state-files.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
-import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
+import type { Backup } from '../../daemon/store/backup-file.ts';
 import { type BackupKeys, restoreKeys } from '../../daemon/store/backup-keys.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
-import { existingBucket } from '../../daemon/store/object-stream.ts';
+import { clusterKey, existingBucket } from '../../daemon/store/object-stream.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { type SavedStream, streamList, streamSummary } from '../../daemon/store/saved-stream.ts';
@@ -38,12 +40,14 @@ import { confirm, isInteractive } from '../confirm.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
+import { openBackup } from '../up/backup-source.ts';
 import { type LostNodes, offerToRemoveNodes } from '../up/lost-nodes.ts';
 import { withTransfer } from '../up/transfer.ts';
 
 interface RestoreFlags {
   readonly directory?: string;
   readonly encryptionKeyFile?: string;
+  readonly repositoryConfig?: string;
   readonly dryRun?: boolean;
   readonly streams?: boolean;
   readonly replaceStreams?: boolean;
@@ -53,7 +57,8 @@ interface RestoreFlags {
 export const command: CommandDefinition<RestoreFlags> = {
   declare: (on: Command) =>
     on
-      .argument('<file>', 'a file written by "troupe backup"')
+      .argument('<file>', 'a file written by "troupe backup", or "latest" or an ID in the repository')
+      .option('--repository-config <path>', 'read the backup from the restic repository that this file names')
       .option(
         '--directory <path>',
         'the state directory of the cluster, if it is not the default, or a local store',
@@ -63,7 +68,7 @@ export const command: CommandDefinition<RestoreFlags> = {
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file')
       .option('-y, --yes', 'do not ask: confirm on a member, and keep the old Nodes on a new machine'),
-  run: async (session, [file], flags) => {
+  run: async (session, [wanted], flags) => {
     const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams, yes } = flags;
     if (replaceStreams && withStreams === false)
       throw new UsageError('--replace-streams cannot be used with --no-streams', 'restore');
@@ -72,7 +77,9 @@ export const command: CommandDefinition<RestoreFlags> = {
     const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
     const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
     const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
-    const { keys, ...saved } = await withTransfer(session, `reading ${file}`, () => readBackup(file!, key));
+    await using source = await openBackup(session, wanted!, { ...flags, key, paths });
+    const file = source.name;
+    const { keys, ...saved } = source.backup;
     let streams = withStreams === false ? [] : (saved.streams ?? []);
     const snapshot = { ...saved, streams };
     const { cluster, records, revision } = snapshot;
@@ -115,13 +122,7 @@ export const command: CommandDefinition<RestoreFlags> = {
       ({ streams, lost } = await restoreExternal(session, external, snapshot, plan, flags));
       if (keys) await applyApiKey(session, paths, cluster, keys);
     } else {
-      const store = await stoppedStore(session, paths, cluster, encryptionKeyFile);
-      const canRevoke = !existsSync(serverPaths(paths.nats).creds('admin'));
-      if (!plan) lost = await offerToRemoveNodes(session, snapshot, { ...flags, canRevoke, hasKeys: !!keys });
-      if (keys) await applyKeys(session, paths, cluster, keys);
-      streams = await withTransfer(session, 'restoring', (transfer) =>
-        restoreStore(store, lost?.backup ?? snapshot, { ...transfer, keepsLiveStreams }),
-      );
+      ({ streams, lost } = await restorePrivate(session, paths, { ...snapshot, keys }, flags));
     }
     // "troupe up" would adopt the store of an application, which cannot be undone.
     const isApplication = external && isStandalone(snapshot);
@@ -145,21 +146,56 @@ function startAdvice(
   return `the cluster with "troupe up${clusterFlags(cluster, paths.directory, io.env)}${connection}"${login}`;
 }
 
-/** Resolves to the restored streams. */
+interface Restored {
+  readonly streams: readonly SavedStream[];
+  readonly lost?: LostNodes;
+}
+
+/** A new store is marked until it is complete, so that a repeated restore still treats it as new. */
+async function restorePrivate(
+  session: Session,
+  paths: StateDirectory,
+  { keys, ...backup }: Backup,
+  flags: RestoreFlags,
+): Promise<Restored> {
+  const { encryptionKeyFile, replaceStreams } = flags;
+  const plan = readPlan(paths);
+  const store = await stoppedStore(session, paths, backup.cluster);
+  const mark = join(paths.directory, FIRST_RESTORE);
+  const isNew = namesIn(paths.nats).length === 0 || (!plan && existsSync(mark));
+  if (isNew) {
+    await mkdir(paths.nats, { recursive: true, mode: 0o700 });
+    await writeFile(mark, '', { mode: 0o600, flush: true });
+    if (encryptionKeyFile !== undefined && !storeKey(paths.nats, encryptionKeyFile))
+      await prepareStore(store, { encryptionKeyFile });
+  }
+  const canRevoke = isNew || !existsSync(serverPaths(paths.nats).creds('admin'));
+  const lost = plan
+    ? undefined
+    : await offerToRemoveNodes(session, backup, { ...flags, canRevoke, hasKeys: !!keys });
+  if (keys) await applyKeys(session, paths, backup.cluster, keys);
+  const streams = await withTransfer(session, 'restoring', (transfer) =>
+    restoreStore(store, lost?.backup ?? backup, { ...transfer, keepsLiveStreams: !replaceStreams }),
+  );
+  await rm(mark, { force: true });
+  return { streams, lost };
+}
+
 function restoreExternal(
   session: Session,
   external: ExternalServer,
   backup: Backup,
   plan: ClusterPlan | undefined,
   flags: RestoreFlags,
-): Promise<{ readonly streams: readonly SavedStream[]; readonly lost?: LostNodes }> {
+): Promise<Restored> {
   return withConnection({ cluster: backup.cluster, clock: session.clock }, external, async (access) => {
     await refuseRunningHosts(access).catch((error: unknown) => {
       const local = session.localStore?.directory;
       if (!local || !hasCode(error, 'CONFLICT')) throw error;
       throw new TroupeError('SETUP', `a program serves the actors in ${local}: stop it first`);
     });
-    const isNew = !plan && !(await existingBucket(access));
+    // An interrupted restore leaves a bucket without the cluster record.
+    const isNew = !plan && !(await (await existingBucket(access))?.get(clusterKey(backup.cluster)));
     const lost = isNew ? await offerToRemoveNodes(session, backup, flags) : undefined;
     await using accounts = new BackupAccounts(access, external, plan?.natsSigner);
     const restored = await withTransfer(session, 'restoring', (transfer) =>
@@ -175,7 +211,6 @@ async function stoppedStore(
   { clock }: Session,
   paths: StateDirectory,
   cluster: string,
-  encryptionKeyFile?: string,
 ): Promise<PrivateStore> {
   const plan = readPlan(paths);
   if (roleProcesses(paths.directory).length > 0)
@@ -184,10 +219,8 @@ async function stoppedStore(
       `cluster "${cluster}" is running: run "troupe stop${directoryFlag(paths.directory)}" first`,
     );
   if (!plan) checkNamesAreFree(paths.directory, {});
-  const isNew = !existsSync(paths.nats);
   const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };
   if (plan) await recoverStoreChange(store);
-  if (isNew) await prepareStore(store, { encryptionKeyFile });
   return store;
 }
 

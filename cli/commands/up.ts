@@ -23,6 +23,7 @@ import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
+import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/systemd-unit.ts';
@@ -137,6 +138,7 @@ export const command: CommandDefinition<UpFlags> = {
         `${keys.directory} has the keys of cluster "${keys.cluster}", not "${named}"`,
         'up',
       );
+    if (flags.backupRepositoryConfig) readRepositoryConfig(flags.backupRepositoryConfig);
     const token = await joinToken(session, flags, named);
     const chosen = token?.cluster ?? keys?.cluster ?? named;
     const { directory } = statePaths(

@@ -1,4 +1,4 @@
-// Checks that scheduled backups are being taken.
+// Checks that scheduled backups are being taken and uploaded.
 import { existsSync } from 'node:fs';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
@@ -10,6 +10,7 @@ import {
   latestBackup,
   omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
+import { readUploadStatus } from '../../daemon/store/repository/scheduled-uploads.ts';
 
 /** Allows for a backup in progress, and for the wait after a start. */
 const GRACE_MS = 600_000;
@@ -21,7 +22,20 @@ export async function backupChecks(directory: string, now: number): Promise<Chec
   if (!series) return [];
   const contents =
     series.streams === undefined ? [warning('backup contents', LACKS_STREAMS, CHOOSE_STREAMS)] : [];
-  return [await checkLatest(series, paths.log('up'), now), ...contents];
+  const uploads = series.repositoryConfig ? [await checkUploads(series, paths.log('up'), now)] : [];
+  return [await checkLatest(series, paths.log('up'), now), ...uploads, ...contents];
+}
+
+async function checkUploads(series: BackupSeries, log: string, now: number): Promise<Check> {
+  const name = 'backup uploads';
+  const { uploaded, problem } = await readUploadStatus(series);
+  if (problem)
+    return warning(name, problem, `run "restic check" with the variables of ${series.repositoryConfig}`);
+  const fix = `the cluster must be running; see ${log} for errors`;
+  if (!uploaded) return warning(name, 'none yet', fix);
+  const found = `the latest is ${uploaded.path}`;
+  const isOverdue = now > uploaded.takenAt + series.intervalMs + GRACE_MS;
+  return isOverdue ? warning(name, `overdue: ${found}`, fix) : ok(name, found);
 }
 
 async function checkLatest(series: BackupSeries, log: string, now: number): Promise<Check> {

@@ -14,6 +14,7 @@ export interface BackupFlags extends ForgetFlags {
   readonly backupInterval?: string;
   readonly backupRetention?: string;
   readonly backupDirectory?: string;
+  readonly backupRepositoryConfig?: string;
   readonly backupKeys?: boolean;
   readonly backupStreams?: boolean;
 }
@@ -27,6 +28,11 @@ export function declareBackups(on: Command): Command {
       .option(
         '--backup-directory <path>',
         'where to keep them (default: backups in the state directory)',
+        (path: string) => resolve(path),
+      )
+      .option(
+        '--backup-repository-config <path>',
+        'also upload them to the restic repository that this file names',
         (path: string) => resolve(path),
       )
       .option('--backup-keys', "include the cluster's keys in scheduled backups")
@@ -44,11 +50,14 @@ export function parseBackupFlags(
     backupInterval: interval,
     backupRetention: count,
     backupDirectory: directory,
+    backupRepositoryConfig: repositoryConfig,
     backupKeys: keys = false,
   } = flags;
   const invalid = (flag: string, value: string | undefined, expected: string) =>
     new UsageError(`invalid argument "${value}" for "${flag}" flag: must be ${expected}`, command);
   if (interval === undefined) {
+    if (repositoryConfig !== undefined)
+      throw new UsageError('--backup-repository-config requires --backup-interval', command);
     if (count === undefined && directory === undefined && !keys && !flags.backupStreams) return undefined;
     throw new UsageError(
       '--backup-retention, --backup-directory, --backup-streams and --backup-keys require --backup-interval',
@@ -63,5 +72,12 @@ export function parseBackupFlags(
     throw invalid('--backup-interval', interval, '0 or a duration of at least 1s, such as 6h');
   const isKept = previous !== undefined && !flags.forget?.includes('backupStreams');
   const streams = flags.backupStreams ?? (isKept ? previous.streams : true);
-  return { intervalMs, retention: Number(count ?? DEFAULT_RETENTION), directory, keys, streams };
+  return {
+    intervalMs,
+    retention: Number(count ?? DEFAULT_RETENTION),
+    directory,
+    keys,
+    streams,
+    repositoryConfig,
+  };
 }

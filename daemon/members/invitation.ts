@@ -28,7 +28,13 @@ export const CLUSTER_FLAGS = [
 ];
 
 /** Further flags that a joining member inherits, unless it has its own. */
-const DEFAULT_FLAGS = ['backupInterval', 'backupRetention', 'backupDirectory', 'backupKeys'];
+const DEFAULT_FLAGS = [
+  'backupInterval',
+  'backupRetention',
+  'backupDirectory',
+  'backupKeys',
+  'backupRepositoryConfig',
+];
 
 function inheritedFlags({ flags = {}, backups }: ClusterPlan): MemberList['flags'] {
   const names = [...CLUSTER_FLAGS, ...DEFAULT_FLAGS];

@@ -112,7 +112,7 @@ async function replaceBackup(path: string, write: (file: FileHandle) => Promise<
 }
 
 /** Validates the whole file. The streams' chunks are read from it again when they are used. Errors: `SETUP`. */
-export async function readBackup(path: string, key?: EncryptionKey): Promise<Backup> {
+export async function readBackup(path: string, key?: EncryptionKey, name = path): Promise<Backup> {
   try {
     if (!(await isBackup(path))) throw new Error('it is not a Troupe backup');
     const line = await verifiedHeader(path);
@@ -131,7 +131,7 @@ export async function readBackup(path: string, key?: EncryptionKey): Promise<Bac
       streams: streams.map(({ segment, ...stream }) => ({ ...stream, chunks: () => reader.read(segment) })),
     };
   } catch (cause) {
-    throw new TroupeError('SETUP', `cannot restore ${path}: ${reasonOf(cause)}`);
+    throw new TroupeError('SETUP', `cannot restore ${name}: ${reasonOf(cause)}`);
   }
 }
 

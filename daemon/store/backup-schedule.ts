@@ -8,6 +8,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { programPath } from '../roles.ts';
 import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
 import { isBackup } from './backup-file.ts';
+import { readRepositoryConfig } from './repository/config.ts';
 
 /** The longest wait before the first backup, between looks at the clock, and before a retry. */
 const MAX_PAUSE_MS = 60_000;
@@ -29,6 +30,8 @@ export interface BackupSchedule {
   /** An absolute path. Default: `backups` in the state directory. */
   readonly directory?: string;
   readonly keys: boolean;
+  /** The absolute path of the file that names a repository, to which each backup is uploaded. */
+  readonly repositoryConfig?: string;
   // COMPAT(0.4.0): absent in a schedule of that release, whose disk may have no room for streams.
   readonly streams?: boolean;
 }
@@ -38,13 +41,21 @@ export const CHOOSE_STREAMS =
   'restart with --backup-streams to include them, or with --no-backup-streams to keep it so';
 
 export function scheduleWarnings(schedule: BackupSchedule | undefined): string[] {
-  return schedule && schedule.streams === undefined ? [`${LACKS_STREAMS}: ${CHOOSE_STREAMS}`] : [];
+  const warnings = schedule && schedule.streams === undefined ? [`${LACKS_STREAMS}: ${CHOOSE_STREAMS}`] : [];
+  try {
+    if (schedule?.repositoryConfig) readRepositoryConfig(schedule.repositoryConfig);
+  } catch (error) {
+    warnings.push(`this machine's backups are not uploaded: ${(error as Error).message}`);
+  }
+  return warnings;
 }
 
 /** The backups of one computer. Other computers and clusters can share the directory. */
 export interface BackupSeries extends BackupSchedule {
   readonly directory: string;
   readonly prefix: string;
+  /** The files that this process is writing or uploading. Neither the retention nor another upload takes them. */
+  readonly inUse: Set<string>;
 }
 
 export function backupSeries(
@@ -53,7 +64,7 @@ export function backupSeries(
 ): BackupSeries | undefined {
   if (!backups) return undefined;
   const prefix = `${encodeURIComponent(cluster)}@${encodeURIComponent(node)}-`;
-  return { ...backups, directory: backups.directory ?? paths.backups, prefix };
+  return { ...backups, directory: backups.directory ?? paths.backups, prefix, inUse: new Set() };
 }
 
 interface BackupFile {
@@ -63,7 +74,7 @@ interface BackupFile {
 }
 
 /** Newest first. */
-async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[]> {
+export async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[]> {
   const names = await readdir(directory).catch(() => []);
   return names
     .sort()
@@ -106,6 +117,7 @@ export async function runBackupSchedule(
     if (dueInMs > 0) continue;
     const time = new Date(now).toISOString().replace(/[-:]|\.\d+/g, '');
     const file = join(series.directory, `${series.prefix}${time}.backup`);
+    series.inUse.add(file);
     try {
       await mkdir(series.directory, { recursive: true, mode: 0o700 });
       const warnings = await backUp(file);
@@ -116,6 +128,7 @@ export async function runBackupSchedule(
     } catch (error) {
       if (!signal.aborted) log(`the scheduled backup failed: ${(error as Error).message}`);
     }
+    series.inUse.delete(file);
   }
 }
 
@@ -145,27 +158,25 @@ async function prune(series: BackupSeries, newest: string): Promise<void> {
     if (isComplete && (kept < series.retention || (!hasWhole && isWhole(path)))) {
       kept += 1;
       hasWhole ||= isWhole(path);
-    } else await remove(path);
+    } else if (!series.inUse.has(path)) await remove(path);
   }
+}
+
+export function contentFlags({ keys, streams }: BackupSchedule): string[] {
+  return [...(keys ? ['--keys'] : []), ...(streams ? [] : ['--no-streams'])];
 }
 
 /** Runs `troupe backup` as a process, because it holds all records in memory and blocks to compress them. */
 export function backUpInChildProcess(
   paths: StateDirectory,
-  { keys, streams }: BackupSchedule,
+  flags: readonly string[],
   { signal }: Pick<ScheduleOptions, 'signal'>,
 ): ScheduleOptions['backUp'] {
-  const flags = [
-    '--directory',
-    paths.directory,
-    ...(keys ? ['--keys'] : []),
-    ...(streams ? [] : ['--no-streams']),
-  ];
   // The context file alone selects the cluster.
   const env = { ...process.env, TROUPE_SERVER: undefined, TROUPE_CLUSTER: undefined };
   return (file) =>
     new Promise((resolve, reject) => {
-      const args = [programPath(), 'backup', file, ...flags];
+      const args = [programPath(), 'backup', file, '--directory', paths.directory, ...flags];
       execFile(
         process.execPath,
         args,

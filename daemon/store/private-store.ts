@@ -31,7 +31,7 @@ import {
 import { convertStore } from './conversion.ts';
 import { checkCopy, checkHasRoom, checkIsComplete, copyStreams, streamsOnDisk } from './copy.ts';
 import { findLoss } from './damage.ts';
-import { readInventory, StoreAccounts, withStoreAccounts } from './inventory.ts';
+import { readInventory, StoreAccounts, type StoredStream, withStoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
 import { missingStreams, type RestoreOptions, replaceStreams, verifyStreams } from './restore-streams.ts';
@@ -119,13 +119,25 @@ export async function restoreStore(
   let { streams = [] } = snapshot;
   if (streams.length > 0) {
     const live = await readInventory(store);
-    if (transfer.keepsLiveStreams) streams = missingStreams(streams, live, [], transfer);
+    if (transfer.keepsLiveStreams)
+      streams = missingStreams(streams, await withoutUnfinished(store, live), [], transfer);
     await verifyStreams(store, streams, live, transfer);
   }
   transfer.step?.update(`writing ${journalPath(directory)}`);
   await writeBackup(journalPath(directory), { ...snapshot, revision, streams }, storeKey(directory));
   await applyJournal(store, { ...snapshot, revision, streams }, transfer);
   return streams;
+}
+
+/** The streams in the journal of an interrupted restore can be incomplete, and no client has used them since. */
+async function withoutUnfinished(
+  { directory }: PrivateStore,
+  live: readonly StoredStream[],
+): Promise<StoredStream[]> {
+  const journal = await readBackup(journalPath(directory), storeKey(directory)).catch(() => undefined);
+  return live.filter(
+    ({ account, name }) => !journal?.streams?.some((one) => one.account === account && one.name === name),
+  );
 }
 
 /** A restore that is killed before it has a journal leaves these. Each can be as large as the streams. */

@@ -31,7 +31,7 @@ afterEach(() => fs.rmSync(paths.directory, { recursive: true }));
 async function run(
   from: number,
   to: number,
-  { fails = false, warnings = [] as string[] } = {},
+  { fails = false, warnings = [] as string[], series = backupSeries(paths, plan)! } = {},
 ): Promise<number[]> {
   let now = START + from * MINUTE_MS;
   const stop = new AbortController();
@@ -47,7 +47,7 @@ async function run(
     return warnings;
   };
   const clock = { now: () => now, sleep } as unknown as Clock;
-  await runBackupSchedule(backupSeries(paths, plan)!, { clock, signal: stop.signal, log: () => {}, backUp });
+  await runBackupSchedule(series, { clock, signal: stop.signal, log: () => {}, backUp });
   return attempts;
 }
 
@@ -57,6 +57,14 @@ test('keeps the interval across restarts, and only the newest backups', async ()
   expect(await run(0, 15)).toEqual([1, 11]);
   expect(await run(16, 35)).toEqual([21, 31]);
   expect(files()).toEqual([nameAt(21), nameAt(31)]);
+});
+
+test('a backup that is being uploaded outlasts the retention', async () => {
+  await run(0, 15);
+  const series = backupSeries(paths, plan)!;
+  series.inUse.add(join(paths.backups, nameAt(1)));
+  await run(16, 35, { series });
+  expect(files()).toEqual([nameAt(1), nameAt(21), nameAt(31)]);
 });
 
 test('a failed backup is retried each minute and deletes nothing', async () => {

@@ -1,0 +1,60 @@
+// Opens the backup that `troupe restore` or `troupe backup verify` names: a file, or a snapshot in a repository.
+import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
+import { readPlan, type StateDirectory } from '../../daemon/state-directory.ts';
+import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
+import { shortId } from '../../daemon/store/repository/catalogue.ts';
+import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
+import { BackupRepository } from '../../daemon/store/repository/repository.ts';
+import { downloadBackup } from '../../daemon/store/repository/transfers.ts';
+import { timestamp } from '../../schemas/time.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { withTransfer } from './transfer.ts';
+
+const SELECTOR = /^(latest|[\da-f]{8,64})$/;
+
+/** Its streams can be read until it is disposed of. */
+export interface OpenBackup extends AsyncDisposable {
+  /** What messages call it. */
+  readonly name: string;
+  readonly backup: Backup;
+}
+
+export interface SourceOptions {
+  readonly repositoryConfig?: string;
+  readonly key: EncryptionKey | undefined;
+  /** Without `--cluster`, `latest` means the cluster of this directory, if it has one. */
+  readonly paths: StateDirectory;
+}
+
+/** Errors: `SETUP`, or a UsageError. */
+export async function openBackup(
+  session: Session,
+  source: string,
+  { repositoryConfig, key, paths }: SourceOptions,
+): Promise<OpenBackup> {
+  const read = (path: string, name: string) =>
+    withTransfer(session, `reading ${name}`, () => readBackup(path, key, name));
+  if (repositoryConfig === undefined)
+    return { name: source, backup: await read(source, source), [Symbol.asyncDispose]: async () => {} };
+  if (!SELECTOR.test(source))
+    throw new UsageError(`with --repository-config, pass "latest" or a snapshot ID instead of "${source}"`);
+  const config = readRepositoryConfig(repositoryConfig);
+  const cluster = session.globals.cluster ?? session.io.env.TROUPE_CLUSTER ?? readPlan(paths)?.cluster;
+  // /tmp is often in memory.
+  const options = { selector: source, cluster, temporaryDirectory: session.io.env.TMPDIR || '/var/tmp' };
+  const download = await withTransfer(session, 'downloading', (transfer) =>
+    downloadBackup(new BackupRepository(config, transfer), options),
+  );
+  const { stored, path, [Symbol.asyncDispose]: dispose } = download;
+  const name = `backup ${shortId(stored)}`;
+  session.print(`downloaded ${name}, which was taken at ${timestamp(stored.takenAt)}`);
+  if (stored.isIncomplete)
+    session.warn(`WARNING: ${name} lacks streams or consumers: "restic snapshots" lists the other backups`);
+  try {
+    return { name, backup: await read(path, name), [Symbol.asyncDispose]: dispose };
+  } catch (error) {
+    await dispose();
+    throw error;
+  }
+}

@@ -1,0 +1,107 @@
+// Uploads the latest scheduled backup, and applies the retention to the repository. It runs beside the schedule, so a
+// repository that is away delays no local backup.
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { storeKey } from '../../nats-server/encryption.ts';
+import { readPlan, type StateDirectory } from '../../state-directory.ts';
+import { readBackup } from '../backup-file.ts';
+import {
+  type BackupSeries,
+  backupSeries,
+  filesOf,
+  latestBackup,
+  omissionsPath,
+  type ScheduleOptions,
+} from '../backup-schedule.ts';
+import type { Transfer } from '../saved-stream.ts';
+import { expiredBackups, isSameSchedule } from './catalogue.ts';
+import { readRepositoryConfig } from './config.ts';
+import { BackupRepository } from './repository.ts';
+import { checkIsPrivate, clusterLabels } from './transfers.ts';
+
+const POLL_MS = 5_000;
+const RETRY_MS = 60_000;
+
+export interface UploadStatus {
+  /** The last file that was uploaded. */
+  readonly uploaded?: { readonly path: string; readonly takenAt: number };
+  /** What went wrong in the last attempt. */
+  readonly problem?: string;
+}
+
+const statusPath = ({ directory, prefix }: BackupSeries): string => join(directory, `${prefix}upload.json`);
+
+/** Without the file, the upload is repeated, and finds its snapshot. */
+export function readUploadStatus(series: BackupSeries): Promise<UploadStatus> {
+  return readFile(statusPath(series), 'utf8')
+    .then((text) => ({ ...JSON.parse(text) }))
+    .catch(() => ({}));
+}
+
+export interface UploadOptions extends Omit<ScheduleOptions, 'backUp'> {
+  /** Resolves to the warnings. */
+  readonly upload: (file: string) => Promise<readonly string[]>;
+}
+
+/** Runs until `signal` is aborted. A failed upload is logged and retried. */
+export async function runUploads(
+  series: BackupSeries,
+  { clock, signal, log, upload }: UploadOptions,
+): Promise<void> {
+  let status = await readUploadStatus(series);
+  // Not retry(): it is a schedule, which goes on after a success.
+  for (let pauseMs = POLL_MS; ; ) {
+    await clock.sleep(Math.min(pauseMs, series.intervalMs), signal);
+    if (signal.aborted) return;
+    pauseMs = POLL_MS;
+    const latest = await latestBackup(series, clock.now());
+    if (!latest || latest.path === status.uploaded?.path || series.inUse.has(latest.path)) continue;
+    const { path, takenAt } = latest;
+    series.inUse.add(path);
+    try {
+      const warnings = await upload(path).finally(() => series.inUse.delete(path));
+      log(`uploaded ${path}`);
+      status = { uploaded: { path, takenAt }, problem: warnings.join(' ') || undefined };
+    } catch (error) {
+      if (signal.aborted) return;
+      status = { ...status, problem: `the upload of ${path} failed: ${(error as Error).message}` };
+      pauseMs = RETRY_MS;
+    }
+    if (status.problem) log(status.problem);
+    await writeDurably(statusPath(series), JSON.stringify(status)).catch((error: Error) =>
+      log(`cannot record the upload: ${error.message}`),
+    );
+  }
+}
+
+/** Idempotent. Older backups are deleted only from a repository that passes `restic check`. Errors: `SETUP`. */
+export async function uploadScheduled(
+  paths: StateDirectory,
+  file: string,
+  transfer: Transfer,
+): Promise<void> {
+  const plan = readPlan(paths);
+  const series = plan && backupSeries(paths, plan);
+  const takenAt = series && (await filesOf(series)).find(({ path }) => path === file)?.takenAt;
+  if (!plan || !series?.repositoryConfig || !takenAt)
+    throw new TroupeError('SETUP', `${file} is not a backup of a schedule with a repository`);
+  const config = readRepositoryConfig(series.repositoryConfig);
+  const repository = new BackupRepository(config, transfer);
+  const { backups } = await repository.list();
+  const backup = await readBackup(file, storeKey(paths.nats));
+  checkIsPrivate(config, backup);
+  const isIncomplete = existsSync(omissionsPath(file));
+  const labels = { ...clusterLabels(backup), schedule: plan.node, isIncomplete, takenAt };
+  const added =
+    backups.find((one) => isSameSchedule(one, labels) && one.name === basename(file)) ??
+    (await repository.upload(file, labels));
+  try {
+    await repository.expire(expiredBackups(backups, added, series.retention));
+  } catch (error) {
+    if (!hasCode(error, 'SETUP')) throw error;
+    transfer.warn(`old backups are not being deleted from ${config.repository}: ${error.message}`);
+  }
+}
