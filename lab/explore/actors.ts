@@ -27,6 +27,7 @@ import { awaitedBy, cycleFrom } from '../engine/actor-problems.ts';
 import { activeNodes, chartOf, type Edge, type KindChart, type Transitions } from './chart.ts';
 import type { ExploredActor } from './options.ts';
 import type { Finding } from './result.ts';
+import type { Reviews } from './reviews.ts';
 import { type RunScope, show } from './scope.ts';
 
 export interface TrackedActor {
@@ -102,13 +103,15 @@ export class Actors {
   /** Set while the explorer tries a step that the actor does not take. */
   isProbing = false;
   readonly #run: RunScope;
+  readonly #reviews: Reviews;
   readonly #definitions: readonly ActorDefinition[];
   /** By label: the transitions since the actor's last commit. */
   readonly #uncommitted = new Map<string, Set<Edge>>();
   readonly #views = new WeakMap<TrackedActor, ExploredActor>();
 
-  constructor(run: RunScope) {
+  constructor(run: RunScope, reviews: Reviews) {
     this.#run = run;
+    this.#reviews = reviews;
     this.#definitions = [...run.app.kinds, ...(run.app.from ?? [])];
     this.charts = new Map(this.#definitions.map((one) => [one, chartOf(one)]));
     for (const one of this.#definitions.filter(({ handlers }) => !handlers))
@@ -193,7 +196,11 @@ export class Actors {
 
   /** Returns the actor, if it is the user's. */
   onRecord(key: string, record: ActorRecord | undefined): TrackedActor | undefined {
-    if (record?.object.kind === deadLetterKind.kind) this.#onDeadLetter(record.object.spec as DeadLetterSpec);
+    if (record?.object.kind === deadLetterKind.kind) {
+      const spec = record.object.spec as DeadLetterSpec;
+      if (spec.review) this.#reviews.onEntry(spec);
+      else this.#onDeadLetter(spec);
+    }
     const [definition, before] = [this.#definitionAt(key), this.live.get(key)];
     if (!definition) return undefined;
     if (!record) {

@@ -9,7 +9,7 @@ import { orElse } from '../../schemas/errors.ts';
 import { refuse } from '../../schemas/options.ts';
 import { initialNodes } from './chart.ts';
 import { initialSpecOf } from './clients.ts';
-import { isEvent, type SampleEvent, type SampleTools } from './options.ts';
+import { hasInvariant, isEvent, type SampleEvent, type SampleTools } from './options.ts';
 import type { Run } from './run.ts';
 import type { ValueSources } from './sources.ts';
 import type { CreateStep, SendStep } from './steps.ts';
@@ -234,7 +234,7 @@ export class AppEvents {
       return { candidates: knowledge.needsSample.has(kind) ? [] : candidates };
     if (!events.startsByItself) return { candidates };
     // COMPAT(0.5.0): invariants and lists of events can rely on each actor having had its first event.
-    const mayRely = app.events?.[kind]?.length || (app.always ?? app.whenIdle ?? app.atRest);
+    const mayRely = app.events?.[kind]?.length || hasInvariant(app);
     if (mayRely && events.waitsFor(candidates)) return { candidates };
     return {
       creation: { type: 'create', kind, id, spec: initialSpecOf(definition, id)!, isGuess: true },

@@ -3,7 +3,7 @@ import { messageOf } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { lineOfError } from '../../messaging/system/source-lines.ts';
 import type { Thrown } from './knowledge.ts';
-import type { ExploredApp } from './options.ts';
+import { type ExploredApp, hasInvariant } from './options.ts';
 import type { Reported, ReportParts } from './report.ts';
 import { REAL_WAIT, type Run } from './run.ts';
 import { addPlaceholders } from './samples-file.ts';
@@ -68,9 +68,9 @@ export function gapsOf(run: Run, totals: Totals, hasFindings: boolean): Reported
 }
 
 // COMPAT(0.5.0): a test can check with an invariant what happens when a fake always refuses.
-function mayBeIntended({ cause, runs }: Thrown, { always, whenIdle, atRest }: ExploredApp): boolean {
+function mayBeIntended({ cause, runs }: Thrown, app: ExploredApp): boolean {
   if (isMistake(cause) || 'syscall' in Object(cause)) return false;
-  return runs < MIN_THROWING_RUNS || Boolean(always ?? whenIdle ?? atRest);
+  return runs < MIN_THROWING_RUNS || hasInvariant(app);
 }
 
 export interface MissingSample {

@@ -214,6 +214,10 @@ export const EXPLORE_OPTIONS = fields<ExploreOptions>({
   signal: must('an AbortSignal', (signal) => typeof (signal as AbortSignal)?.throwIfAborted === 'function'),
 });
 
+export function hasInvariant({ always, whenIdle, atRest }: ExploredApp): boolean {
+  return Boolean(always ?? whenIdle ?? atRest);
+}
+
 /** Errors: `BAD_REQUEST`. */
 export function checkApp(app: ExploredApp): void {
   if (!app) refuse('app', 'must be an object with kinds, or a function that returns one');

@@ -15,6 +15,7 @@ import type { Knowledge } from './knowledge.ts';
 import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
 import { Replicas } from './replicas.ts';
 import type { ExploreFailure, Finding } from './result.ts';
+import { Reviews } from './reviews.ts';
 import type { RunScope } from './scope.ts';
 import type { Choice, ChoiceStep, Step } from './steps.ts';
 import { UserTimers } from './timers.ts';
@@ -124,10 +125,11 @@ export class Run implements RunScope {
     this.knowledge = options.knowledge;
     this.knowledge.serial += 1;
     this.bare = new BareEvents(this.knowledge);
-    const actors = new Actors(this);
+    const reviews = new Reviews(this);
+    const actors = new Actors(this, reviews);
     this.actors = actors;
     this.clients = new Clients(this, actors);
-    this.work = new Work(this, actors, () => this.#crash(false));
+    this.work = new Work(this, actors, reviews, () => this.#crash(false));
     this.#timers = new UserTimers(this, this.work.waitingSinceMs);
     this.replicas = new Replicas(this, this.work.prepare);
     this.state = {
@@ -137,7 +139,10 @@ export class Run implements RunScope {
       deadLetters: actors.deadLetters,
     };
     world.hooks = {
-      onError: this.clients.onError,
+      onError: (error, source) => {
+        this.clients.onError(error, source);
+        reviews.onError(error, source);
+      },
       onMutation: this.work.onMutation,
       simulateInvocation: this.work.simulate,
       simulateAction: actionSimulator(this, this.work.done, this.replicas, () => this.#crash(false)),

@@ -25,6 +25,7 @@ import { LostResults } from '../sim/lost-results.ts';
 import { type Actors, labelOf } from './actors.ts';
 import { durationText } from './chart.ts';
 import { attemptsOf, promiseCode } from './code.ts';
+import type { Reviews } from './reviews.ts';
 import { isMistake, isUnstorable, type RunScope, show } from './scope.ts';
 import type { Choice } from './steps.ts';
 
@@ -64,6 +65,7 @@ export class Work {
   /** The attempts that have failed because their system was down. */
   failedAttempts = 0;
   readonly #run: RunScope;
+  readonly #reviews: Reviews;
   readonly #actors: Actors;
   readonly #crash: () => void;
   readonly #lost = new LostResults();
@@ -76,8 +78,9 @@ export class Work {
   readonly #outputs = new Map<string, unknown>();
   #effects = 0;
 
-  constructor(run: RunScope, actors: Actors, crash: () => void) {
+  constructor(run: RunScope, actors: Actors, reviews: Reviews, crash: () => void) {
     this.#run = run;
+    this.#reviews = reviews;
     this.#actors = actors;
     this.#crash = crash;
   }
@@ -192,6 +195,7 @@ export class Work {
     if (!knowledge.work.has(fullName)) knowledge.work.set(fullName, false);
     invocation.start((result, usesKey) => {
       knowledge.work.set(fullName, true);
+      if ('error' in result) this.#reviews.noteThrown(label, name);
       if ('output' in result) knowledge.errors.set(fullName, undefined);
       else if (surprises === this.#run.surprises && !signal.aborted) this.#noteThrown(job, result.error);
       if (sort === 'promise') job.notes.usesKey = usesKey;
@@ -231,6 +235,9 @@ export class Work {
     const { invocation, sort, label, name, notes } = job;
     const { tell, choose, noteChange } = this.#run;
     if ('error' in result) tell(() => `  ${name} of ${label} throws: ${messageOf(result.error)}`);
+    // A run that throws may not have reached its `await`.
+    if (sort === 'handler' && ('output' in result || result.error instanceof Refusal))
+      this.#reviews.noteHandler(label, name, notes);
     if (sort === 'handler') this.#checkHandler(job.invocation.object.kind, job, result);
     const isOutside = sort === 'handler' ? notes.waitsOutside : !notes.usesActors;
     const confirm = 'output' in result && isOutside ? this.#noteDone(job, result.output) : undefined;
@@ -279,6 +286,7 @@ export class Work {
   readonly onMutation = ({ object, handler, result }: ObservedMutation): void => {
     const { name } = handler;
     const label = labelOf(object);
+    if ('error' in result) this.#reviews.noteThrown(label, name);
     if ('error' in result) this.#run.tell(() => `  ${name} of ${label} throws: ${messageOf(result.error)}`);
     this.#checkHandler(object.kind, { label, name, notes: { handler } }, result);
   };

@@ -26,8 +26,9 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['README.md', ['3 pods are ready']],
   ['README.md', ['paid'], 1],
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
-  ['docs/guides/handlers.md', ['12 invoices'], 1],
-  ['docs/guides/handlers.md', ['shipped 1200'], 2],
+  ['docs/guides/handlers.md', ['refunded\npaid\n70\n'], 1],
+  ['docs/guides/handlers.md', ['12 invoices'], 2],
+  ['docs/guides/handlers.md', ['shipped 1200'], 3],
   ['docs/guides/presence.md', ['ada: hello\nbob: hi', 'ada has left']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
@@ -86,7 +87,7 @@ test('all programs compile', async () => {
         'docs/guides/embedding.md': 9,
         'README.md': 2,
         'docs/guides/presence.md': 2,
-        'docs/guides/handlers.md': 3,
+        'docs/guides/handlers.md': 4,
       }[document] ?? 1,
     );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
