@@ -7,6 +7,10 @@ const DEFAULT_WAIT = 'probes/defaultTimes: the seconds that ask?until= waits';
  * `difference`, only that one is accepted. An entry that no longer differs fails too.
  */
 export const CORRECTED = [
+  {
+    name: '0.7.0 specs/unit/serve/handler-sends.spec.ts: an invalid send fails its handler, which then sends nothing',
+    reason: 'A late send threw where no code catches it, which ended the process. It is now reported.',
+  },
   ...[
     'a handler that fails after the timeout of a calling handler has ended the wait is kept',
     'a repeat before a retry gets the error only if that ends the call',
