@@ -48,7 +48,7 @@ export function inUseError(directory: string): TroupeError {
   );
 }
 
-/** A program with real containers would restart what a command stops, on a store that may be erased. Errors: `SETUP`. */
+/** A running program would restart what a command stops, on a store that may be erased. Errors: `SETUP`. */
 export async function checkNoProgramRuns(directory: string): Promise<void> {
   const unlock = await tryLock(lockName(directory, 'node'));
   if (!unlock)
