@@ -23,6 +23,8 @@ const NANOS_PER_MS = 1e6;
 export interface CatalogEntry extends ListedSnapshot, Repository {
   /** True if this cluster is known to have taken it. */
   readonly isOwn: boolean;
+  /** True if the cluster has the content with which it was taken. */
+  readonly isRecorded: boolean;
   /** The names of its VolumeSnapshots in the namespace of its claim. */
   readonly objects: readonly string[];
   /** The name of a VolumeSnapshotContent. */
@@ -101,8 +103,9 @@ function entryOf(
   const objects = same.flatMap(({ object }) =>
     object && object.metadata.namespace === listed.claim?.namespace ? object.metadata.name : [],
   );
-  const isOwn = original !== undefined || listed.cluster?.uid === clusterUid;
-  return { ...listed, isOwn, objects, content: (original ?? same[0])?.content.metadata.name };
+  const isRecorded = original !== undefined;
+  const isOwn = isRecorded || listed.cluster?.uid === clusterUid;
+  return { ...listed, isOwn, isRecorded, objects, content: (original ?? same[0])?.content.metadata.name };
 }
 
 function isSnapshotOf({ object }: Known, { metadata: { namespace, name } }: VolumeClaim): boolean {

@@ -67,10 +67,11 @@ export function chooseByTime(
 
 /** The snapshot that is closest to the data of the lost volume. */
 export function chooseLast(catalog: Catalog, { claim, volume }: LostClaim): Choice {
-  // A restored cluster can have a claim that was deleted and created again after its backup.
-  const newest = catalog.snapshots.find(
-    (one) => hasUid(one, claim) || (one.isOwn && one.takenAt >= createdAt(claim) + 1_000),
-  );
+  const all = catalog.snapshots.filter((one) => hasUid(one, claim));
+  // A cluster that has recorded a snapshot knows of every earlier restore. So if the newest is of another volume,
+  // the claim has left that volume since.
+  const isCurrent = (one: CatalogEntry) => one.volume === volume.metadata.name;
+  const newest = (all[0]?.isRecorded && all[0].volume && all.find(isCurrent)) || all[0];
   const isRestored = claim.metadata.annotations?.[REPLACED_VOLUME] !== undefined;
   const origin = catalog.snapshots.find(({ objects }) =>
     objects.includes(claim.spec?.dataSource?.name ?? ''),
@@ -78,6 +79,17 @@ export function chooseLast(catalog: Catalog, { claim, volume }: LostClaim): Choi
   // Until a restored volume has a snapshot, the newest has the data that the user has rolled back.
   const isUnsaved = isRestored && (newest?.takenAt ?? 0) < createdAt(volume);
   return withDoubt(catalog, claim, (isUnsaved && origin) || newest, Number.POSITIVE_INFINITY);
+}
+
+/** A restored cluster can have a claim that was created again after its backup, with newer data or with none. */
+export function successorWarning({ snapshots }: Catalog, claim: VolumeClaim): string | undefined {
+  const newest = snapshots.find((one) => one.isOwn || hasUid(one, claim));
+  if (!newest || hasUid(newest, claim) || newest.takenAt < createdAt(claim) + 1_000) return undefined;
+  const { name, namespace } = claim.metadata;
+  return (
+    `a later claim ${pathOf(claim)} has a snapshot of ${timestamp(newest.takenAt)}, which may be empty: ` +
+    `to take it, run "troupe volume restore ${name} -n ${namespace} --snapshot ${shortId(newest.id)}"`
+  );
 }
 
 const createdAt = ({ metadata }: KubeObject) => Date.parse(metadata.creationTimestamp ?? '');

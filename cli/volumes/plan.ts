@@ -8,7 +8,7 @@ import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts
 import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { Session } from '../session.ts';
 import { type CatalogEntry, objectNameOf, readCatalog } from './catalog.ts';
-import { type Choice, chooseByName, chooseByTime, chooseLast } from './choice.ts';
+import { type Choice, chooseByName, chooseByTime, chooseLast, successorWarning } from './choice.ts';
 import { CLAIMS_AT_ONCE, findLostClaims, INTERRUPTED, type LostClaim } from './lost-claims.ts';
 import { CLAIMS, find, isVolumeOf, pathOf, refusal, VOLUMES } from './objects.ts';
 
@@ -50,9 +50,7 @@ export async function planLostClaims(session: Session, node: string | undefined)
   await inParallel([...claims.entries()], CLAIMS_AT_ONCE, async ([at, lost]) => {
     const { claim, loss } = lost;
     const wanted = interruptedChoice(lost);
-    const chosen = wanted
-      ? await resolve(session, claim, wanted)
-      : sourceOf(chooseLast(await readCatalog(session, claim), lost));
+    const chosen = wanted ? await resolve(session, claim, wanted) : await resolveLast(session, lost);
     plan[at] = { claim, place: `${lost.node} ${loss}`, isLost: loss !== INTERRUPTED, ...chosen };
   });
   return plan;
@@ -108,6 +106,13 @@ async function resolve(session: Session, claim: VolumeClaim, wanted: Wanted): Pr
   const catalog = await readCatalog(session, claim);
   if ('snapshot' in wanted) return sourceOf(chooseByName(catalog, claim, wanted.snapshot));
   return sourceOf(chooseByTime(catalog, claim, wanted.untilMs, wanted.cluster));
+}
+
+async function resolveLast(session: Session, lost: LostClaim): Promise<Resolved> {
+  const catalog = await readCatalog(session, lost.claim);
+  const warning = successorWarning(catalog, lost.claim);
+  if (warning) session.warn(`Warning: ${warning}`);
+  return sourceOf(chooseLast(catalog, lost));
 }
 
 function sourceOf({ snapshot, doubt }: Choice): Resolved {

@@ -6,10 +6,12 @@ import {
   MemorySnapshots,
   shareRepositories,
 } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
+import { pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { CLAIM, SnapshotWorld } from '../../support/snapshot-world.ts';
+import { claim, snapshot, storageClass } from '../../support/storage-world.ts';
 
 jest.setTimeout(120_000);
 const LATER = '--at 2100-01-01T00:00:00Z';
@@ -115,6 +117,66 @@ test('the loss of a node does not undo a rollback', async () => {
   await world.loseNode('n1');
   await expectRefusal(`restore ${CLAIM} --yes --volume ${first}`, 'which is not ready');
   expect(await restore()).toBe('monday');
+});
+
+test('the loss of a node does not undo a way back', async () => {
+  const first = await volumeName();
+  await restore(`${CLAIM} --snapshot monday`);
+  await world.save('mistake');
+  await restore(`${CLAIM} --volume ${first}`);
+  await world.startNode('n2');
+  await world.loseNode('n1');
+  expect(await restore()).toBe('tuesday');
+});
+
+describe('a lost claim in a restored cluster', () => {
+  /** Adds a snapshot of another volume, of which the cluster has no record, and loses the node. */
+  async function loseAfterSnapshot(text: string, ofClaim: { uid?: string } = {}): Promise<void> {
+    const take = jest.spyOn(MemorySnapshots.prototype, 'take');
+    await world.save('wednesday');
+    const [request, path] = take.mock.calls[0]!;
+    const tags = request.tags!.map((tag) => tag.replace(/^volume=.*/, 'volume=later'));
+    const later = { ...request, name: 'later', tags, claim: { ...request.claim!, ...ofClaim } };
+    await world.write(text);
+    const { tree } = world.nodes.get('n1')!.machine.volumes;
+    await new MemorySnapshots(tree, () => world.clock.now()).take(later, path, pauseNothing);
+    await world.startNode('n2');
+    await world.loseNode('n1');
+  }
+
+  test('gets the snapshot of a volume that replaced its own after the backup', async () => {
+    await loseAfterSnapshot('thursday');
+    expect(await restore()).toBe('thursday');
+  });
+
+  test("gets a recreated claim's snapshot only with the command in the warning", async () => {
+    await loseAfterSnapshot('empty', { uid: 'recreated' });
+    const { text } = await world.troupe('volume restore --dry-run');
+    expect(await restore()).toBe('wednesday');
+    expect(await restore(/a later claim .* "troupe volume restore (.*)"/.exec(text)![1])).toBe('empty');
+  });
+});
+
+test('one command gives a healthy, an unused and a deleted claim their own snapshots', async () => {
+  const names = ['unused', 'deleted'];
+  const { volumes } = world.nodes.get('n1')!.machine;
+  const mountOf = async (name: string) => {
+    const { spec } = await world.volume((await world.claim(name)).spec!.volumeName!);
+    return [{ containerPath: '/data', hostPath: spec!.local!.path }];
+  };
+  await world.create(storageClass('now', { volumeBindingMode: 'Immediate' }));
+  for (const name of names) {
+    await world.create(claim(name, '1Gi', { storageClassName: 'now' }));
+    await world.advanceSeconds(1);
+    volumes.write(await mountOf(name), '/data/rows', name);
+    await world.create(snapshot(name, name));
+    await world.advanceSeconds(1);
+    volumes.write(await mountOf(name), '/data/rows', 'unsaved');
+  }
+  await world.remove('persistentvolumeclaims', 'deleted');
+  await world.advanceSeconds(2);
+  expect(await restore(`${CLAIM} ${names.join(' ')} ${LATER}`)).toBe('tuesday');
+  for (const name of names) expect(String(volumes.read(await mountOf(name), '/data/rows'))).toBe(name);
 });
 
 test.each(['monday', 'unsaved'])(
