@@ -101,7 +101,7 @@ export class ResticSnapshots {
     const failure = await this.deletions(async () => {
       const catalogue = await this.read(repository, selector, secrets);
       checkReadable(repository, catalogue, selector);
-      for (const { id } of catalogue.snapshots)
+      for (const { id } of matching(catalogue, selector))
         await this.restic(repository, secrets).forget(id, this.inTurn);
       // If the snapshot is already gone, the prune of an earlier attempt may have failed.
       return this.prune(repository, secrets);
