@@ -77,6 +77,8 @@ export class NetworkDisks implements Storage {
   readonly readSecretsFrom: Storage['readSecretsFrom'] = (source) => this.#local.readSecretsFrom(source);
   readonly snapshot: Storage['snapshot'] = (request) => this.#local.snapshot(request);
   readonly unsnapshot: Storage['unsnapshot'] = (request) => this.#local.unsnapshot(request);
+  readonly checkRepository: Storage['checkRepository'] = async (request) =>
+    this.#local.checkRepository?.(request);
   readonly nameFor: Storage['nameFor'] = (volume) => this.#local.nameFor(volume);
   readonly takeFrom: Storage['takeFrom'] = (machines, volume) => this.#local.takeFrom(machines, volume);
   readonly isPublished: Storage['isPublished'] = (path) => this.#local.isPublished(path);
