@@ -6,19 +6,30 @@ import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { isRefusal } from '../../../messaging/outcome.ts';
 import type { Entry } from '../../../messaging/ports.ts';
+import { onCodes, retry } from '../../../messaging/retry.ts';
+import { mayHaveDuplicates } from '../../../messaging/session.ts';
 import { checkedOptions, isDryRun } from '../../../messaging/verb-options.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { repairableWork } from '../../machines/index.ts';
-import { type ActorResponse, OutsideWriter, recordIn, throwNoLeader } from '../../runtime/index.ts';
+import {
+  type ActorResponse,
+  commitFailedError,
+  OutsideWriter,
+  objectRevisionOf,
+  recordIn,
+  throwNoLeader,
+} from '../../runtime/index.ts';
 import { type ActionSubresource, subresourcesOf } from '../definition/definition.ts';
+import { isOutcomeOnly } from '../history/changes.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
+import { YIELD } from './actor-control.ts';
 import { checkStored, isUnmet } from './condition.ts';
 import { type LetterRange, nextLetters, type QueuedLetter } from './letter-queue.ts';
 import { receiverOf } from './letter-receiver.ts';
-import type { OperationRequest } from './operate.ts';
+import { askOwner, type OperationRequest } from './operate.ts';
 
 /** A reply follows this soon, even if dead letters are left, so that the client does not repeat its request. */
 const REPLY_MS = 2_000;
@@ -59,6 +70,18 @@ function entryOf({ bucket }: ResourceHost, { id }: OperationRequest): Promise<En
 
 /** Undefined if the actor does not exist. */
 async function repairWork(host: ResourceHost, request: OperationRequest): Promise<number | undefined> {
+  const policy = { maxAttempts: host.limits.commitAttempts, retryIf: onCodes('STALE_REVISION') };
+  try {
+    return await retry(policy, undefined, async (attempt) => {
+      if (attempt > 0) await askOwner(host, request, { type: YIELD }).catch(() => {});
+      return repairStored(host, request);
+    });
+  } catch (error) {
+    throw hasCode(error, 'STALE_REVISION') ? commitFailedError(keyOf(request.id), error) : error;
+  }
+}
+
+async function repairStored(host: ResourceHost, request: OperationRequest): Promise<number | undefined> {
   const { operation, kind, id, message } = request;
   const entry = await entryOf(host, request);
   const record = entry && recordIn(entry);
@@ -69,10 +92,19 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
       `${kind.kind} "${id.name}" is paused; "troupe actor resume" continues it`,
     );
   const work = record ? repairableWork(record, message.event.type) : 0;
+  const writer = new OutsideWriter(host, keyOf(id), entry, message);
+  const isCancel = operation === 'cancel';
+  const earlier = work === 0 || isCancel ? writer.earlierRevision() : undefined;
+  if (isCancel && earlier !== undefined && (await hasFoundNoWork(host, request, earlier))) return 0;
   if (work === 0) {
     // An earlier copy of this request has ended the failure.
-    if (new OutsideWriter(host, keyOf(id), entry, message).isDuplicate()) return 1;
+    if (earlier !== undefined) return 1;
     checkStored(kind, message, entry);
+    // Without a stored outcome, a delayed copy would give up work that fails after this reply.
+    if (record && isCancel && mayHaveDuplicates(message.origin.identity) && !isDryRun(message.options)) {
+      const objectRevision = objectRevisionOf({ record, revision: entry.revision });
+      await writer.store({ ...record, actor: { ...record.actor, objectRevision } }, true);
+    }
     return record && 0;
   }
   if (isDryRun(message.options)) return work;
@@ -85,6 +117,16 @@ async function repairWork(host: ResourceHost, request: OperationRequest): Promis
     onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
   });
   return work;
+}
+
+/** `revision` has stored the outcome of an earlier copy of the request. */
+async function hasFoundNoWork(
+  { bucket }: ResourceHost,
+  { id }: OperationRequest,
+  revision: number,
+): Promise<boolean> {
+  const entry = await bucket.getRevision(keyOf(id), revision).catch(throwNoLeader);
+  return entry !== undefined && isOutcomeOnly(entry) && !recordIn(entry)?.actor.stuck;
 }
 
 async function redeliver(
