@@ -1,15 +1,18 @@
 // The specification: every piece of work has one end, which agrees with all that its sender was told. It is applied
-// once, not applied, kept in the list of failures, cancelled, or ended with its actor. This file imports nothing of Troupe.
+// once, not applied, kept in the list of failures, cancelled, or ended with its actor. Each applied call of a handler
+// belongs to a run that has returned or refused, or else that list names it. This file imports nothing of Troupe.
 import { type Answer, type Journal, type Life, type Piece, tokenOf, type Version } from './journal.ts';
-import { kindOf, type Work } from './plan.ts';
+import { changesIdentity, childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 
 export const CONCURRENCY = 1;
 export const IDLE_MS = 100_000;
 
 /** How long a fault can outlast its end, until every shard has an owner again. */
 const TAKEOVER_MS = 8_000;
+/** A client makes no further attempt unless it has time for its longest pause and for a reply. */
+const LAST_ATTEMPT_MS = 3_000;
 const MINUTE_MS = 60_000;
-const AWAITED = ['call', 'call with a key', 'askActor', 'effect asks', "app's handle"];
+export const AWAITED = ['call', 'call with a key', 'askActor', 'effect asks', "app's handle"];
 const OWN_TIMERS = ['timer', 'raise'];
 const DELAYED = [...OWN_TIMERS, 'delayed send'];
 const DELETIONS = ['delete', 'forceDelete', 'erase'];
@@ -21,8 +24,14 @@ const MATCHES: Record<string, (version: Version) => boolean> = {
 };
 
 const last = (life: Life) => life.versions.at(-1)!;
+const names = ({ id, method }: any, work: Work) =>
+  id === work.to && method === (isImmediate(work) ? 'note' : 'run');
+const waitsFor = (work: Work, ways: string[]) => childrenOf(work).some(({ via }) => ways.includes(via));
 const nameOf = ({ work }: Piece) =>
   `${work.token} (${work.via} to ${work.to}, ${work.place}, ${work.conduct})`;
+
+const hasEndedWith = (life: Life | undefined, { token }: Work) =>
+  life?.endedAt !== undefined && new RegExp(`token\\\\?":\\\\?"${token}\\b`).test(life.lastRecords);
 
 /** Returns the violations, each as its rule and an example. */
 export function audit(journal: Journal): { rule: string; detail: string }[] {
@@ -33,7 +42,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   const livesOf = (id: string) => lives.filter((life) => life.id === id);
   const isDisturbed = (start: number, end = start) =>
     journal.disturbances.some(({ from, to }) => from <= end && start <= to + TAKEOVER_MS);
-  const runsOf = ({ token, to }: Work) => journal.find(token, to).runsAt;
+  const runsOf = ({ token, to }: Work) => journal.find(token, to).runs.map(({ at }) => at);
   const commitsOf = ({ token, to }: Work) => journal.find(token, to).commits;
   /** The operations that may have reached the actor after this time. */
   const operated = (verbs: string[], id: string | undefined, since: number) =>
@@ -45,6 +54,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         (endedAt >= since || answer === 'unknown'),
     );
   const wasCancelled = (id: string, since: number) => operated(['cancel'], id, since).length > 0;
+  const wasErased = ({ work, parent, startedAt }: Piece) =>
+    [work.to, parent?.to].some((id) => operated(['erase'], id, startedAt).length > 0);
 
   /** An actor is idle between two handlers that share a commit, and before a handler that a bulk `send` starts. */
   function wasIdle(verb: string, selector: string, { id, versions }: Life, at: number): boolean {
@@ -66,67 +77,102 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const sender = commitsOf(parent)[0]?.life;
     const stored = livesOf(parent.to)
       .map((life) => last(life).answers[work.token])
-      .find(Boolean);
-    return stored ?? (AWAITED.includes(work.via) ? 'unknown' : sender ? 'accepted' : 'declined');
+      .findLast(Boolean);
+    return (
+      stored ??
+      (AWAITED.includes(work.via) ? 'unknown' : sender && work === parent.next ? 'accepted' : 'declined')
+    );
   }
 
   /** A request ID is forgotten after two minutes by default, and with an erasure. Its repeat is then new work. */
   function mayRepeat({ work, parent, startedAt }: Piece): boolean {
     const sender = parent && journal.find(parent.token, parent.to);
-    if (sender && (mayRepeat(sender) || isNewCall(sender))) return true;
+    if (sender && (mayRepeat(sender) || isForgotten(sender))) return true;
     const hasId = /request ID|page|app's handle/.test(work.via);
     return (
       (hasId && operated(['erase'], work.to, startedAt).length > 0) ||
       (work.via === "app's handle" &&
         !has('requestIds') &&
+        !has('rerunFailed') &&
         runsOf(parent!).at(-1)! - runsOf(parent!)[0]! > MINUTE_MS)
     );
   }
 
-  /** A call whose error its caller has got has ended. If a retry makes it again after a deletion, it is new work. */
-  function isNewCall({ work, parent, wasErrorSeen, startedAt, runsAt }: Piece): boolean {
-    if (!parent) return false;
-    const ends = [work.to, parent.to].flatMap(livesOf).map(({ endedAt }) => endedAt ?? Infinity);
-    const hasNewActor = ends.some((at) => at >= startedAt && at <= runsAt.at(-1)!);
-    return wasErrorSeen === true && hasNewActor;
-  }
+  /** An erasure also removes what a failed call has done, so the retry of its caller makes a new one. */
+  const isForgotten = (piece: Piece) =>
+    AWAITED.includes(piece.work.via) && piece.runs.length > 1 && wasErased(piece);
 
-  function hasEndedWithActor({ work, parent, startedAt }: Piece): boolean {
-    const stored = new RegExp(`token\\\\?":\\\\?"${work.token}\\b`);
-    const wasStoredIn = (life?: Life) => life?.endedAt !== undefined && stored.test(life.lastRecords);
+  /** The work that a deletion is meant to end. */
+  function wasDropped(piece: Piece): boolean {
+    const { work, parent, startedAt, runs } = piece;
+    if (wasErased(piece)) return true;
+    const isForced = (id?: string) => operated(['forceDelete'], id, startedAt).length > 0;
+    const wasHeldBy = (id = '') => livesOf(id).some((life) => hasEndedWith(life, work));
+    // A forced deletion drops the outbox and the deferred events, with a warning.
+    if ([work.to, parent?.to].some((id) => isForced(id) && wasHeldBy(id))) return true;
+    // A deletion stops a machine, with its invocations.
+    if (kindOf(work.to) === 'Job' && wasHeldBy(work.to)) return true;
     const sender = parent && commitsOf(parent)[0]?.life;
+    // What an actor sends to itself is for that actor alone. Its calls must still be listed.
     if (parent?.to === work.to && sender?.endedAt !== undefined) return true;
-    // A `cancel` that stops a machine ends its timers.
-    const isOfMachine = DELAYED.includes(work.via) && kindOf(parent!.to) === 'Job';
-    if (isOfMachine && wasCancelled(parent!.to, startedAt)) return true;
-    // Only a forced deletion drops an outbox, and only an erasure drops dead letters.
-    const losesSends =
-      DELAYED.includes(work.via) || operated(['forceDelete'], parent?.to, startedAt).length > 0;
-    const isErased = [work.to, parent?.to].some((id) => operated(['erase'], id, startedAt).length > 0);
-    const holders = work.conduct === 'refuse' && has('onRefused') ? [work.to, parent?.to ?? ''] : [work.to];
-    return holders.flatMap(livesOf).some(wasStoredIn) || (losesSends && wasStoredIn(sender)) || isErased;
+    if (!DELAYED.includes(work.via) || runs.length > 0) return false;
+    // A `cancel` that stops a machine also ends its timers.
+    return (
+      hasEndedWith(sender, work) || (kindOf(parent!.to) === 'Job' && wasCancelled(parent!.to, startedAt))
+    );
   }
 
-  /** A process that dies just after it has got the error cannot tell anybody, and no protocol can change that. */
-  function hasGotError({ work, error, wasErrorSeen, answeredAt, ranUntil = Infinity }: Piece): boolean {
-    if (wasErrorSeen || /the call has failed(?!.*has expired)/.test(error?.message)) return true;
-    if (work.conduct === 'succeed' || ranUntil > (answeredAt ?? Infinity)) return false;
+  /** A process that dies just after it has confirmed an error cannot tell anybody. The calls must still be listed. */
+  function mayHaveConfirmed({ work, error, answeredAt, ranUntil = Infinity }: Piece): boolean {
+    if (/the call has failed(?!.*has expired)/.test(error?.message)) return true;
+    if ((work.conduct === 'succeed' && !work.body) || ranUntil > (answeredAt ?? Infinity)) return false;
     if (['dying client', 'closed HTTP request'].includes(work.via)) return true;
     // For these, that process is a replica.
     return ['from a replica', 'NATS', "app's handle"].includes(work.via) && isDisturbed(ranUntil);
   }
 
-  /** After the last `retry`, only a refusal, or what `outbox.failed` has reported, may be kept. */
-  const isListed = ({ work }: Piece) =>
-    (work.conduct === 'refuse' || (has('outbox.failed') && /send/.test(work.via))) &&
-    rest.letters.some(
-      ({ spec }) =>
-        tokenOf(spec) === work.token &&
-        rest.failures.some(
-          ({ reason, samples }) =>
-            [spec.code, spec.final].includes(reason) && samples.some(({ id }: any) => id === work.to),
-        ),
+  const listed = rest.letters
+    .map(({ spec }) => spec)
+    .filter(({ code, final, review, receiver }) =>
+      rest.failures.some(
+        ({ reason, samples }) =>
+          (review ? [review] : [code, final]).includes(reason) &&
+          samples.some(({ id }: any) => id === receiver?.name),
+      ),
     );
+
+  /** After the last `retry`, work is kept only if it was refused or reported, or if a call's outcome is lost. */
+  function isListed({ work, runs }: Piece): boolean {
+    const mayStay =
+      work.conduct === 'refuse' ||
+      runs.some(({ hasRefused }) => hasRefused) ||
+      (has('outbox.failed') && /send/.test(work.via));
+    const own = listed.filter(
+      (spec) => !spec.review && spec.receiver.name === work.to && tokenOf(spec) === work.token,
+    );
+    return own.some(({ final, calls }) => mayStay || (final === 'Reported' && calls));
+  }
+
+  /** The list does not show inputs, so each call that it names accounts for one piece. */
+  const accounted = new Set<object>();
+
+  /** True if the list of failures names this call of a handler, or an operator has removed that entry. */
+  function isNamed({ work, parent }: Piece, outcome: 'applied' | 'failed'): boolean {
+    if (!work.via.startsWith('call')) return false;
+    const caller = journal.find(parent!.token, parent!.to);
+    if (caller.wasDiscarded || operated(['erase'], parent!.to, caller.startedAt).length > 0) return true;
+    // The entry of a call that fails after its handler has ended lacks the handler's input.
+    const named = [parent!.token, undefined]
+      .flatMap((token) =>
+        listed.filter((spec) => spec.receiver.name === parent!.to && tokenOf(spec) === token),
+      )
+      .flatMap(({ calls = [] }) => calls)
+      .find(
+        (call) => names(call, work) && [outcome, 'unknown'].includes(call.outcome) && !accounted.has(call),
+      );
+    if (named) accounted.add(named);
+    return named !== undefined;
+  }
 
   for (const piece of pieces) {
     const { work, parent, keys, error, startedAt, answeredAt = Infinity, patienceMs } = piece;
@@ -136,22 +182,50 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const name = `${nameOf(piece)}, told ${answer}${error ? `: ${error.code} ${error.message}` : ''}`;
     if (!mayRepeat(piece)) {
       must('work is applied at most once', commits.length <= 1, name);
-      must('work keeps its idempotency key', keys.size <= 1 || isNewCall(piece), `${name}: ${[...keys]}`);
+      const isOtherCall = changesIdentity(work) || isForgotten(piece);
+      must('work keeps its idempotency key', keys.size <= 1 || isOtherCall, `${name}: ${[...keys]}`);
       if (answer === 'declined') must('declined work is never applied', !commit, name);
       // The dead letter of a timer that has failed outlasts `cancel`.
-      if (answer === 'cancelled' && work.conduct === 'succeed')
+      const hasFailed = () => work.body && journal.letters.some((spec) => tokenOf(spec) === work.token);
+      if (answer === 'cancelled' && work.conduct === 'succeed' && !hasFailed())
         must('a cancelled timer makes no call', !commit, name);
     }
     if (answer === 'applied')
       must('acknowledged work is applied', commit && commit.version.at <= answeredAt, name);
-    if (
-      !commit &&
-      (answer === 'accepted' || (answer === 'unknown' && keys.size > 0 && !hasGotError(piece)))
-    ) {
+    const hasBegun = answer === 'unknown' && keys.size > 0 && !piece.wasErrorSeen && !mayHaveConfirmed(piece);
+    if (!commit && (answer === 'accepted' || hasBegun)) {
       // A Job's own code, or the operator, can give its invocation up.
       const isGivenUp = livesOf(work.to).some((life) => last(life).answers[work.token] === 'cancelled');
-      const hasEnd = isListed(piece) || piece.wasDiscarded || isGivenUp || hasEndedWithActor(piece);
+      const hasEnd =
+        isListed(piece) || piece.wasDiscarded || isGivenUp || wasDropped(piece) || isNamed(piece, 'failed');
       must('accepted work has an end that somebody can see', hasEnd, name);
+    }
+    if (commit && work.via.startsWith('call')) {
+      const { commits: returns, runs, error: told } = journal.find(parent!.token, parent!.to);
+      const isRepeated =
+        returns.some(({ version }) => version.calls[parent!.token]?.includes(work.token)) ||
+        (returns.length === 0 && runs.some(({ hasRefused, calls }) => hasRefused && calls.has(work.token)));
+      must(
+        'an applied call belongs to a run that has returned or refused, or is listed',
+        isRepeated || isNamed(piece, 'applied'),
+        name,
+      );
+      if (told?.code === 'STEP_FAILED') {
+        const isTold = told.details?.calls?.some((call: object) => names(call, work)) ?? false;
+        must(
+          'an error names the applied calls, except to a page',
+          isTold !== /page|HTTP/.test(parent!.via),
+          name,
+        );
+      }
+    }
+    if (kindOf(work.to) === 'Wallet' && ['short wait', 'aborted wait', 'dying client'].includes(work.via)) {
+      const kept = journal.letters.filter((spec) => !spec.final && tokenOf(spec) === work.token);
+      must(
+        'a kept call says that its caller had left',
+        kept.every(({ callerLeft }) => callerLeft),
+        name,
+      );
     }
     if (patienceMs !== undefined) {
       must('every call ends', piece.answer, name);
@@ -166,9 +240,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         // A fault can keep a caller from confirming its error before an operator retries the call.
         (/an operator has retried it/.test(error?.message) && isDisturbed(startedAt, answeredAt)) ||
         /no running service|no responders/.test(error?.message) ||
-        hasEndedWithActor(piece);
+        livesOf(work.to).some((life) => hasEndedWith(life, work)) ||
+        wasErased(piece);
       if (error && !hasReason)
-        must('a call gives up only at its timeout', answeredAt - startedAt >= patienceMs * 0.8, name);
+        must(
+          'a call gives up only at its timeout',
+          answeredAt - startedAt >= patienceMs - LAST_ATTEMPT_MS,
+          name,
+        );
     }
     if (commit && DELAYED.includes(work.via) && !mayRepeat(piece)) {
       const [set] = commitsOf(parent!);
@@ -194,7 +273,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         work.to === id &&
         ['ask', 'send', 'until'].includes(work.via) &&
         !error &&
-        !work.next &&
+        childrenOf(work).length === 0 &&
+        !work.body &&
         work.conduct === 'succeed',
     );
     const revisions = line.flatMap(({ work }) => commitsOf(work).map(({ version }) => version.revision));
@@ -305,13 +385,12 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     );
     const mayFree = mayDeadlock || has('releaseWhileWaiting');
     // No probe follows an app's handles, so a wait through them that stands still counts as a deadlock.
-    const isStalled = (work: Work) => work.next?.via === "app's handle" && at - runsOf(work)[0]! >= 10_000;
-    const holders = running.filter(
-      (work) => !(mayFree && AWAITED.includes(work.next?.via ?? '')) && !isStalled(work),
-    );
+    const isStalled = (work: Work) => waitsFor(work, ["app's handle"]) && at - runsOf(work)[0]! >= 10_000;
+    const holders = running.filter((work) => !(mayFree && waitsFor(work, AWAITED)) && !isStalled(work));
     must('concurrency is a limit', holders.length <= CONCURRENCY, `${holders.map(({ token }) => token)}`);
   }
 
+  for (const error of journal.uncaught) must('a late use of a scope cannot end the process', false, error);
   for (const { sort, reason, message, needsReview } of rest.failures)
     must('after the fix and retry, no failure is left', needsReview, `${sort} ${reason}: ${message}`);
   for (const id of has('projection') ? plan.actors : []) {

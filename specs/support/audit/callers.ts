@@ -1,9 +1,9 @@
 // The ways in which a client of the audit hands work to an actor. Each resolves to what it was told.
 import { remoteActor } from '../../../browser/index.ts';
 import { decodeReply, encode } from '../../../messaging/envelope.ts';
-import { type Answer, answerOf, type Piece } from './journal.ts';
+import { type Answer, answerOf, type Piece, replyTo } from './journal.ts';
 import { kindOf, type Work } from './plan.ts';
-import { eventOf, replyTo, subjectOf } from './program.ts';
+import { eventOf, subjectOf } from './program.ts';
 import type { Service } from './service.ts';
 
 type Caller = (service: Service, work: Work, piece: Piece) => Promise<Answer>;
@@ -82,14 +82,20 @@ export const CALLERS: Record<string, Caller> = {
   },
   'short wait': (service, work) => untilDone(service, work, { withinMs: work.delayMs }),
   'aborted wait': (service, work) => untilDone(service, work, { signal: leaving(service, work) }),
-  async 'repeated request ID'(service, work) {
+  async 'repeated request ID'(service, work, piece) {
     const attempt = () => untilDone(service, work, { requestId: work.token, withinMs: 20_000 });
     // A 429 or a 503 says nothing about the other attempt.
-    const failed = (error: any) =>
-      /TOO_MANY|UNAVAILABLE|NO_HOST/.test(error.code) ? 'unknown' : answerOf(error);
+    function failed(error: any): Answer {
+      if (/TOO_MANY|UNAVAILABLE|NO_HOST/.test(error.code)) return 'unknown';
+      if (answerOf(error) === 'declined') piece.wasErrorSeen = true;
+      return answerOf(error);
+    }
     const attempts = [attempt(), service.site.clock.sleep(work.delayMs).then(attempt)];
     const answers = await Promise.all(attempts.map((one) => one.catch(failed)));
-    return (['declined', 'applied', 'accepted'] as const).find((one) => answers.includes(one)) ?? 'unknown';
+    const order: Answer[] = service.web.program.has('rerunFailed')
+      ? ['applied', 'unknown', 'accepted', 'declined']
+      : ['declined', 'applied', 'accepted'];
+    return order.find((one) => answers.includes(one)) ?? 'unknown';
   },
   async NATS({ site }, work) {
     const subject = `troupe.dev.api.ask.${pluralOf(work.to)}.default.${work.to}`;

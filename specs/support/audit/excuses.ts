@@ -8,7 +8,7 @@ export const EXCUSES: Record<string, string[]> = {
     ...of('troupe/actors', 'ERRORS TroupeError idOf'),
     ...of('actor', 'id path summary'),
     ...of('effect', 'fence note object recordEvent uid'),
-    ...of('scope', 'attempt now'),
+    'scope.attempt',
     ...of('troupe/actors', 'stepTime'),
   ],
   'It only follows or shows what is stored, or shows text that is not stored.': [

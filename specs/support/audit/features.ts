@@ -23,6 +23,8 @@ const JOB = { kind: 'Job' } as const;
 const VIRTUAL = { isVirtual: true } as const;
 const PROMISES = ['invocation', 'second invocation', 'child machine'];
 const WAITING = ['handler', 'effect', ...PROMISES];
+const ASKING = [...WAITING, 'asking'];
+const HANDLER = { places: ['handler'], ...WALLET };
 const plain = (...names: string[]) => Object.fromEntries(names.map((name) => [name, {}]));
 
 const GROUPS = {
@@ -73,6 +75,29 @@ const GROUPS = {
     "app's handle": { places: ['handler', ...PROMISES] },
     publish: JOB,
   },
+  /** What a generated body does, in sequence. See body.ts and asker.ts. */
+  statements: {
+    await: { places: ASKING, isBasic: true },
+    'Promise.all': { places: ASKING },
+    'Promise.race': { places: ASKING },
+    'no await': { places: ASKING },
+    'flaky I/O': { places: WAITING },
+    'late send': HANDLER,
+  },
+  /** How a body ends after it has compensated for an error. */
+  catches: {
+    'catch and throw': { places: WAITING },
+    'catch and return': { places: WAITING },
+    'catch and refuse': HANDLER,
+  },
+  /** How a call of a body differs between runs. The second release adds, removes or keys it. */
+  variants: {
+    'input with now': HANDLER,
+    'added call': { places: ['handler', ...PROMISES] },
+    'removed call': { places: ['handler', ...PROMISES] },
+    'keyed call': HANDLER,
+    'keyed call with now': HANDLER,
+  },
   /** What else the work's commit does. */
   extras: {
     ...plain('open', 'close'),
@@ -103,7 +128,7 @@ const GROUPS = {
   options: {
     ...plain('concurrency', 'releaseWhileWaiting', 'retry policy', 'requestIds', 'small mailbox', 'schemas'),
     ...plain('presence', 'projection', 'drain', 'added field', 'upgrade', 'renamed schedule', 'idle records'),
-    admission: {},
+    ...plain('admission', 'rerunFailed'),
     expireAfter: VIRTUAL,
     jitter: VIRTUAL,
     onError: JOB,

@@ -2,9 +2,10 @@
 import { assign, createMachine, enqueueActions, fromPromise } from 'xstate';
 import { z } from 'zod';
 import * as library from '../../../library/actors/index.ts';
-import { type Answer, answerOf } from './journal.ts';
+import { askerOf } from './asker.ts';
+import { type Answer, answerOf, replyTo } from './journal.ts';
 import { kindOf, type Work } from './plan.ts';
-import { eventOf, type Program, replyTo, STREAM, subjectOf, WORK_SCHEMA } from './program.ts';
+import { eventOf, type Outcome, type Program, STREAM, sendsOf, subjectOf, WORK_SCHEMA } from './program.ts';
 
 const onContext = (change: (state: any) => object) => (record: any) => ({
   ...record,
@@ -25,16 +26,17 @@ export function jobOf(program: Program) {
   const shape = journal.plan.shapes[program.hasChanged('edited machine') ? 1 : 0]!;
   const kindFor = ({ to }: Work) => program.kinds[kindOf(to)];
 
-  const applying = (workOf: (args: any) => Work, answered?: (args: any) => Answer | undefined) =>
+  const applying = (workOf: (args: any) => Work, outcomeOf?: (args: any) => Outcome | undefined) =>
     enqueueActions((args: any) => {
       const { enqueue, self } = args;
       const work = workOf(args);
       const { next } = work;
-      enqueue(changing((state) => program.apply(state, work, self.id, answered?.(args))));
+      const outcome = outcomeOf?.(args);
+      enqueue(changing((state) => program.apply(state, work, self.id, outcome)));
       enqueue(program.log.append(work.token));
       const delay = next?.via === 'actor sends' ? undefined : next?.delayMs;
-      if (next?.via === 'actor sends' || next?.via === 'delayed send')
-        enqueue.sendTo(troupe.actorOf(kindFor(next), next.to), eventOf(next), { delay });
+      for (const sent of sendsOf(work, outcome))
+        enqueue.sendTo(troupe.actorOf(kindFor(sent), sent.to), eventOf(sent), { delay });
       if (next?.via === 'raise') enqueue.raise({ type: 'ring', input: next }, { delay });
       if (next?.via === 'publish')
         enqueue(troupe.publish({ stream: STREAM, subject: subjectOf(next), data: eventOf(next) }));
@@ -42,9 +44,9 @@ export function jobOf(program: Program) {
       // A timer that is refused would make its actor stuck for good.
       if (work.conduct === 'refuse' && work.via !== 'raise') enqueue(troupe.refuse('refused on purpose'));
     });
-  const finishing = (answered: (args: any) => Answer | undefined = ({ event }) => event.output?.answer) => ({
+  const finishing = (outcomeOf: (args: any) => Outcome | undefined = ({ event }) => event.output) => ({
     target: 'done',
-    actions: applying(({ context }) => context.work, answered),
+    actions: applying(({ context }) => context.work, outcomeOf),
   });
   const givingUp = {
     target: 'done',
@@ -53,9 +55,9 @@ export function jobOf(program: Program) {
 
   const input = ({ context }: any) => ({ work: context.work });
   const promise = () =>
-    fromPromise(async ({ input: { work }, self, signal }: any) => ({
-      answer: await program.perform(work, { id: work.to, key: troupe.invocationOf(self).key, signal }),
-    }));
+    fromPromise(({ input: { work }, self, signal }: any) =>
+      program.perform(work, { id: work.to, key: troupe.invocationOf(self).key, signal }),
+    );
   const invoking = (id: string | undefined, src: unknown) => ({
     invoke: { id, src, input, onDone: finishing(), onError: program.has('onError') ? givingUp : undefined },
   });
@@ -63,7 +65,7 @@ export function jobOf(program: Program) {
     program.retryPolicy && shape.hasRetry ? troupe.withRetry(promise(), program.retryPolicy) : promise();
   const child = createMachine({
     context: (args: any) => args.input,
-    output: ({ context }: any) => ({ answer: context.answer }),
+    output: ({ context }: any) => ({ answers: context.answers }),
     initial: 'working',
     states: {
       working: {
@@ -77,13 +79,14 @@ export function jobOf(program: Program) {
       end: { type: 'final' },
     },
   } as any);
+  const answered = ({ work }: any, answer: Answer) => ({ answers: { [work.next.token]: answer } });
   const asking = (src: string) => ({
     invoke: {
       id: src,
       src,
       input: ({ context: { work } }: any) => ({ id: work.next.to, event: eventOf(work.next) }),
-      onDone: finishing(({ context }) => replyTo(context.work.next)),
-      onError: finishing(({ event }) => answerOf(event.error)),
+      onDone: finishing(({ context }) => answered(context, replyTo(context.work.next))),
+      onError: finishing(({ context, event }) => answered(context, answerOf(event.error))),
     },
   });
 
@@ -94,10 +97,12 @@ export function jobOf(program: Program) {
     childmachine: invoking('child', 'child'),
     effect: { entry: { type: 'perform', params: input }, on: { performed: finishing() } },
     after: { after: { workMs: finishing() } },
+    askingMany: invoking('asker', 'asker'),
     askingWallet: asking('askWallet'),
     askingJob: asking('askJob'),
   };
-  function stateFor({ place, next }: Work): string {
+  function stateFor({ place, next, body }: Work): string {
+    if (place === 'asking' && body) return 'askingMany';
     if (place === 'asking') return next?.via === 'askActor' ? `asking${kindOf(next.to)}` : 'after';
     return place === 'invocation' ? invocation : place.replace(' ', '');
   }
@@ -124,30 +129,29 @@ export function jobOf(program: Program) {
     },
     states: { idle: { on: { run } }, ...busy, done: { entry: assign({ work: null }), always: 'idle' } },
   };
-  const actors = {
-    ...(shape.logic && { [shape.logic]: first }),
-    second: promise(),
-    child,
+  const asks = {
     askWallet: troupe.askActor('wallets.actors.troupe.dev'),
     askJob: troupe.askActor('jobs.actors.troupe.dev'),
+  };
+  const actors = {
+    ...(shape.logic && { [shape.logic]: first }),
+    ...asks,
+    second: promise(),
+    child,
+    asker: askerOf(journal, asks),
   };
 
   async function perform({ work }: any, given: any) {
     const scope = coverage.watch('effect', given);
-    const { next } = work;
-    const verb = work.ms <= 50 && next?.to.startsWith('j') ? 'send' : 'ask';
-    // Nothing else ends a cycle of effects.
-    const timeout = () => program.clock.sleep(20_000).then(() => Promise.reject({ code: 'TIMEOUT' }));
-    const ask = () => Promise.race([scope[verb](kindFor(next), next.to, eventOf(next)), timeout()]);
+    const ask = (call: Work) =>
+      scope[work.ms <= 50 && kindOf(call.to) === 'Job' ? 'send' : 'ask'](
+        kindFor(call),
+        call.to,
+        eventOf(call),
+      );
     return {
       type: 'performed',
-      output: {
-        answer: await program.perform(
-          work,
-          { id: scope.id, signal: scope.signal },
-          next?.via === 'effect asks' ? ask : undefined,
-        ),
-      },
+      output: await program.perform(work, { id: scope.id, signal: scope.signal }, { ask }),
     };
   }
 

@@ -1,8 +1,19 @@
 // What users, their outside systems and a NATS tool have seen of one audit run. The auditor reads nothing else.
-import { chainOf, kindOf, type Plan, type Work } from './plan.ts';
+import { childrenOf, isImmediate, kindOf, type Plan, type Work } from './plan.ts';
 
 /** What a sender was told. `accepted` work is stored, but may not have run yet. */
 export type Answer = 'applied' | 'accepted' | 'declined' | 'cancelled' | 'unknown';
+
+/** By token. */
+export type Answers = Record<string, Answer>;
+
+/** One start of the code of a handler or a promise. */
+export interface Run {
+  readonly at: number;
+  /** The tokens of the calls that it has made. */
+  readonly calls: Set<string>;
+  hasRefused?: boolean;
+}
 
 /** One token on its way to one actor. */
 export interface Piece {
@@ -15,12 +26,12 @@ export interface Piece {
   error?: any;
   /** How long its client is prepared to wait. */
   patienceMs?: number;
-  /** An actor's code has got its error, but may not have committed that. */
+  /** Code that was waiting has got its error, although `answer` may not show that. */
   wasErrorSeen?: boolean;
   wasDiscarded?: boolean;
   /** The idempotency keys of its runs. Work that has one has begun. */
   readonly keys: Set<string>;
-  readonly runsAt: number[];
+  readonly runs: Run[];
   ranUntil?: number;
   /** The commits that have applied it. */
   readonly commits: { life: Life; version: Version; before: Version | undefined }[];
@@ -31,7 +42,9 @@ export interface State {
   /** How often each token was applied. */
   readonly applied: Record<string, number>;
   /** What the actor was told about work that it has started. */
-  readonly answers: Record<string, Answer>;
+  readonly answers: Answers;
+  /** For each token, the calls of the run that has committed it. */
+  readonly calls: Record<string, readonly string[]>;
   readonly isOpen: boolean;
   readonly schedule: string;
   /** When each run of the schedule was due. */
@@ -94,11 +107,15 @@ export class Journal {
   readonly disturbances: { from: number; to: number }[] = [];
   /** The times at which a replica was starting. */
   readonly starts: { from: number; to: number }[] = [];
+  /** The exceptions in callbacks that nothing would catch. */
+  readonly uncaught: string[] = [];
   /** What is left at the end. */
   readonly rest = { letters: [] as any[], failures: [] as any[], projected: new Map<string, string[]>() };
   /** For the report. */
   readonly lines: string[] = [];
   readonly #startedAt: number;
+  readonly #byName = new Map<string, Piece>();
+  readonly #attempts = new Map<string, number>();
 
   constructor(plan: Plan, now: () => number) {
     this.plan = plan;
@@ -111,22 +128,22 @@ export class Journal {
   }
 
   /** Also adds the work that it will start. */
-  add(first: Work): Piece {
-    const chain = chainOf(first);
-    for (const [at, work] of chain.entries())
-      this.pieces.push({
-        work,
-        parent: chain[at - 1],
-        startedAt: this.now(),
-        keys: new Set(),
-        runsAt: [],
-        commits: [],
-      });
-    return this.pieces.at(-chain.length)!;
+  add(work: Work, parent?: Work): Piece {
+    const piece: Piece = { work, parent, startedAt: this.now(), keys: new Set(), runs: [], commits: [] };
+    this.pieces.push(piece);
+    this.#byName.set(`${work.token} ${work.to}`, piece);
+    for (const child of childrenOf(work)) this.add(child, work);
+    return piece;
   }
 
   find(token: string, id: string): Piece {
-    return this.pieces.find(({ work }) => work.token === token && work.to === id)!;
+    return this.#byName.get(`${token} ${id}`)!;
+  }
+
+  /** Returns how often the outside system has now got the I/O of this statement. */
+  countAttempt(token: string): number {
+    this.#attempts.set(token, (this.#attempts.get(token) ?? 0) + 1);
+    return this.#attempts.get(token)!;
   }
 
   /** Takes an entry of the bucket, as `nats kv watch` prints it. */
@@ -166,10 +183,16 @@ export class Journal {
   }
 }
 
-export const tokenOf = (letter: object) => /token\\?":\\?"(t\d+)/.exec(JSON.stringify(letter))?.[1];
+export const tokenOf = ({ run: _, ...letter }: any) =>
+  /token\\?":\\?"(t\d+)/.exec(JSON.stringify(letter))?.[1];
 
 const letterText = (spec: any) =>
-  `dead letter ${tokenOf(spec) ?? spec.type} ${spec.code} ${spec.final ?? ''} ${spec.message}`;
+  `dead letter ${tokenOf(spec) ?? spec.type} ${spec.code} ${spec.review ?? spec.final ?? ''} ${spec.message}` +
+  (spec.calls ?? []).map(({ id, method, outcome }: any) => ` [${id} ${method} ${outcome}]`).join('');
+
+/** What a reply means. A Job answers when it has started the work. */
+export const replyTo = (work: Work): Answer =>
+  kindOf(work.to) === 'Job' && !isImmediate(work) ? 'accepted' : 'applied';
 
 /** What an error says about its request, by "One request, one outcome" in docs/guarantees.md. */
 export function answerOf(error: any): Answer {

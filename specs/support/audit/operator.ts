@@ -22,7 +22,13 @@ export const lettersOf = async (service: Service): Promise<any[]> =>
   (await resourceOf(service, 'deadletters').list()).items;
 
 /** An edit is work that only stores its token. */
-const asEdit = (work: Work): Work => ({ ...work, conduct: 'succeed', extra: undefined, next: undefined });
+const asEdit = (work: Work): Work => ({
+  ...work,
+  conduct: 'succeed',
+  extra: undefined,
+  next: undefined,
+  body: undefined,
+});
 
 function editOf({ token, to }: Work) {
   const state = { applied: { [token]: 1 } };

@@ -3,11 +3,12 @@ import { z } from 'zod';
 import { defineLog } from '../../../library/actors/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { type Bug, outcomeOfBug } from '../repair/accounts.ts';
-import { CONCURRENCY, IDLE_MS } from './auditor.ts';
+import { AWAITED, CONCURRENCY, IDLE_MS } from './auditor.ts';
+import { BodyRun, type Means } from './body.ts';
 import type { Coverage } from './coverage.ts';
 import type { KindName } from './features.ts';
-import { type Answer, answerOf, type Journal } from './journal.ts';
-import { isImmediate, kindOf, type Work } from './plan.ts';
+import type { Answers, Journal, Run } from './journal.ts';
+import { childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 
 export const STREAM = 'WORK';
 export const WORK_SCHEMA = z.looseObject({ token: z.string() });
@@ -16,9 +17,17 @@ const SLOW_MS = 70_000;
 
 export const eventOf = (work: Work) => ({ type: isImmediate(work) ? 'note' : 'run', input: work });
 export const subjectOf = ({ to }: Work) => `work.${kindOf(to)}.${to}`;
-/** What a reply means. A Job answers when it has started the work. */
-export const replyTo = (work: Work): Answer =>
-  kindOf(work.to) === 'Job' && !isImmediate(work) ? 'accepted' : 'applied';
+/** The sends that a run commits. */
+export const sendsOf = (work: Work, outcome?: Outcome): Work[] =>
+  childrenOf(work).filter(
+    (one) => /send/.test(one.via) && (one === work.next || outcome?.answers[one.token]),
+  );
+
+/** What a run hands to its commit. */
+export interface Outcome {
+  readonly answers: Answers;
+  readonly calls?: readonly string[];
+}
 
 export interface Outside {
   readonly journal: Journal;
@@ -61,6 +70,7 @@ export class Program {
     const state = {
       applied: {},
       answers: {},
+      calls: {},
       isOpen: true,
       schedule: '',
       ticks: [],
@@ -100,7 +110,9 @@ export class Program {
       }),
       // The audit's kills are not the fault of an invocation.
       crashLimit: Infinity,
-      requestIds: when('requestIds', { retention: '24h' }),
+      requestIds:
+        when('rerunFailed', { retention: '24h', rerunFailed: true }) ??
+        when('requestIds', { retention: '24h' }),
       admission: when('admission', {
         operations: ['CREATE', 'UPDATE', 'DELETE'],
         validate: () => this.clock.sleep(20),
@@ -116,19 +128,24 @@ export class Program {
     return bug && !this.outside.isFixed ? outcomeOfBug(bug, id) : undefined;
   }
 
-  met({ via, place, conduct, extra, next }: Work, id: string): void {
-    this.outside.coverage.met(id, [via, place, conduct, extra, next?.via]);
+  met({ via, place, conduct, extra, next, body = [] }: Work, id: string): void {
+    const forms = body.flatMap(({ form, calls }) => [
+      form,
+      ...calls.flatMap((call) => [call.via, call.variant]),
+    ]);
+    this.outside.coverage.met(id, [via, place, conduct, extra, next?.via, ...forms]);
   }
 
-  /** Changes the state. `answer` is that of the work that it has awaited. */
-  apply(state: any, work: Work, id: string, answer?: Answer): void {
-    const { token, conduct, extra, next } = work;
+  /** Changes the state. */
+  apply(state: any, work: Work, id: string, outcome?: Outcome): void {
+    const { token, conduct, extra } = work;
     this.met(work, id);
     state.note = this.#bug(conduct, ['throw', 'unstorable'], id);
     state.applied[token] = (state.applied[token] ?? 0) + 1;
     state[this.#counter].all += 1;
     if (this.hasChanged('added field')) state.added.all += 1;
-    if (answer) state.answers[next!.token] = answer;
+    Object.assign(state.answers, outcome?.answers);
+    if (outcome?.calls?.length) state.calls[token] = outcome.calls;
     if (extra === 'open' || extra === 'close') state.isOpen = extra === 'open';
     if (extra?.endsWith('schedule')) state.schedule = extra;
   }
@@ -138,21 +155,23 @@ export class Program {
     state.ticks.push(dueAt);
   }
 
-  /** The part of the work that waits. Resolves to the answer of the work that it has awaited, if any. */
-  async perform(
-    work: Work,
-    { id, key, signal }: any,
-    ask?: () => Promise<unknown>,
-  ): Promise<Answer | undefined> {
+  /** The part of the work that waits. */
+  async perform(work: Work, { id, key, signal }: any, means: Partial<Means> = {}): Promise<Outcome> {
     const { journal } = this.outside;
     const { conduct, next } = work;
-    const run = { work, signal };
+    const piece = journal.find(work.token, id);
+    const running = { work, signal };
+    const run: Run = { at: journal.now(), calls: new Set() };
+    const ask = (call: Work) => (call.via === "app's handle" ? this.#askThroughApp(call) : means.ask!(call));
+    const body = new BodyRun(this, work, { ...means, signal, ask }, run);
     this.met(work, id);
     journal.note(`  ${id} runs ${work.token} in release ${this.release}`);
     if (key) {
-      journal.find(work.token, id).runsAt.push(journal.now());
-      journal.find(work.token, id).keys.add(key);
-      this.#running.add(run);
+      piece.runs.push(run);
+      // An error that an earlier run has ended with is not the end of this one.
+      if (!piece.parent) piece.wasErrorSeen = false;
+      piece.keys.add(key);
+      this.#running.add(running);
       const ofKind = [...this.#running].filter(
         (one) => !one.signal.aborted && kindOf(one.work.to) === kindOf(id),
       );
@@ -160,18 +179,17 @@ export class Program {
         journal.overlaps.push({ at: journal.now(), running: ofKind.map((one) => one.work) });
     }
     try {
-      const asked = next?.via === "app's handle" ? this.#askThroughApp(next) : ask?.();
-      const answer = await asked?.then(
-        () => replyTo(next!),
-        (error) => this.#failed(next!, error, signal),
-      );
+      if (next && AWAITED.includes(next.via)) await body.tolerate(next);
+      await body.execute();
       const isSlow = ['slow', 'throw late'].includes(conduct) && !this.outside.isFixed;
       await this.clock.sleep(isSlow ? SLOW_MS : work.ms);
       await this.#bug(conduct, ['throw', 'hang'], id);
-      return answer;
+      run.hasRefused = conduct === 'refuse';
+      return { answers: body.answers, calls: [...run.calls] };
     } finally {
-      this.#running.delete(run);
-      journal.find(work.token, id).ranUntil = journal.now();
+      body.end();
+      this.#running.delete(running);
+      piece.ranUntil = journal.now();
     }
   }
 
@@ -180,18 +198,5 @@ export class Program {
     return await app
       .actor(this.kinds[kindOf(work.to)], work.to)
       .ask(eventOf(work), { requestId: work.token });
-  }
-
-  #failed(work: Work, error: any, signal: AbortSignal): Answer {
-    const { journal } = this.outside;
-    journal.note(`  ${work.token} fails for its caller: ${error.code} ${error.message}`);
-    // An effect counts as waiting for as long as its call is stored.
-    if (
-      work.via === 'effect asks' ||
-      (answerOf(error) === 'declined' && (!signal.aborted || work.via === "app's handle"))
-    )
-      journal.find(work.token, work.to).wasErrorSeen = true;
-    // An earlier run may have made the same request, about which such an error says nothing.
-    return work.via === "app's handle" ? 'unknown' : answerOf(error);
   }
 }

@@ -10,7 +10,7 @@ import { Coverage } from './coverage.ts';
 import { Journal } from './journal.ts';
 import { memorySite } from './memory-site.ts';
 import { lettersOf, OPERATIONS, repair } from './operator.ts';
-import { chainOf, type Plan, type Step } from './plan.ts';
+import type { Plan, Step, Work } from './plan.ts';
 import { STREAM } from './program.ts';
 import { READS } from './reads.ts';
 import { Service, type Site } from './service.ts';
@@ -128,10 +128,28 @@ async function take(service: Service, step: Step): Promise<unknown> {
 function describe({ name, work, selector }: Step): string {
   if (!(name in CALLERS))
     return `${work.token}: ${name} ${work.to} ${name.startsWith('bulk') ? `${selector}, ${work.conduct}` : ''}`;
-  return chainOf(work)
-    .map(
-      ({ token, via, to, place, conduct, ms, delayMs, extra = '' }) =>
-        `${token}: ${via} ${to} (${place}, ${conduct}, ${ms} ms, delay ${delayMs} ${extra})`,
-    )
-    .join(' -> ');
+  return linesOf(work).join(`\n${' '.repeat(10)}`);
+}
+
+/** The work as an indented program. */
+function linesOf({
+  token,
+  via,
+  to,
+  place,
+  conduct,
+  ms,
+  delayMs,
+  extra,
+  variant,
+  next,
+  body = [],
+}: Work): string[] {
+  const indented = (lines: string[]) => lines.map((line) => `| ${line}`);
+  const traits = [place, conduct, `${ms} ms`, `delay ${delayMs}`, extra, variant].filter(Boolean);
+  const statements = body.flatMap(({ token, form, calls, failsOn }) => [
+    `${token}: ${form}${failsOn ? `, which fails on attempt ${failsOn.join(' and ')}` : ''}`,
+    ...indented(calls.flatMap(linesOf)),
+  ]);
+  return [`${token}: ${via} ${to} (${traits.join(', ')})`, ...indented(next ? linesOf(next) : statements)];
 }

@@ -1,7 +1,7 @@
 // The audit's kind of handlers.
 import * as library from '../../../library/actors/index.ts';
 import { isImmediate, kindOf, type Work } from './plan.ts';
-import { eventOf, type Program, WORK_SCHEMA } from './program.ts';
+import { eventOf, type Outcome, type Program, sendsOf, WORK_SCHEMA } from './program.ts';
 
 export function walletOf(program: Program) {
   const { coverage } = program.outside;
@@ -13,11 +13,11 @@ export function walletOf(program: Program) {
     return methods[eventOf(work).type](kindOf(work.to) === 'Job' ? { input: work } : work);
   }
 
-  function apply(scope: any, work: Work, answer?: any) {
+  function apply(scope: any, work: Work, outcome?: Outcome) {
     const { state, id, log, send, refuse } = scope;
     const timers = coverage.watch('timers', scope.timers);
     const { next } = work;
-    program.apply(state, work, id, answer);
+    program.apply(state, work, id, outcome);
     if (work.via === 'timer') state.due[work.token] = scope.dueAt;
     log.append(work.token);
     if (work.extra === 'cancel timer' || next?.via === 'timer') {
@@ -26,11 +26,11 @@ export function walletOf(program: Program) {
       if (state.timer) timers.set('next', next!.delayMs)[isImmediate(next!) ? ring : 'run'](next);
       else timers.cancel('next');
     }
-    if (next?.via === 'actor sends' || next?.via === 'delayed send') {
-      const delay = next.via === 'delayed send' ? next.delayMs : undefined;
+    for (const sent of sendsOf(work, outcome)) {
+      const delay = sent.via === 'delayed send' ? sent.delayMs : undefined;
       pass(
         send,
-        next,
+        sent,
         coverage.given('send', { delay, onRefused: program.has('onRefused') ? 'refused' : undefined }),
       );
     }
@@ -42,10 +42,17 @@ export function walletOf(program: Program) {
 
   async function run(given: any, work: Work) {
     const scope = coverage.watch('scope', given);
-    const { next } = work;
-    const options = next?.via === 'call with a key' ? coverage.given('call', { key: 'next' }) : undefined;
-    const call = next?.via.startsWith('call') ? async () => await pass(scope.call, next, options) : undefined;
-    return apply(scope, work, await program.perform(work, scope, call));
+    function ask(call: Work) {
+      const { token, via, variant = '' } = call;
+      // The fixed program takes Troupe's advice, and has the key in both releases.
+      const isKeyed = variant.startsWith('keyed') && (program.release === 1 || program.outside.isEnding);
+      const options =
+        via === 'call with a key' || isKeyed ? coverage.given('call', { key: token }) : undefined;
+      const input = variant.endsWith('now') ? { ...call, at: scope.now } : call;
+      return pass(scope.call, input, options);
+    }
+    const means = { ask, send: (sent: Work) => pass(scope.send, sent), refuse: scope.refuse };
+    return apply(scope, work, await program.perform(work, scope, means));
   }
 
   const isNoteAsync = program.hasChanged('mutation becomes handler');
