@@ -1,6 +1,7 @@
 // A forced deletion drops a record without a step. This keeps the work in it that has applied calls.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
 import { storeUntilStopped } from '../failures/dead-letters.ts';
 import { failureMessage, letterOfFailure } from '../failures/failed-calls.ts';
@@ -28,6 +29,12 @@ export async function keepPartlyApplied(
       run,
     };
     failures.push(failureMessage({ key: keyOf(id) }, call));
+  }
+  // A redelivery that waits for its turn has the only record of its failed run.
+  for (const { id: sent, from, caller, event, run, notes } of record.actor.deferred ?? []) {
+    if (run === undefined) continue;
+    const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
+    failures.push(failureMessage({ key: keyOf(id) }, { id: sent, from, caller, event, run, notes, error }));
   }
   for (const message of failures) {
     // Its caller may get the error, so `retry` must not apply it.

@@ -217,7 +217,8 @@ async function remove(
         key: keyOf(id),
         message: String(error),
       });
-    const mayHaveCalls = record && outboxOf(record) && orElse(false, () => hasHandlers(record));
+    const mayHaveCalls =
+      record && (outboxOf(record) || record.actor.deferred) && orElse(false, () => hasHandlers(record));
     const whole =
       mayHaveCalls &&
       (await Promise.resolve(withInputs(host.bucket, keyOf(id), recordIn(entry)!)).catch(warn));
