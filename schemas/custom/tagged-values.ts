@@ -127,16 +127,15 @@ export function taggedJson<T>(value: T): T {
   return copyIfJson(value) ?? parsed(taggedText(value));
 }
 
-/** As {@link taggedJson}, for an event. Errors: `BAD_REQUEST` for a number or a promise that JSON would empty. */
+/** As {@link taggedJson}, for an event. Errors: `BAD_REQUEST` for NaN or a promise, which JSON would empty. */
 export function eventJson<T>(event: T): T {
   const copy = copyIfJson(event);
   if (copy !== undefined) return copy;
   const paths = new Map<unknown, string>();
   const text = JSON.stringify(event, function (this: Fields, key, json) {
     const path = paths.has(this) ? paths.get(this) + (Array.isArray(this) ? `[${key}]` : `.${key}`) : 'event';
-    const isLost =
-      typeof json === 'number' ? !Number.isFinite(json) : json?.[Symbol.toStringTag] === 'Promise';
-    if (isLost) {
+    // An infinite number arrives as null, which receivers use for "no limit".
+    if (Number.isNaN(json) || json?.[Symbol.toStringTag] === 'Promise') {
       const what = typeof json === 'number' ? json : 'a Promise';
       throw new TroupeError('BAD_REQUEST', `${path} is ${what}, which cannot be stored as JSON`);
     }

@@ -405,7 +405,6 @@ test('a value that a message would lose fails its sender, and a usable one arriv
   ];
   for (const [value, text] of [
     [NaN, 'NaN'],
-    [-Infinity, '-Infinity'],
     [Promise.resolve(), 'a Promise'],
   ]) {
     input = { cents: [value] };
@@ -417,9 +416,11 @@ test('a value that a message would lose fails its sender, and a usable one arriv
       cents = 1;
     })(),
     undefined,
+    Infinity,
+    -Infinity,
   ];
   for (const send of senders) await run(send());
-  expect(await bank.entries()).toEqual(Array(5).fill(['http://localhost/', { cents: 1 }, null]));
+  expect(await bank.entries()).toEqual(Array(5).fill(['http://localhost/', { cents: 1 }, null, null, null]));
 });
 
 describe('a machine', () => {
