@@ -28,12 +28,15 @@ type Body = (scope: any, input: any) => unknown;
 
 export async function sagaBank(options: object = {}, others: any[] = []) {
   const code = {} as Record<'pay' | 'order' | 'note', Body>;
+  const pay = (scope: any, input: any) => code.pay(scope, input);
+  // As in a deploy, another body changes the source of the handler.
+  pay.toString = () => String(code.pay);
   const Saga: any = defineHandlers({
     kind: 'Saga',
     state: {},
     mutations: { note: (scope: any, input: any): any => code.note(scope, input) },
     handlers: {
-      pay: (scope: any, input: any) => code.pay(scope, input),
+      pay,
       order: (scope: any, input: any) => code.order(scope, input),
     },
     ...options,

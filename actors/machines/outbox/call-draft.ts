@@ -12,6 +12,7 @@ import {
   CALL_LIMITS,
   type CallLogs,
   callLogOf,
+  HELD_GROUP,
   packedLogs,
   recentLogs,
   sizeOfCalls,
@@ -68,6 +69,10 @@ export class CallDraft {
   constructor(before: StoredOutbox['calls'], maxBytes: number) {
     this.before = before;
     this.maxBytes = maxBytes;
+  }
+
+  get isChanged(): boolean {
+    return this.changed.size > 0;
   }
 
   get bytes(): number {
@@ -128,9 +133,19 @@ export class CallDraft {
     return false;
   }
 
+  /** Records that the input of this call may vary between runs, so a later release may give it a key. */
+  markHeld(call: Call): void {
+    const mark = { ...call, name: HELD_GROUP + groupOf(call.name) };
+    if (this.logOf(mark) || this.excessBytes > 0) return;
+    // Like a query, it is never listed as applied.
+    const log: CallLog = { count: 0, isQuery: true };
+    this.addedBytes += bytesOf({ [mark.name]: log });
+    this.set(mark, log);
+  }
+
   /** The calls to store with these messages. */
   finish(messages: readonly OutboxMessage[]): StoredOutbox['calls'] {
-    if (this.changed.size === 0) return this.before;
+    if (!this.isChanged) return this.before;
     const calls = { ...this.before, ...Object.fromEntries(this.changed) };
     if (this.bytes < CALL_LIMITS.packBytes) return calls;
     const queued = new Set<string>();

@@ -41,6 +41,8 @@ export class HandlerCalls implements Attempt {
   readonly notes: CallNote[] = [];
   readonly inherited: CallLogs;
   private readonly labels = new Labels();
+  /** The digest of the handler's source, once a label has it. */
+  private code: string | undefined;
   /** Set if an earlier run has made calls. */
   private readonly earlier: KeyChanges | undefined;
   /** By a name without its number, the number of its latest call. */
@@ -115,6 +117,7 @@ export class HandlerCalls implements Attempt {
     while (this.made.has(`${stem}.${number}`)) number += 1;
     this.counts.set(stem, number);
     const name = `${stem}.${number}`;
+    if (key !== undefined && this.earlier?.has(name)) this.earlier.noteRepeatedKey(message);
     if (!this.earlier || this.earlier.has(name)) return name;
     return this.earlier.repeatedBy(message, key !== undefined, this.inputsOf(message).map(digestOf)) ?? name;
   }
@@ -123,9 +126,11 @@ export class HandlerCalls implements Attempt {
     const label = this.labels.next(message);
     if (!label) return undefined;
     const [whole, timeless] = this.inputsOf(message);
-    if (key !== undefined)
-      return { ...label, input: digestOf(timeless), code: digestOf(String(this.run.code)) };
-    return whole === timeless ? label : { ...label, input: digestOf(timeless) };
+    const hasKey = key !== undefined;
+    const withInput = hasKey || whole !== timeless ? { ...label, input: digestOf(timeless) } : label;
+    if (this.code && !hasKey) return withInput;
+    this.code ??= digestOf(String(this.run.code));
+    return { ...withInput, code: this.code };
   }
 
   private inputsOf({ event }: EventMessage): [whole: string, timeless: string] {

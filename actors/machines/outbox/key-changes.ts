@@ -1,11 +1,12 @@
 // Matches the calls of a handler with those of its earlier runs, if a deploy has added or removed their `key`.
 //
 // Two calls are the same if their receivers, methods and inputs are, apart from the time at which each was made. Any
-// other pair with one receiver and method may be the same, so the later call is not sent.
+// other pair with one receiver and method may be the same, so the later call is not sent. But a handler can also call
+// one method with and without keys, so a call is held back only if there is a sign that its key has changed.
 
 import type { EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
-import { type CallLogs, FAILED_CALL } from '../record/stored-calls.ts';
+import { type CallLogs, FAILED_CALL, HELD_GROUP } from '../record/stored-calls.ts';
 import { callName } from './calls.ts';
 
 /** Epoch milliseconds, and the text of a Date. */
@@ -27,13 +28,17 @@ export class KeyChanges {
   private readonly made: ReadonlySet<string>;
   /** The names of earlier calls, newest first, by what a matching call has. */
   private readonly names = new Map<string, string[]>();
-  /** The receivers and methods that this source of the handler has called with a key, and those called without. */
+  /** The receivers and methods that earlier runs have called with a key, and those called without. */
   private readonly groups = { keyed: new Set<string>(), unkeyed: new Set<string>() };
+  /** True if the earlier calls are known to come from this source of the handler. */
+  private readonly isSameCode: boolean;
 
   /** `inherited` has the calls that another release may have made. Neither set of logs has packs. */
   constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, code: string) {
     this.logs = logs;
     this.made = made;
+    const codes = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label?.code]));
+    this.isSameCode = codes[0] === code && codes.every((one) => one === undefined || one === code);
     for (const [stored, { label, isQuery, results, count }] of Object.entries(logs).reverse()) {
       const name = stored.replace(FAILED_CALL, '');
       const [first, input] = name.split('.');
@@ -42,7 +47,7 @@ export class KeyChanges {
       if (hadKey && !label && mayBeChanged) this.add(UNLABELLED, name);
       if (isQuery || (hadKey && !label)) continue;
       const group = hadKey ? callName({ to: label!.to, event: { type: label!.method } }) : first!;
-      if (!hadKey || label!.code === code) this.groups[hadKey ? 'keyed' : 'unkeyed'].add(group);
+      this.groups[hadKey ? 'keyed' : 'unkeyed'].add(group);
       for (const digest of new Set([input, label?.input])) {
         if (digest) this.add(`${!hadKey} ${group} ${digest}`, name);
         // A failed call is made again under its name, so that its receiver continues the same run.
@@ -56,10 +61,15 @@ export class KeyChanges {
     return name in this.logs || FAILED_CALL + name in this.logs;
   }
 
+  /** A repeat shows the receiver and the method of an earlier call with a key, even if that has no label. */
+  noteRepeatedKey(message: EventMessage): void {
+    this.groups.keyed.add(callName(message));
+  }
+
   /** The name of the earlier call that this one repeats. `inputs` are its digests with and without the time. */
   repeatedBy(message: EventMessage, hasKey: boolean, inputs: readonly string[]): string | undefined {
     const group = callName(message);
-    if (this.usesBoth(group)) return undefined;
+    if (this.isSameCode && this.usesBoth(group) && !this.wasHeld(group)) return undefined;
     return inputs.map((input) => this.unrepeated(`${hasKey} ${group} ${input}`)).find(Boolean);
   }
 
@@ -67,11 +77,21 @@ export class KeyChanges {
   mayRepeat(message: EventMessage, hasKey: boolean): boolean {
     const group = callName(message);
     const match = `${hasKey} ${group}`;
-    if (this.usesBoth(group) || !this.names.has(match)) return false;
+    if (!this.names.has(match) || !this.mayHaveChanged(group, hasKey)) return false;
     return Boolean(this.unrepeated(match) ?? (!hasKey && this.unrepeated(UNLABELLED)));
   }
 
-  /** True if the unchanged handler makes such calls with and without a key, so that they are different calls. */
+  private mayHaveChanged(group: string, hasKey: boolean): boolean {
+    if (hasKey && this.wasHeld(group)) return true;
+    const mayUseBoth = this.usesBoth(group) || (hasKey && this.unrepeated(UNLABELLED) !== undefined);
+    return !this.isSameCode && !mayUseBoth;
+  }
+
+  /** The error of such a call advises a key, which can be added outside the handler's own source. */
+  private wasHeld(group: string): boolean {
+    return HELD_GROUP + group in this.logs;
+  }
+
   private usesBoth(group: string): boolean {
     return this.groups.keyed.has(group) && this.groups.unkeyed.has(group);
   }

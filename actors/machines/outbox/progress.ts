@@ -87,7 +87,7 @@ export function applyProgress(
   const draft = new CallDraft(before?.calls, maxCallBytes(record, { maxRecordBytes }));
   const updated = withUpdates(before, updates, draft);
   const { outbox, verdicts } = withCalls(updated.outbox, calls, draft, record, maxRecordBytes);
-  if (!outbox || outbox === before) return { outbox, verdicts };
+  if (!outbox || (outbox === before && !draft.isChanged)) return { outbox, verdicts };
   return { ...updated, verdicts, outbox: { ...outbox, calls: draft.finish(outbox.messages ?? []) } };
 }
 
@@ -164,7 +164,10 @@ function withCalls(
     if (isResumed && !isActive) return 'abandoned';
     if (state && state !== unedited && !sameJson(state, record.actor.context.state)) return 'edited';
     unedited = state;
-    if (made && draft.mayReplaceEarlier(call, made)) return 'unrepeated';
+    if (made && draft.mayReplaceEarlier(call, made)) {
+      draft.markHeld(call);
+      return 'unrepeated';
+    }
     if (isActive && !wasWithinLimit && draft.excessBytes > 0) return 'tooMany';
     const run = draft.logOf({ ...call, name: FAILED_CALL + call.name })?.run;
     const numbered = { ...message, ...(run && { run }), sequence: sequence + 1 };

@@ -29,6 +29,8 @@ const PACK_FIELD_BYTES = 128;
 
 /** Followed by the name of a failed call, it names a log that has no call, and only the receiver's `run`. */
 export const FAILED_CALL = 'failed ';
+/** Followed by a group, it names a log that has no call. A call of that group was held back for its unknown input. */
+export const HELD_GROUP = 'held ';
 
 /** By name. */
 export type CallLogs = Readonly<Record<string, CallLog>>;

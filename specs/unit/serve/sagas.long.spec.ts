@@ -89,17 +89,58 @@ test('a handler that refuses at the first of several refusals is not listed', as
   expect(await bank.failures()).toEqual([]);
 });
 
-test('a handler that calls one method with and without keys can use a new key', async () => {
-  const bank = await sagaBank();
-  const rows = [1];
-  bank.code.pay = async (scope) => {
-    for (const row of rows) await scope.call(Wallet, 'ada', { key: `${row}` }).debit(row);
-    await debit(scope);
-    if (rows.push(2) === 2) fail();
-  };
-  await bank.send();
-  await bank.retry();
-  expect([await bank.entries(), await bank.failures()]).toEqual([[-1, -30, -2], []]);
+describe('a handler that calls one method with and without keys', () => {
+  const FEE = 30;
+  async function pay({ call }: any, amounts: number[], otherCalls = 0) {
+    await Promise.all(Array.from({ length: otherCalls }, () => call(Wallet, 'bob').debit(1)));
+    for (const cents of amounts)
+      await call(Wallet, 'ada', cents === FEE ? {} : { key: `${cents}` }).debit(cents);
+  }
+
+  // After 20 other calls, a call is stored without a label, as 0.7.0 stores all.
+  test.each<[string, number[], number[], number]>([
+    ['retry', [1, FEE], [1, 2, FEE], 0],
+    ['retry', [FEE], [1, FEE], 0],
+    ['retry', [1], [FEE, 1], 0],
+    ['restart', [FEE], [1, FEE], 0],
+    ['deploy', [1, FEE], [2, 1, FEE], 0],
+    ['deploy', [1, FEE], [1, 2, FEE], 20],
+    ['deploy', [1, FEE], [2, 1, FEE], 20],
+  ])('finishes after a %s: %j, then %j, behind %d calls', async (between, first, second, otherCalls) => {
+    const bank = await sagaBank();
+    let runs = 0;
+    bank.code.pay = async (scope) => {
+      await pay(scope, ++runs === 1 ? first : second, otherCalls);
+      if (runs === 1) await (between === 'restart' ? new Promise(() => {}) : fail());
+    };
+    await bank.send();
+    if (between === 'deploy') bank.code.pay = (scope) => pay(scope, second, otherCalls);
+    if (between === 'restart') await bank.run(bank.start(bank.kinds).then(bank.kill));
+    else await bank.retry();
+    await bank.clock.advance(20_000);
+    const entries = [...new Set([...first, ...second])].map((cents) => -cents);
+    expect([await bank.entries(), await bank.failures()]).toEqual([entries, []]);
+  });
+
+  test.each(['pay', 'order'])('debits once if a helper gets the advised key: %s', async (type) => {
+    const bank = await sagaBank();
+    let options = {};
+    let serial = 0;
+    bank.code.order = ({ call }) => call(bank.Saga, 'b').pay();
+    bank.code.pay = async (scope) => {
+      await pay(scope, [1]);
+      await scope.call(Wallet, 'ada', options).debit({ cents: FEE, serial: ++serial });
+      if (serial === 1) fail();
+    };
+    await bank.send(type);
+    for (const advice of ['identify the call with', 'finish this work by hand']) {
+      await bank.retry();
+      await bank.clock.advance(35_000);
+      expect(JSON.stringify(await bank.letters())).toContain(advice);
+      options = { key: 'fee' };
+    }
+    expect(await bank.entries()).toEqual([-1, -FEE]);
+  });
 });
 
 test('a branch of an attempt that has thrown does not count as the last run', async () => {
