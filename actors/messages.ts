@@ -188,7 +188,12 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'nothing',
     'a PlacementReport',
   ),
-  row('measure', "Reports the current usage of a claim's volume.", 'nothing', 'a MeasureAnswer'),
+  row(
+    'measure',
+    "Reports the current usage of a claim's volume. With `volume`, it measures that retained volume.",
+    'nothing, or `{ volume }`',
+    'a MeasureAnswer',
+  ),
   row(
     'usage',
     'Resource usage of pods (`_`: a list) or nodes. `labelSelector`. Unresponsive nodes produce warnings.',

@@ -40,6 +40,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   inspect: ['calls'],
   list: [...COLLECTION, 'limit', 'continue', 'asOf'],
   watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],
+  measure: ['volume'],
   usage: SELECTORS,
   failures: ['cause', 'limit', 'continue'],
 };
@@ -89,6 +90,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   limit: WHOLE,
   continue: TEXT,
   cause: TEXT,
+  volume: TEXT,
   calls: FLAG,
   sendInitialEvents: FLAG,
   allowWatchBookmarks: must('true: bookmarks are the keep-alive of a watch', (value) => value === true),

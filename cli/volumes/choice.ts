@@ -43,6 +43,10 @@ export function chooseByTime(
   untilMs: number,
   cluster?: string,
 ): Choice {
+  if (!claim.metadata.uid && catalog.snapshots.length + catalog.gaps.length === 0)
+    throw refusal(
+      `claim ${pathOf(claim)} has no snapshot and does not exist: see "troupe volume snapshots" for all claims`,
+    );
   const earlier = catalog.snapshots.filter(({ takenAt }) => takenAt <= untilMs);
   const isWanted = (one: CatalogEntry) =>
     cluster === undefined

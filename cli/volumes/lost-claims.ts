@@ -49,14 +49,22 @@ export async function findLostClaims(session: Session, onlyNode: string | undefi
   return claims.flatMap((claim) => lost.get(claim) ?? []);
 }
 
-async function missingData(session: Session, claim: VolumeClaim, node: string): Promise<string | undefined> {
+/** Asks about the claim's current volume, unless `volume` names a retained one. */
+export async function missingData(
+  session: Session,
+  claim: VolumeClaim,
+  node: string,
+  volume?: string,
+): Promise<string | undefined> {
   const { raw } = await session.client();
   const { namespace = '', name } = claim.metadata;
   try {
     const id = { plural: 'persistentvolumeclaims', namespace, name };
-    const { value } = await raw.ask('measure', id);
+    const { value } = await raw.ask('measure', id, volume ? { options: { volume } } : {});
     return (value as MeasureAnswer).isMissing ? 'no longer has the data' : undefined;
   } catch (error) {
+    // COMPAT(0.7.0): its hosts refuse the option `volume`.
+    if (volume && hasCode(error, 'BAD_REQUEST')) return undefined;
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     const advice = 'if it is lost, wait until it is NotReady or delete the Node, and run the command again';
     session.warn(`Warning: node ${node} of claim ${pathOf(claim)} is Ready but does not answer: ${advice}`);

@@ -9,7 +9,7 @@ import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/s
 import type { Session } from '../session.ts';
 import { type CatalogEntry, objectNameOf, readCatalog } from './catalog.ts';
 import { type Choice, chooseByName, chooseByTime, chooseLast, successorWarning } from './choice.ts';
-import { CLAIMS_AT_ONCE, findLostClaims, INTERRUPTED, type LostClaim } from './lost-claims.ts';
+import { CLAIMS_AT_ONCE, findLostClaims, INTERRUPTED, type LostClaim, missingData } from './lost-claims.ts';
 import { CLAIMS, find, isVolumeOf, pathOf, refusal, VOLUMES } from './objects.ts';
 
 /** The annotation of a released volume that says what replaces it, so that an interrupted restore keeps its choice. */
@@ -135,7 +135,8 @@ async function checkVolume(session: Session, claim: VolumeClaim, name: string): 
   const isReclaimed =
     volume.status?.phase !== 'Bound' && volume.spec?.persistentVolumeReclaimPolicy === 'Delete';
   if (volume.metadata.deletionTimestamp || isReclaimed) throw refusal(`volume ${name} is being deleted`);
-  if (home.loss) throw refusal(`volume ${name} is on node ${home.name}, which ${home.loss}`);
+  const loss = home.loss ?? (await missingData(session, claim, home.name, name));
+  if (loss) throw refusal(`volume ${name} is on node ${home.name}, which ${loss}`);
   const mismatch = volumeMismatch(volume.spec!, claim.spec);
   if (mismatch) throw refusal(`volume ${name} does not fit claim ${pathOf(claim)}: ${mismatch}`);
 }

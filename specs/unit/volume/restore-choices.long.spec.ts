@@ -1,6 +1,7 @@
 // Which data `troupe volume restore` chooses or refuses, and what `troupe volume snapshots` lists.
 import '../../../cli/commands/get.ts';
 import '../../../cli/commands/volume.ts';
+import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
 import {
   damageSnapshot,
   MemorySnapshots,
@@ -62,7 +63,7 @@ test('changes nothing for bad arguments, a dry run or the answer no', async () =
     [`${CLAIM} --at 2100-01-01T00:00:00`]: 'with its zone',
     [`${CLAIM} --at 2100-02-30T00:00:00Z`]: 'must be a time',
     [`${CLAIM} --at 1960-01-01T00:00Z`]: 'has no snapshot up to',
-    [`${CLAIM} typo ${LATER}`]: 'default/typo has no snapshot',
+    [`${CLAIM} typo ${LATER}`]: 'default/typo has no snapshot and does not exist',
     [`${CLAIM} --snapshot sunday`]: 'no readable snapshot "sunday"',
     [`${CLAIM} --volume other`]: 'is not a volume',
   }))
@@ -108,6 +109,17 @@ test('each restore after a way back gets a new volume', async () => {
     expect((await world.troupe('get pv')).text).toMatch(new RegExp(`^${first} .*Retain +Released`, 'm'));
     expect(await restore(`${CLAIM} --volume ${first}`)).toBe('unsaved');
   }
+});
+
+test('refuses the way back only to a volume that was erased', async () => {
+  const first = await volumeName();
+  await restore(`${CLAIM} --snapshot monday`);
+  let erased = first;
+  jest.spyOn(MemoryStorage.prototype, 'isMissing').mockImplementation((path) => path.endsWith(erased));
+  await expectRefusal(`restore ${CLAIM} --yes --volume ${first}`, 'which no longer has the data');
+  expect(await world.database()).toBe('Running on n1: monday');
+  erased = await volumeName();
+  expect(await restore(`${CLAIM} --volume ${first}`)).toBe('unsaved');
 });
 
 test('the loss of a node does not undo a rollback', async () => {
