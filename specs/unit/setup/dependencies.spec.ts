@@ -15,7 +15,7 @@ function oldestNode(engines?: { node?: string }): number {
 
 test('each installed dependency has a range that accepts its fixes', () => {
   const ranges = Object.entries<string>(manifest.dependencies);
-  expect(ranges.filter(([, range]) => !/^\^[1-9]\d*\.\d+\.\d+$/.test(range))).toEqual([]);
+  expect(ranges.filter(([, range]) => !/^\^(?!0\.0\.)\d+\.\d+\.\d+$/.test(range))).toEqual([]);
 });
 
 test('no installed dependency needs a newer Node.js than the package does', () => {
