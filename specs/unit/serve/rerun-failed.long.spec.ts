@@ -1,0 +1,70 @@
+// With `rerunFailed`, a repeat after an exception runs again, and applies nothing twice.
+import { assign, createMachine } from 'xstate';
+import { defineKind } from '../../../library/actors/index.ts';
+import { fail, sagaBank, Wallet } from '../../support/saga-bank.ts';
+
+const RERUNS = { requestIds: { retention: '72h', rerunFailed: true } };
+const debit = ({ call }: any) => call(Wallet, 'ada').debit(30);
+
+describe('rerunFailed', () => {
+  const how = { requestId: 'evt_1' };
+
+  test.each(['answered', 'left', 'deleted', 'crashed', 'retried'])(
+    'applies a handler once: %s',
+    async (between) => {
+      const bank = await sagaBank(RERUNS);
+      const keys: string[] = [];
+      bank.code.pay = async (scope) => {
+        await debit(scope);
+        await bank.clock.sleep(1_000);
+        return keys.push(scope.key) < 3 ? fail() : 'paid';
+      };
+      expect((await bank.ask('pay', how)).details).not.toHaveProperty('run');
+      await bank.ask('pay', { ...how, ...(['left', 'retried'].includes(between) && { withinMs: 200 }) });
+      if (between === 'deleted') await bank.run(bank.actor().delete());
+      if (between === 'crashed') await bank.run(bank.start(bank.kinds).then(bank.kill));
+      if (between === 'retried') await bank.retry();
+      const repeat = () =>
+        bank.Saga.of(bank.client, 'a')
+          .pay(undefined, how)
+          .catch(({ code }: any) => code);
+      const answers = [...(await bank.run(Promise.all([repeat(), repeat()]))), await bank.run(repeat())];
+      expect(answers).toEqual(Array(3).fill(between === 'retried' ? 'TIMEOUT' : 'paid'));
+      expect([await bank.entries(), await bank.failures(), keys]).toEqual([
+        [-30],
+        [],
+        Array(3).fill(keys[0]),
+      ]);
+    },
+  );
+
+  test.each([
+    [RERUNS, fail, [-30]],
+    [RERUNS, ({ refuse }: any) => refuse('no'), []],
+    [{}, fail, []],
+  ])(
+    'runs a mutation again only after an exception, and only if it is set: %#',
+    async (options, first, entries) => {
+      const bank = await sagaBank(options);
+      bank.code.note = first;
+      await bank.ask('note', how);
+      bank.code.note = ({ send }) => debit({ call: send });
+      for (const _ of [1, 2]) await bank.ask('note', how);
+      expect(await bank.entries()).toEqual(entries);
+    },
+  );
+
+  test('applies the event of a machine once', async () => {
+    const amount = jest.fn(() => 1).mockImplementationOnce(fail);
+    const add = { actions: assign(({ context }: any) => ({ sum: context.sum + amount() })) };
+    const Sum: any = defineKind({
+      kind: 'Sum',
+      machine: createMachine({ context: { sum: 0 }, on: { add } } as any),
+      ...RERUNS,
+    });
+    const { client, run } = await sagaBank({}, [Sum]);
+    const ask = () => run<any>(client.actor(Sum, 'a').ask({ type: 'add' } as never, how));
+    await expect(ask()).rejects.toThrow('the bank is down');
+    for (const _ of [1, 2]) expect((await ask()).status.context.sum).toBe(1);
+  });
+});
