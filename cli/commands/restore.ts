@@ -98,7 +98,10 @@ export const command: CommandDefinition<RestoreFlags> = {
     const target =
       external?.cluster ?? plan?.cluster ?? named ?? (await storedCluster(paths.nats)) ?? DEFAULT_CLUSTER;
     if (target !== cluster)
-      throw new UsageError(`${file} is a backup of cluster "${cluster}", not "${target}"`, 'restore');
+      throw new UsageError(
+        `${file} is a backup of cluster "${cluster}", not "${target}": set --cluster or TROUPE_CLUSTER`,
+        'restore',
+      );
     if (external && replaceStreams)
       throw new UsageError(
         '--replace-streams needs a private nats-server or members: delete the streams, and restore without it',

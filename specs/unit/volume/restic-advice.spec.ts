@@ -8,8 +8,11 @@ import {
 } from '../../../actors/node/drivers/storage/real-snapshots/restic-errors.ts';
 
 test.each([
-  ['The specified bucket does not exist', '(a new repository needs "restic init")'],
-  ['stat /backups/config: no such file or directory', '(a new repository needs "restic init")'],
+  ['The specified bucket does not exist', '(check the location; a new repository needs "restic init")'],
+  [
+    'stat /backups/config: no such file or directory',
+    '(check the location; a new repository needs "restic init")',
+  ],
   ['x509: certificate signed by unknown authority', '(add that authority to the Secret as "ca.crt")'],
   ['dial tcp 10.0.0.1:9000: connect: connection refused', ''],
   ['The Access Key Id you provided does not exist in our records.', ''],

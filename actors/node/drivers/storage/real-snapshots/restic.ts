@@ -22,7 +22,10 @@ const DAMAGED = /repository contains errors|LoadIndex returned errors/;
 const NO_REPOSITORY = /Is there a repository at the following location\?\s+.*/;
 const ADVICE = [
   [/signed by unknown authority/, 'add that authority to the Secret as "ca.crt"'],
-  [/(bucket|key|file) does not exist|no such file/, 'a new repository needs "restic init"'],
+  [
+    /(bucket|key|file) does not exist|no such file/,
+    'check the location; a new repository needs "restic init"',
+  ],
 ] as const;
 const INCOMPLETE = 3;
 const NOT_FOUND = 127;
