@@ -1,5 +1,5 @@
 # The shop of bad-week.spec.ts: a web server on every node, and PostgreSQL. Both use this computer's programs.
-# The spec replaces $BIN and $REPOSITORY.
+# The spec replaces $BIN, $STARTS and $REPOSITORY.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: db }
@@ -23,6 +23,7 @@ spec:
             - -ec
             - |
               if [ ! -e $PGDATA ]; then
+                mktemp /empty-starts/XXXXXX
                 initdb -U shop -A trust -N
                 echo 'host all all all trust' >> $PGDATA/pg_hba.conf
                 echo 'CREATE TABLE orders (id int PRIMARY KEY)' | postgres --single postgres
@@ -31,10 +32,11 @@ spec:
           readinessProbe: { tcpSocket: { port: 5432 }, periodSeconds: 2 }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: empty-starts, mountPath: /empty-starts }
             - { name: usr, mountPath: /usr, readOnly: true }
             - { name: usr, mountPath: /lib, subPath: lib, readOnly: true }
             - { name: usr, mountPath: /lib64, subPath: lib64, readOnly: true }
-      volumes: [{ name: usr, hostPath: { path: /usr } }]
+      volumes: [{ name: usr, hostPath: { path: /usr } }, { name: empty-starts, hostPath: { path: $STARTS } }]
 ---
 apiVersion: v1
 kind: Service
@@ -49,6 +51,7 @@ spec:
   template:
     metadata: { labels: { app: web } }
     spec:
+      terminationGracePeriodSeconds: 1
       containers:
         - name: httpd
           image: busybox
@@ -63,7 +66,7 @@ spec:
               #!/bin/sh
               echo Content-Type: text/plain
               echo
-              $BIN/psql -h db.default.svc.cluster.local. -U shop -Atc "`httpd -d "$QUERY_STRING"`" postgres 2>&1
+              $BIN/psql -h db.shop.svc.cluster.local. -U shop -Atc "`httpd -d "$QUERY_STRING"`" postgres 2>&1
               END
               chmod +x /www/cgi-bin/sql
               exec httpd -f -h /www -p 0.0.0.0:80
@@ -92,7 +95,9 @@ spec:
 ---
 apiVersion: snapshot.storage.k8s.io/v1
 kind: VolumeSnapshotClass
-metadata: { name: offsite }
+metadata:
+  name: offsite
+  annotations: { snapshot.storage.kubernetes.io/is-default-class: 'true', troupe.dev/rotate-scheduled: 'true' }
 driver: troupe.dev/local-path
-deletionPolicy: Delete
-parameters: { repository: $REPOSITORY, secret: kube-system/restic }
+deletionPolicy: Retain
+parameters: { repository: '$REPOSITORY', secret: kube-system/restic }

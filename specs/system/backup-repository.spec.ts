@@ -132,10 +132,9 @@ test('a killed restore from a read-only repository is finished by running it aga
     if (first.code === 0) return false;
     const step = /killed before .*/.exec(first.stderr)![0];
     const second = await run(line, directory);
-    expect([step, second]).toMatchObject([
-      step,
-      { code: 0, stdout: expect.stringContaining('1 stream with 1 message') },
-    ]);
+    // At the last step the stream is complete, so it is kept.
+    const restored = step.endsWith('first-restore') ? 'records' : '1 stream with 1 message';
+    expect([step, second]).toMatchObject([step, { code: 0, stdout: expect.stringContaining(restored) }]);
     expect([step, storeKey(nats)?.file, fs.readdirSync(at('tmp'))]).toEqual([step, at('key'), []]);
     expect(fs.readFileSync(join(nats, 'trust.json'), 'utf8')).toBe(keys!['nats/trust.json']);
     const checkpoint = JSON.stringify(await readCheckpoint(nats, 'spec'));

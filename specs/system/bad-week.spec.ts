@@ -1,17 +1,22 @@
 // A bad week for three members that run Traefik, a web server and PostgreSQL, under traffic: the machine with the
 // database and the site's address loses power, is removed and replaced, the volume is restored, and all are upgraded.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// Then a migration goes wrong, the namespace is deleted, and every machine is erased. Each of these needs only the first
+// step: -t 'through Traefik|recovery:' runs all three.
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { namesIn } from '../../daemon/state-files.ts';
 import { killMachine } from '../../lab/machines/lab.ts';
-import { addressIn, registryUrl } from '../../lab/machines/plan.ts';
+import { addressIn, labPaths, registryUrl, uplinkAddress } from '../../lab/machines/plan.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { timestamp } from '../../schemas/time.ts';
 import { type SpecLab, startLab } from '../support/lab.ts';
 import { postgresPrograms } from '../support/postgres.ts';
-import { until } from '../support/real-cluster.ts';
+import { MAIN, troupe as runTroupe, until } from '../support/real-cluster.ts';
 import { PASSWORD, restic } from '../support/restic.ts';
+import { S3_KEYS, type S3Server, startS3 } from '../support/s3-server.ts';
 import { step } from '../support/steps.ts';
 import { pushTraefik } from '../support/traefik.ts';
 
@@ -26,9 +31,13 @@ const PAGE_MS = 5_000;
 /** An order also waits for a snapshot's pause, or for a repeated DNS query. */
 const ORDER_MS = 20_000;
 const UP = 'up --detach --wait 240s';
+const CLAIM = 'data-db-0 -n shop';
+/** A schedule's next minute, and the transfer. */
+const SCHEDULED_MS = 180_000;
 
 let home: string;
 let lab: SpecLab;
+let s3: S3Server;
 let lost: string;
 let survivor: string;
 let isRunning = true;
@@ -77,11 +86,11 @@ async function failedPages(since = pages[0]!.sentAt) {
   return (await Promise.all(results)).filter(({ body }) => body !== 'shop');
 }
 
-async function untilOrdersSucceed(): Promise<void> {
+async function untilOrdersSucceed(run = troupe): Promise<void> {
   const wanted = acknowledged.length + 10;
   await until('orders succeed', () => acknowledged.length >= wanted || undefined, RECOVERY_MS).catch(
     async (error) => {
-      throw new Error(`${error.message}: ${failedOrders.at(-1)}\n${await troupe('describe pod db-0')}`);
+      throw new Error(`${error.message}: ${failedOrders.at(-1)}\n${await run('describe pods,pvc -n shop')}`);
     },
   );
 }
@@ -100,28 +109,96 @@ const untilHealthy = () =>
     RECOVERY_MS,
   );
 
+async function missingOrders(expected: readonly number[]): Promise<number[]> {
+  expect(expected.length).toBeGreaterThanOrEqual(10);
+  const stored = new Set((await sql('SELECT id FROM orders')).split('\n').map(Number));
+  return expected.filter((id) => !stored.has(id));
+}
+
+/** How often PostgreSQL has found an empty volume. */
+const emptyStarts = () => readdirSync(join(home, 'empty-starts')).length;
+
+async function install(): Promise<void> {
+  await lab.client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+  await troupe(`apply -n shop -f ${home}/shop.yaml`);
+}
+
+/** Resolves to the orders that the database has now, once a scheduled snapshot has them too. */
+async function scheduledSnapshot(): Promise<number[]> {
+  const orders = (await sql('SELECT id FROM orders')).split('\n').map(Number);
+  const since = Date.now();
+  const annotations = { 'troupe.dev/snapshot-schedule': '* * * * *', 'troupe.dev/snapshot-keep': '5' };
+  const pairs = Object.entries(annotations).map((pair) => pair.join('='));
+  expect(await lab.troupe('annotate', 'pvc', ...CLAIM.split(' '), '--overwrite', ...pairs)).toMatchObject({
+    code: 0,
+  });
+  const isNew = ({ status }: any) => status?.readyToUse && Date.parse(status.creationTime) > since;
+  await until(
+    'a scheduled snapshot is ready',
+    async () => (await lab.client.list('volumesnapshots', { namespace: 'shop' })).items.find(isNew),
+    SCHEDULED_MS,
+  );
+  return orders;
+}
+
+/** The current second, which has passed when this resolves. */
+async function pastSecond(): Promise<string> {
+  const time = timestamp(Date.now());
+  await sleep(1_000);
+  return time;
+}
+
+/** Runs `troupe` in a terminal on the database's machine, and answers its question with yes. */
+async function inTerminal(line: string): Promise<string> {
+  const script = `echo y | script -qec '${process.execPath} ${MAIN} ${line}' /dev/null`;
+  const { name, directory } = lab.plan;
+  const { code, stdout, stderr } = await runTroupe([
+    'lab',
+    'exec',
+    '--name',
+    name,
+    '--directory',
+    directory,
+    lost,
+    '--',
+    'sh',
+    '-c',
+    script,
+  ]);
+  if (code !== 0) throw new Error(`troupe ${line}: ${code}\n${stdout}${stderr}`);
+  return stdout;
+}
+
 beforeAll(async () => {
   home = mkdtempSync('/tmp/troupe-week-');
   lab = await startLab('--members', '3');
   await pushTraefik(lab.plan);
+  s3 = await startS3(join(home, 's3'), uplinkAddress(lab.plan));
+  mkdirSync(join(home, 'empty-starts'));
+  chmodSync(join(home, 'empty-starts'), 0o777);
 });
 
 afterAll(async () => {
   isRunning = false;
   await traffic;
+  await s3?.[Symbol.asyncDispose]();
   expect(await lab?.remove().finally(() => rmSync(home, { recursive: true }))).toEqual([]);
 });
 
 step('the shop takes orders through Traefik', async () => {
-  await restic(join(home, 'repository'), ['init']);
-  writeFileSync(join(home, 'password'), PASSWORD.RESTIC_PASSWORD);
+  await restic(s3.repository('volumes'), ['init'], S3_KEYS);
+  const secrets = Object.entries({ ...PASSWORD, ...S3_KEYS }).map(
+    (pair) => `--from-literal ${pair.join('=')}`,
+  );
   const manifest = readFileSync('specs/support/bad-week.yaml', 'utf8')
     .replaceAll('$BIN', postgresPrograms())
-    .replaceAll('$REPOSITORY', join(home, 'repository'));
+    .replaceAll('$REPOSITORY', s3.repository('volumes'))
+    .replaceAll('$STARTS', join(home, 'empty-starts'));
   writeFileSync(join(home, 'shop.yaml'), manifest);
-  await troupe(`create secret generic restic -n kube-system --from-file RESTIC_PASSWORD=${home}/password`);
+  await troupe(`create secret generic restic -n kube-system ${secrets.join(' ')}`);
   await troupe(`create configmap load-balancer -n kube-system --from-literal pool=${siteAddress()}/32`);
-  await troupe(`apply -f examples/ingress/traefik.yaml -f ${home}/shop.yaml`);
+  await troupe('apply -f examples/ingress/traefik.yaml');
+  await install();
   lost = await until(
     'a node has the address',
     async () => (await read('services', 'traefik/traefik')).status.loadBalancer.announcedBy,
@@ -140,12 +217,12 @@ step('a snapshot fails no request', async () => {
   await lab.client.create({
     apiVersion: 'snapshot.storage.k8s.io/v1',
     kind: 'VolumeSnapshot',
-    metadata: { name: 'monday' },
+    metadata: { namespace: 'shop', name: 'monday' },
     spec: { volumeSnapshotClassName: 'offsite', source: { persistentVolumeClaimName: 'data-db-0' } },
   });
   await until(
     'the snapshot is ready',
-    async () => (await read('volumesnapshots', 'monday')).status?.readyToUse || undefined,
+    async () => (await read('volumesnapshots', 'shop/monday')).status?.readyToUse || undefined,
     RECOVERY_MS,
   );
   await untilOrdersSucceed();
@@ -162,7 +239,7 @@ step('the machine with the database and the address loses power, and `why` names
   await until('the node is unreachable', isUnreachable, RECOVERY_MS);
   failures.loss = await failedPages(lostAt);
   beforeRestore = acknowledged.length;
-  expect((await lab.troupe('why', 'pod/db-0')).stdout).toContain('troupe volume restore');
+  expect((await lab.troupe('why', 'pod/db-0', '-n', 'shop')).stdout).toContain('troupe volume restore');
 });
 
 step('an empty machine replaces it', async () => {
@@ -180,7 +257,7 @@ step('an empty machine replaces it', async () => {
 });
 
 step('one command brings the database back', async () => {
-  expect(await troupe('volume restore --yes')).toContain('default/data-db-0 is being restored from monday');
+  expect(await troupe('volume restore --yes')).toContain('shop/data-db-0 is being restored from monday');
   await untilOrdersSucceed();
   await troupe('rollout status daemonset/traefik -n traefik --timeout 3m');
   failures.repair = await failedPages();
@@ -204,8 +281,7 @@ step('a rolling upgrade restarts no container', async () => {
 
 step('every order from before the snapshot and from after the restore is there', async () => {
   const expected = [...beforeSnapshot, ...acknowledged.slice(beforeRestore)];
-  const stored = (await sql('SELECT id FROM orders')).split('\n').map(Number);
-  expect(expected.filter((id) => !stored.includes(id))).toEqual([]);
+  expect([await missingOrders(expected), emptyStarts()]).toEqual([[], 1]);
 });
 
 test('no page failed that was requested over 15 s after the power cut', () => {
@@ -217,4 +293,81 @@ test('no page failed that was requested over 15 s after the power cut', () => {
 
 test('the upgrade failed no page and no order', () => {
   expect([failures.upgrade, failedOrders]).toEqual([[], []]);
+});
+
+step('recovery: a bad migration is rolled back, although the command is killed', async () => {
+  const orders = await scheduledSnapshot();
+  const restore = `volume restore ${CLAIM} --at ${await pastSecond()} --yes`;
+  expect(await sql('DELETE FROM orders WHERE mod(id, 2) = 0')).toMatch(/^DELETE [1-9]/);
+  await scheduledSnapshot();
+  const { uid } = (await read('pods', 'shop/db-0')).metadata;
+  let kill!: (signal: NodeJS.Signals) => void;
+  const context = ['--context-file', labPaths(lab.plan.directory).context];
+  const first = runTroupe([...context, ...restore.split(' ')], (send) => (kill = send));
+  const isDeleted = async () => {
+    const { metadata } = (await read('pods', 'shop/db-0').catch(() => undefined)) ?? {};
+    return metadata?.uid !== uid || metadata.deletionTimestamp;
+  };
+  await until('the command deletes the pod', isDeleted, RECOVERY_MS).finally(() => kill('SIGKILL'));
+  expect(await first).toMatchObject({ code: 128 });
+  await troupe(restore);
+  const since = acknowledged.length;
+  await untilOrdersSucceed();
+  expect([await missingOrders([...orders, ...acknowledged.slice(since)]), emptyStarts()]).toEqual([[], 1]);
+  const { annotations } = (await read('persistentvolumeclaims', 'shop/data-db-0')).metadata;
+  expect(annotations['troupe.dev/snapshot-schedule']).toBe('* * * * *');
+});
+
+step('recovery: the namespace is deleted and installed again', async () => {
+  const orders = await scheduledSnapshot();
+  const time = await pastSecond();
+  await troupe('delete namespace shop --timeout 3m');
+  await install();
+  await untilOrdersSucceed();
+  await scheduledSnapshot();
+  expect([await missingOrders(orders), emptyStarts()]).toEqual([orders, 2]);
+  await troupe(`volume restore ${CLAIM} --at ${time} --yes`);
+  const since = acknowledged.length;
+  await untilOrdersSucceed();
+  expect([await missingOrders([...orders, ...acknowledged.slice(since)]), emptyStarts()]).toEqual([[], 2]);
+});
+
+step('recovery: every machine is erased, and one file of credentials brings the shop back', async () => {
+  const { plan } = lab;
+  const directoryOf = labPaths(plan.directory).machine;
+  const config = s3.writeConfig(join(home, 'backup.env'));
+  const upWithBackups = `${UP} --backup-interval 6h --backup-keys --backup-repository-config ${config}`;
+  await s3.onBackups('init');
+  await lab.onMember(survivor, 'stop --keep-containers');
+  await lab.onMember(survivor, upWithBackups);
+  const log = join(directoryOf(survivor), 'up.log');
+  await until(
+    'a backup is uploaded',
+    () => readFileSync(log, 'utf8').includes(' uploaded ') || undefined,
+    SCHEDULED_MS,
+  );
+  const orders = await scheduledSnapshot();
+  const starts = emptyStarts();
+  await Promise.all(plan.machines.map((machine) => killMachine(plan, machine, { clock: systemClock() })));
+  for (const member of MEMBERS) {
+    await lab.lab('start', member);
+    await lab.onMember(member, 'down --volumes --yes');
+    rmSync(join(directoryOf(member), 'backups'), { recursive: true, force: true });
+    expect(['nats', 'node'].flatMap((folder) => namesIn(join(directoryOf(member), folder)))).toEqual([]);
+  }
+  const since = acknowledged.length;
+
+  // The machine has the name of the database's node, so only the missing data keeps the pod from starting.
+  const target = `--cluster ${plan.cluster} --directory ${directoryOf(lost)}`;
+  const restored = (line: string) => inTerminal(`${line} --context-file ${directoryOf(lost)}/context.json`);
+  expect(await inTerminal(`restore latest --repository-config ${config} ${target}`)).toContain(
+    'removed the Nodes',
+  );
+  await lab.onMember(lost, `${upWithBackups} --registry-mirror ${registryUrl(plan)}`);
+  expect(await restored('volume restore --yes')).toContain('shop/data-db-0 is being restored');
+  await untilOrdersSucceed(restored);
+  expect([await missingOrders([...orders, ...acknowledged.slice(since)]), emptyStarts()]).toEqual([
+    [],
+    starts,
+  ]);
 });
