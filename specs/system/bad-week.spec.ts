@@ -52,6 +52,7 @@ let beforeSnapshot: number[];
 let beforeRestore: number;
 
 const siteAddress = () => addressIn(lab.plan.segments[0]!, 100);
+const databaseFlags = () => `--registry-mirror ${registryUrl(lab.plan)} --node-label database=allowed`;
 
 /** Resolves to the body, or to the error. Traefik serves its default certificate. */
 function request(path: string, timeoutMs: number): Promise<string> {
@@ -251,8 +252,7 @@ step('an empty machine replaces it', async () => {
     /TROUPE_TOKEN=(\S+)/.exec(await lab.onMember(survivor, 'member invite'))![1]!,
     { mode: 0o600 },
   );
-  const flags = `--registry-mirror ${registryUrl(lab.plan)} --node-label database=allowed`;
-  await lab.onMember(lost, `${UP} --join --token-file ${home}/token ${flags}`);
+  await lab.onMember(lost, `${UP} --join --token-file ${home}/token ${databaseFlags()}`);
   await untilHealthy();
 });
 
@@ -263,7 +263,7 @@ step('one command brings the database back', async () => {
   failures.repair = await failedPages();
 });
 
-// The last release has no snapshots, so this is the procedure with one build. lab-members.spec.ts changes the release.
+// This is the procedure with one build. lab-members.spec.ts changes the release.
 step('a rolling upgrade restarts no container', async () => {
   const containers = async () =>
     (await lab.client.list('pods')).items.map(({ status }: any) => status.containerStatuses[0].containerID);
@@ -363,7 +363,7 @@ step('recovery: every machine is erased, and one file of credentials brings the 
   expect(await inTerminal(`restore latest --repository-config ${config} ${target}`)).toContain(
     'removed the Nodes',
   );
-  await lab.onMember(lost, `${upWithBackups} --registry-mirror ${registryUrl(plan)}`);
+  await lab.onMember(lost, `${upWithBackups} ${databaseFlags()}`);
   expect(await restored('volume restore --yes')).toContain('shop/data-db-0 is being restored');
   await untilOrdersSucceed(restored);
   expect([await missingOrders([...orders, ...acknowledged.slice(since)]), emptyStarts()]).toEqual([
