@@ -51,12 +51,17 @@ export function releaseOf({ troupe }: { readonly troupe?: number }): number {
   return typeof troupe === 'number' ? troupe : 5;
 }
 
+/** The incarnation of a heartbeat that tells its `host` to stop. */
+export const REFUSAL = 'refusal';
+
 /** Any client can publish on the subject, so a heartbeat counts only if it is valid and on its own host's subject. */
 export function heartbeatIn({ subject, data }: Message, subjects: Subjects): HostHeartbeat | undefined {
   try {
     const beat = decode(data) as HostHeartbeat;
     const isBeat = typeof beat.host === 'string' && Number.isFinite(beat.number) && beat.reads;
-    return isBeat && !beat.isRefusal && subject === subjects.hostBeat(beat.host) ? beat : undefined;
+    return isBeat && beat.incarnation !== REFUSAL && subject === subjects.hostBeat(beat.host)
+      ? beat
+      : undefined;
   } catch {
     return undefined;
   }
