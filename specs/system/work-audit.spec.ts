@@ -20,5 +20,5 @@ test.each(SEED.split(',').map(Number))(
     expect(result.violations.length > 0 ? timelineOf(result) : '').toBe('');
     expect(journal.pieces.filter(({ commits }) => commits.length > 0).length).toBeGreaterThan(10);
   },
-  300_000,
+  900_000,
 );

@@ -20,9 +20,12 @@ export interface Result {
   readonly journal: Journal;
 }
 
-/** Work that hangs is listed only after five minutes. The run ends when no token was applied for this many rounds. */
-const QUIET_ROUNDS = 7;
-const MAX_ROUNDS = 60;
+/**
+ * A run fails when no token was applied during this much rest. Work that hangs is listed only after five minutes, and
+ * each call of a cycle through an app's handles waits for its timeout.
+ */
+const QUIET_MS = 8 * 60_000;
+const MAX_REST_MS = 75 * 60_000;
 
 export async function runInMemory(plan: Plan, coverage = new Coverage()): Promise<Result> {
   const clock = new ManualClock();
@@ -88,7 +91,8 @@ async function settle(service: Service): Promise<Result['violations']> {
       if (endedAt === undefined && versions.at(-1)!.phase !== 'idle')
         violations.push({ rule: 'every actor comes to rest', detail: id });
     quiet = progress() === before ? quiet + 1 : 0;
-    if (violations.length === 0 || quiet === QUIET_ROUNDS || round === MAX_ROUNDS) return violations;
+    const isOver = quiet * site.restMs >= QUIET_MS || round * site.restMs >= MAX_REST_MS;
+    if (violations.length === 0 || isOver) return violations;
   }
 }
 

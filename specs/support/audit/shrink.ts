@@ -33,5 +33,5 @@ export function timelineOf({ violations, journal: { lines } }: Result): string {
   const shown = lines.filter(
     (line) => seen.set(line.slice(9), (seen.get(line.slice(9)) ?? 0) + 1).get(line.slice(9))! <= 8,
   );
-  return [...shown, ...violations.map(({ rule, detail }) => `Violated: ${rule}: ${detail}`)].join('\n');
+  return [...violations.map(({ rule, detail }) => `Violated: ${rule}: ${detail}`), ...shown].join('\n');
 }
