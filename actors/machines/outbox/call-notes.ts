@@ -3,7 +3,10 @@
 import type { CallLabel, EventMessage } from '../../runtime/index.ts';
 import type { CallNote } from '../definition/outbox-protocol.ts';
 
-/** Each commit stores the labels. Beyond `all`, only the first call of each kind and method gets one. */
+/**
+ * Each commit stores the labels. Beyond `all`, each kind and method gets one only for its first call with a key, and
+ * for its first without.
+ */
 const MAX_LABELS = { all: 20, firstOfMethod: 40 };
 const NOTE = Symbol('note');
 
@@ -29,14 +32,18 @@ export function watchAwait<T>(promise: Promise<T>, note: CallNote): Promise<T> {
   );
 }
 
+export function kindAndMethod(to: string, method: string): string {
+  return `${to.slice(0, to.indexOf('.'))} ${method}`;
+}
+
 /** Decides which calls of one run are stored with their receiver and their method. */
 export class Labels {
   private count = 0;
   private readonly methods = new Set<string>();
 
-  next({ to, event }: EventMessage): CallLabel | undefined {
+  next({ to, event }: EventMessage, hasKey = false): CallLabel | undefined {
     if (this.count >= MAX_LABELS.firstOfMethod) return undefined;
-    const method = `${to.slice(0, to.indexOf('.'))} ${event.type}`;
+    const method = `${hasKey} ${kindAndMethod(to, event.type)}`;
     if (this.count >= MAX_LABELS.all && this.methods.has(method)) return undefined;
     this.count += 1;
     this.methods.add(method);

@@ -20,7 +20,7 @@ import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
 import { Labels } from './call-notes.ts';
 import { callName } from './calls.ts';
-import { KeyChanges, withoutCurrentTime } from './key-changes.ts';
+import { KeyChanges, shapeOf, withoutCurrentTime } from './key-changes.ts';
 import type { Outbox } from './outbox.ts';
 import { STATE_EDITED, UNREPEATED } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
@@ -123,10 +123,12 @@ export class HandlerCalls implements Attempt {
   }
 
   private labelOf(message: EventMessage, key: string | undefined): CallLabel | undefined {
-    const label = this.labels.next(message);
-    if (!label) return undefined;
-    const [whole, timeless] = this.inputsOf(message);
     const hasKey = key !== undefined;
+    const named = this.labels.next(message, hasKey);
+    if (!named) return undefined;
+    const [whole, timeless] = this.inputsOf(message);
+    const shape = shapeOf(timeless);
+    const label = shape ? { ...named, shape } : named;
     const withInput = hasKey || whole !== timeless ? { ...label, input: digestOf(timeless) } : label;
     if (this.code && !hasKey) return withInput;
     this.code ??= digestOf(String(this.run.code));
@@ -140,13 +142,16 @@ export class HandlerCalls implements Attempt {
 
   private async ask(call: NewCall, hasKey: boolean): Promise<unknown> {
     const { uid, signal } = this.run;
+    const shape = this.earlier && shapeOf(this.inputsOf(call.message)[1]);
     // Not retry(): it is repeated when the run has made another call.
     for (;;) {
       signal.throwIfAborted();
       const count = this.made.size;
       const { message, isQuery } = call;
       const isUncertain =
-        !isQuery && this.earlier?.has(message.call.name) === false && this.earlier.mayRepeat(message, hasKey);
+        !isQuery &&
+        this.earlier?.has(message.call.name) === false &&
+        this.earlier.mayRepeat(message, hasKey, shape);
       const response = isUncertain ? UNREPEATED : await this.outbox.call(uid, call);
       if (response === STATE_EDITED) {
         // A call cannot be undone, and the run on the edited state may not want it.
@@ -185,7 +190,7 @@ function changedInput({ to, event }: EventMessage): TroupeError {
 
 function changedKey({ to, event }: EventMessage): TroupeError {
   const text =
-    `an earlier run of this handler called "${event.type}" of ${describeActor(to)} with another input, and only one ` +
-    'of the two calls has a key, so this call may repeat it and is not sent; finish this work by hand';
+    `an earlier run of this handler may have called "${event.type}" of ${describeActor(to)}, and only one of the two ` +
+    'calls has a key, so this call may repeat it and is not sent; finish this work by hand';
   return new TroupeError('CONFLICT', text, { details: { lost: true } });
 }

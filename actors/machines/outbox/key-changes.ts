@@ -7,10 +7,13 @@
 import type { EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
 import { type CallLogs, FAILED_CALL, HELD_GROUP } from '../record/stored-calls.ts';
+import { digestOf } from '../xstate/slots.ts';
+import { kindAndMethod } from './call-notes.ts';
 import { callName } from './calls.ts';
 
 /** Epoch milliseconds, and the text of a Date. */
 const TIME = /\b\d{13}\b|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g;
+const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi;
 /** The `now` of a scope is as old as its run. */
 const RECENT_MS = 600_000;
 /** Without a label, a call with a key can have any receiver and method. */
@@ -23,6 +26,12 @@ export function withoutCurrentTime(json: string, nowMs: number): string {
   });
 }
 
+/** See `CallLabel.shape`. A UUID can be random or name an item, so equal shapes prove no repeat. */
+export function shapeOf(json: string): string | undefined {
+  const rest = json.replace(UUID, '');
+  return rest === json ? undefined : digestOf(rest);
+}
+
 export class KeyChanges {
   private readonly logs: CallLogs;
   private readonly made: ReadonlySet<string>;
@@ -30,6 +39,10 @@ export class KeyChanges {
   private readonly names = new Map<string, string[]>();
   /** The receivers and methods that earlier runs have called with a key, and those called without. */
   private readonly groups = { keyed: new Set<string>(), unkeyed: new Set<string>() };
+  /** The kinds and methods that earlier runs have called with a key, as far as labels show. */
+  private readonly keyedMethods = new Set<string>();
+  /** Those for which this run has repeated a call whose key was added or removed. */
+  private readonly changedMethods = new Set<string>();
   /** True if the earlier calls are known to come from this source of the handler. */
   private readonly isSameCode: boolean;
 
@@ -48,12 +61,14 @@ export class KeyChanges {
       if (isQuery || (hadKey && !label)) continue;
       const group = hadKey ? callName({ to: label!.to, event: { type: label!.method } }) : first!;
       this.groups[hadKey ? 'keyed' : 'unkeyed'].add(group);
+      if (hadKey) this.keyedMethods.add(kindAndMethod(label!.to, label!.method));
       for (const digest of new Set([input, label?.input])) {
         if (digest) this.add(`${!hadKey} ${group} ${digest}`, name);
         // A failed call is made again under its name, so that its receiver continues the same run.
         if (digest && count === 0 && !hadKey) this.add(`false ${group} ${digest}`, name);
       }
       if (mayBeChanged) this.add(`${!hadKey} ${group}`, name);
+      if (mayBeChanged && label?.shape) this.add(`${!hadKey} ${group} like ${label.shape}`, name);
     }
   }
 
@@ -70,21 +85,29 @@ export class KeyChanges {
   repeatedBy(message: EventMessage, hasKey: boolean, inputs: readonly string[]): string | undefined {
     const group = callName(message);
     if (this.isSameCode && this.usesBoth(group) && !this.wasHeld(group)) return undefined;
-    return inputs.map((input) => this.unrepeated(`${hasKey} ${group} ${input}`)).find(Boolean);
+    const name = inputs.map((input) => this.unrepeated(`${hasKey} ${group} ${input}`)).find(Boolean);
+    const hadKey = name?.split('.')[1] === '';
+    if (name && hadKey !== hasKey) this.changedMethods.add(kindAndMethod(message.to, message.event.type));
+    return name;
   }
 
   /** True while this run has not repeated an earlier call that may be this one. */
-  mayRepeat(message: EventMessage, hasKey: boolean): boolean {
+  mayRepeat(message: EventMessage, hasKey: boolean, shape: string | undefined): boolean {
     const group = callName(message);
     const match = `${hasKey} ${group}`;
-    if (!this.names.has(match) || !this.mayHaveChanged(group, hasKey)) return false;
+    const method = kindAndMethod(message.to, message.event.type);
+    if (!this.names.has(match) && (hasKey || !this.keyedMethods.has(method))) return false;
+    // A helper can change while the handler's own source stays the same.
+    const isAlike = shape !== undefined && this.unrepeated(`${match} like ${shape}`) !== undefined;
+    const isOtherCode = !this.isSameCode || isAlike || this.changedMethods.has(method);
+    if (!this.mayHaveChanged(group, hasKey, isOtherCode)) return false;
     return Boolean(this.unrepeated(match) ?? (!hasKey && this.unrepeated(UNLABELLED)));
   }
 
-  private mayHaveChanged(group: string, hasKey: boolean): boolean {
+  private mayHaveChanged(group: string, hasKey: boolean, isOtherCode: boolean): boolean {
     if (hasKey && this.wasHeld(group)) return true;
     const mayUseBoth = this.usesBoth(group) || (hasKey && this.unrepeated(UNLABELLED) !== undefined);
-    return !this.isSameCode && !mayUseBoth;
+    return isOtherCode && !mayUseBoth;
   }
 
   /** The error of such a call advises a key, which can be added outside the handler's own source. */
