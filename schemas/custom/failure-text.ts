@@ -7,7 +7,7 @@ import { workName } from './work-names.ts';
 export const REVIEW_HEADINGS: ReadonlyMap<string, string> = new Map([
   ['SkippedCall', 'skipped a call of an earlier run'],
   ['UnawaitedCall', 'did not await a call that failed'],
-  ['PartlyApplied', 'stopped after it had made calls'],
+  ['PartlyApplied', 'stopped halfway'],
 ]);
 
 /** Such as `debit of wallets "ada"`. */

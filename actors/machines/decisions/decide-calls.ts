@@ -15,7 +15,7 @@ import {
   formerResultsAfter,
   resultOf,
 } from '../handlers/call-outcomes.ts';
-import { failureIdOf, HAS_CALLS, redeliveryMark } from '../handlers/confirmations.ts';
+import { failureIdOf, HAS_CALLS, RERUN_OF, redeliveryMark } from '../handlers/confirmations.ts';
 import {
   deletedError,
   detailsOfRun,
@@ -62,7 +62,7 @@ const MAX_SENT_BYTES = 64 * 1024;
 
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (!turn.definition.handlers) return given;
-  const decision = withInitialFields(given, turn);
+  const decision = withRerunAccepted(withInitialFields(given, turn), turn);
   if (decision.effects[0]?.type === MUTATION_ENDED) return mutated(decision, turn);
   const running = runningCallOf(turn.before);
   if (handlersContextOf(decision.record).ended) return ended(decision, running ?? { type: '' }, turn);
@@ -74,6 +74,12 @@ export function withCalls(given: Commit, turn: DurableTurn): Commit {
 export function withRedeliveryMark(decision: Commit, { definition, message }: DurableTurn): Commit {
   if (!definition.handlers || !isRedelivery(message)) return decision;
   return { ...decision, completes: [...(decision.completes ?? []), redeliveryMark(message.from!)] };
+}
+
+function withRerunAccepted(decision: Commit, turn: DurableTurn): Commit {
+  const id = (turn.message.options as { readonly [RERUN_OF]?: string } | undefined)?.[RERUN_OF];
+  if (id === undefined) return decision;
+  return { ...decision, effects: [...decision.effects, localEffect(() => void withdrawReview(turn, id))] };
 }
 
 function withContext(decision: Commit, context: HandlersContext): Commit {

@@ -14,6 +14,7 @@ import { WAIT, type WaitRequest, type WaitTicket } from '../../../messaging/stat
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, type ActorReply, hasKey } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { withdrawReview } from '../failures/reviews.ts';
 import { optionsOfRun, READ } from '../outbox/transport.ts';
 import { RETURNED, type RunningCall, runningCallOf } from '../record/stored-call.ts';
 import { hasOption } from '../record/stored-deferred.ts';
@@ -26,7 +27,7 @@ import {
   ticketReply,
   withErrorAsResult,
 } from './call-outcomes.ts';
-import { Confirmations, confirmedBy } from './confirmations.ts';
+import { Confirmations, confirmedBy, failureIdOf, HAS_CALLS, RERUN_OF } from './confirmations.ts';
 
 /** A call that ends within this time needs no second request and no receipt. */
 const TICKET_DELAY_MS = 100;
@@ -103,18 +104,27 @@ export class Callers {
   }
 
   /**
-   * Delivers a repeat again, with the run that has failed. It first withdraws the dead letter, so that `retry` cannot
-   * apply the call as well. If it cannot continue that run, the repeat gets the stored outcome.
+   * Delivers a repeat again, with the run that has failed. It first lists the dead letter for review, so that `retry`
+   * cannot apply the call as well. If it cannot continue that run, the repeat gets the stored outcome.
    */
   private async rerun(message: ActorMessage, error: TroupeError, receipt: number): Promise<void> {
     const { actor } = this.owner;
     const letter = letterOf(error);
     const { run, callCount } = optionsOfRun(String(error.details.run));
     if (error.details.run === undefined || callCount) return actor.deliver({ ...message, replaces: 0 });
-    const withdrawal = letter === undefined ? undefined : await this.openConfirmations().confirm(letter);
+    const withdrawal =
+      letter === undefined ? undefined : await this.openConfirmations().confirm(letter, true);
     if (withdrawal && !withdrawal.ok) return message.answer(withdrawal);
     const wasRetried = (withdrawal?.value as Reply | undefined)?.value === false;
-    actor.deliver({ ...message, options: { ...message.options, run }, replaces: wasRetried ? 0 : receipt });
+    // An entry with calls is deleted by the run that accounts for them.
+    const failureId = letter?.endsWith(HAS_CALLS) === false ? failureIdOf(letter) : undefined;
+    const answer = (reply: ActorReply) => {
+      // A mutation that refuses has no step to delete the entry.
+      if (failureId && !reply.ok && reply.error.details.refused) void withdrawReview(this.owner, failureId);
+      message.answer(reply);
+    };
+    const options = { ...message.options, run, [RERUN_OF]: failureId };
+    actor.deliver({ ...message, options, answer, replaces: wasRetried ? 0 : receipt });
   }
 
   /** The outcome of the `send` that this message repeats, or a ticket for it. Never rejects. */

@@ -7,6 +7,7 @@
 // deleted, so that its request ID stops that late copy.
 //
 // The dead letter of a run with applied calls is not deleted. It becomes an entry for review, which `retry` skips.
+// So does one whose call is about to run again, until the actor has accepted that rerun.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -39,6 +40,9 @@ const MAX_DELETED = 256;
 const REDELIVERED = 'troupe.redelivered';
 /** Ends the `details.letter` of a run with applied calls. No digest has this character. */
 export const HAS_CALLS = '+';
+
+/** An option of a rerun: the ID of the failure whose entry is deleted once the rerun is accepted. */
+export const RERUN_OF = Symbol('rerunOf');
 
 /** A dead letter that is still in the outbox. */
 interface Queued {
@@ -108,8 +112,8 @@ export class Confirmations {
   }
 
   /** The value of the reply is false if the dead letter was redelivered. Never rejects. */
-  confirm(letter: string): Promise<ActorReply> {
-    return this.withdraw(failureIdOf(letter)).then(
+  confirm(letter: string, isRerun = false): Promise<ActorReply> {
+    return this.withdraw(failureIdOf(letter), isRerun).then(
       (fate) => ({ ok: true, value: { kind: 'Reply', value: fate !== 'redelivered' } }),
       (error) => unconfirmed(asTroupeError(error).message),
     );
@@ -124,21 +128,21 @@ export class Confirmations {
     );
   }
 
-  private async withdraw(id: string): Promise<Fate> {
+  private async withdraw(id: string, isRerun = false): Promise<Fate> {
     const { actor, host } = this.owner;
     const isQueued = () => failuresIn(actor.current?.record).includes(id);
     await this.takeTurn();
     const queued = isQueued() && !actor.current!.record.actor.isPaused ? this.open(id) : undefined;
     const { record } = actor.current ?? {};
-    queued?.confirmed.abort();
+    if (!isRerun) queued?.confirmed.abort();
     await queued?.left;
     if (actor.closed || isQueued()) throw new TroupeError('UNAVAILABLE', 'its actor is paused or has moved');
-    if (queued && this.isUnstored(queued)) return fateAfter('awaited', 'confirmed');
+    if (queued?.confirmed.signal.aborted && this.isUnstored(queued)) return fateAfter('awaited', 'confirmed');
     const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
     if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
-    const event = id.endsWith(HAS_CALLS) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
+    const event = isRerun || id.endsWith(HAS_CALLS) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
     try {
       await host.router.ask(letter, { ...event, isWithdrawal: true }, { from: actor.key });
     } catch (error) {

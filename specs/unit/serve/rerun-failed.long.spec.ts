@@ -54,6 +54,30 @@ describe('rerunFailed', () => {
     },
   );
 
+  test.each([
+    ['pay', 'busy', 'returns'],
+    ['pay', 'crash', 'returns'],
+    ['pay', 'calls', 'returns'],
+    ['note', 'busy', 'returns'],
+    ['note', 'busy', 'refuses'],
+  ] as const)('lists %s until a repeat is accepted: %s, then it %s', async (type, why, end) => {
+    const bank = await sagaBank(RERUNS);
+    const left = new AbortController();
+    const leave = () => [left.abort(), fail()];
+    bank.code[type] = why === 'calls' ? (scope) => debit(scope).then(leave) : leave;
+    await bank.ask(type, { ...how, signal: left.signal });
+    bank.code[type] = ({ send, refuse }) => (end === 'refuses' ? refuse('no') : debit({ call: send }));
+    bank.code.order = () => bank.clock.sleep(40_000);
+    await bank.send('order');
+    expect(await bank.ask(type, { ...how, withinMs: 500 })).toBeInstanceOf(Error);
+    if (why === 'crash') await bank.run(bank.start(bank.kinds).then(bank.kill));
+    await bank.clock.advance(60_000);
+    await bank.retry();
+    expect(await bank.failures()).toMatchObject([{ name: type, needsReview: true }]);
+    await bank.ask(type, how);
+    expect([await bank.entries(), await bank.failures()]).toEqual([end === 'refuses' ? [] : [-30], []]);
+  });
+
   test('applies the event of a machine once', async () => {
     const amount = jest.fn(() => 1).mockImplementationOnce(fail);
     const add = { actions: assign(({ context }: any) => ({ sum: context.sum + amount() })) };
