@@ -250,6 +250,7 @@ const SPEC_PROGRAMS = [
   'specs/support/outcomes/lab-main.ts',
   'specs/support/storage-process.ts',
   'specs/support/freezing-process.ts',
+  'specs/support/late-scope-process.ts',
 ];
 
 const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [

@@ -2,6 +2,7 @@
 // and timers. Pure, if the mutation is.
 
 import type { DurableOwner } from '../definition/definition.ts';
+import { watchState } from '../effects/late-writes.ts';
 import { reportLateUse } from '../effects/user-code.ts';
 import { type HandlersDefinition, IDLE, type MutationEnd } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
@@ -43,6 +44,7 @@ export function withMutations(
         repeated,
         // The origin of an actor's step is its turn.
         onLateUse: (error, method) => reportLateUse(origin as StepOrigin & DurableOwner, error, method),
+        watchState: (returned) => watchState(origin as StepOrigin & DurableOwner, returned),
         dueAt: (origin.cause?.notes ?? notesOf(origin.message))?.dueAt,
       });
       const effects: Effect[] = [{ type: MUTATION_ENDED, params: { ...end, repeated } satisfies Mutated }];

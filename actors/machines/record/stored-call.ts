@@ -98,6 +98,14 @@ export interface MutationRun {
   readonly repeated?: Set<string>;
   /** Reports a use of the scope after the mutation has ended. */
   readonly onLateUse?: (error: unknown, method: string) => void;
+  readonly watchState?: (returned: ReturnedState) => void;
+}
+
+/** The `state` in the scope of a function that has returned (effects/late-writes.ts). */
+export interface ReturnedState {
+  readonly method: string;
+  readonly state: object;
+  onChange(): void;
 }
 
 export type MutationEnd =

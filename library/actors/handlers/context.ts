@@ -15,6 +15,7 @@ import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { callerError } from '../../../client/caller-error.ts';
 import { type ActorAddress, resolveActor } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import { asReported } from '../../../messaging/system/reported-rejections.ts';
 import { currentWaiter, waitForActor } from '../../../messaging/system/waiter.ts';
 import { eventJson } from '../../../schemas/custom/tagged-values.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
@@ -92,6 +93,7 @@ export class OtherActors {
       if (limit) return this.refusal(limit);
       const handlerOf = kind.kind.functions?.get(type) === 'handler' ? to.kind.plural : undefined;
       const note = noteOfCall(kind, type);
+      const isLateUse = this.scope.how !== undefined;
       const fail = (thrown: unknown): never => {
         const { isAwaited } = note;
         if (thrown instanceof TroupeError && !thrown.details.refused) this.failures.push(thrown.message);
@@ -101,6 +103,8 @@ export class OtherActors {
         // of the stack, which it would cut off.
         result.catch(() => {});
         Object.assign(note, { error: thrown, isAwaited, isLate: this.scope.how !== undefined });
+        // A late call is reported, and an earlier one that fails now is listed, unless it is a query.
+        if (this.scope.how && (isLateUse || !note.isQuery)) asReported(error);
         return throwWithOwnFields(error);
       };
       const result = waitForActor(() => ask(type, args, note).catch(fail), handlerOf, this.waiter);

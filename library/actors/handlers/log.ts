@@ -9,6 +9,7 @@ import {
   type LogChange,
   trimming,
 } from '../../../actors/machines/index.ts';
+import { asReported } from '../../../messaging/system/reported-rejections.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ScopeEnd } from './scope-end.ts';
 import type { HandlerLog } from './types.ts';
@@ -23,7 +24,7 @@ export function handlerLog(
   let bytes = 0;
   const use = (): Log<unknown> => {
     if (!declared) throw new TroupeError('INVALID', 'the kind has no log; set its option log to defineLog()');
-    if (scope.how === 'returned') throw scope.lateUse('read the log');
+    if (scope.how === 'returned') throw asReported(scope.lateUse('read the log'));
     return declared;
   };
   const add = (added: readonly LogChange[]): void => {

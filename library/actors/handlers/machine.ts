@@ -50,7 +50,7 @@ function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
   return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
-    const { world, record, onLateUse } = startOfInvocation(self) ?? {};
+    const { world, record, onLateUse, watchState } = startOfInvocation(self) ?? {};
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
@@ -112,6 +112,7 @@ function handlerLogic(code: KindCode) {
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     const result = plainJson(output);
     storedForm(result, 'the result');
+    watchState?.({ method: event.type, state, onChange: () => ending.lateUse('change its state') });
     return { sends, changes, timers, state, output: result };
   });
 }

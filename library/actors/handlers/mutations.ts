@@ -91,6 +91,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     };
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
+    run.watchState?.({ method: event.type, state, onChange: () => ending.lateUse('change its state') });
     return { returned, storedState };
   } catch (thrown) {
     ending.how = 'thrown';

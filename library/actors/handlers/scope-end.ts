@@ -1,5 +1,6 @@
 // The end of one run of a handler or a mutation. A callback that the function has not awaited can use its scope later.
 
+import { asReported } from '../../../messaging/system/reported-rejections.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 export class ScopeEnd {
@@ -28,8 +29,13 @@ export class ScopeEnd {
   /** The same function, whose calls after a return are also reported. Several branches can refuse or throw. */
   reporting<Input, Output>(what: string, run: (input: Input) => Output): (input: Input) => Output {
     return (input) => {
-      if (this.how === 'returned') this.lateUse(what);
-      return run(input);
+      if (this.how !== 'returned') return run(input);
+      this.lateUse(what);
+      try {
+        return run(input);
+      } catch (error) {
+        throw asReported(error);
+      }
     };
   }
 }

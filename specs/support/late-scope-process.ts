@@ -1,0 +1,42 @@
+// A program whose handler does not await its callbacks. With an argument, one of them also has a bug of its own.
+import { setTimeout } from 'node:timers/promises';
+import { defineHandlers, defineLog, serve } from '../../library/actors/index.ts';
+
+const Wallet = defineHandlers({
+  kind: 'Wallet',
+  state: {},
+  mutations: { deny: ({ refuse }) => refuse('no') },
+});
+let resume!: () => void;
+const resumed = new Promise<void>((resolve) => {
+  resume = resolve;
+});
+const Shop = defineHandlers({
+  kind: 'Shop',
+  state: {},
+  log: defineLog(),
+  handlers: {
+    async pay({ call, log, refuse }) {
+      const deny = async () => await call(Wallet, 'ada').deny();
+      void deny();
+      for (const use of [deny, () => log.read(), () => refuse('no')]) void resumed.then<unknown>(use);
+      void resumed.then(deny).catch(({ code }) => {
+        console.log(`caught ${code}`);
+        if (process.argv[2]) throw new Error(process.argv[2]);
+      });
+    },
+  },
+});
+
+async function main() {
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  await using app = await serve({ kinds: [Wallet, Shop], time: 'virtual', logger });
+  await Shop.of(app, 'a').pay();
+  await app.advance('5s');
+  resume();
+  await setTimeout(50);
+  const reasons = (await app.failures()).map(({ reason }) => reason);
+  console.log(`${reasons}, ${process.listenerCount('unhandledRejection')} listeners`);
+}
+
+void main();
