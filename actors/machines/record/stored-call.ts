@@ -98,6 +98,7 @@ export interface MutationRun {
   readonly repeated?: Set<string>;
   /** Reports a use of the scope after the mutation has ended. */
   readonly onLateUse?: (error: unknown, method: string) => void;
+  /** @internal */
   readonly watchState?: (returned: ReturnedState) => void;
 }
 

@@ -421,7 +421,7 @@ export interface CallLabel {
   readonly method: string;
   /** A digest of its event without the current time, unless the call's name has the same. */
   readonly input?: string;
-  /** If its event has UUIDs: the same digest without them. */
+  /** @internal If its event has UUIDs: the same digest without them. */
   readonly shape?: string;
   /** For the first call of a run, and one with a key: a digest of its handler's source. */
   readonly code?: string;
