@@ -1,6 +1,7 @@
 // Computes a Pod actor's context after a node report, a user's status update or a change in node health. The Ready
 // condition depends on the containers, the readiness gates and the node. Pure.
 
+import { isConditionTrue } from '../../schemas/conditions.ts';
 import { withDeletionCounted, withDeletionTimestamp } from '../../schemas/deletion.ts';
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -76,12 +77,7 @@ export function contextAfterClientPhase(context: PodContext, at: number) {
   const { object, reported = { qosClass: qosClassOf(object.spec!) } } = context;
   const clientPhase = object.status!.phase;
   const reason = clientPhase === 'Failed' ? 'PodFailed' : 'PodCompleted';
-  const conditions = reported.conditions?.map((condition) =>
-    ['Ready', 'ContainersReady'].includes(condition.type)
-      ? { type: condition.type, status: 'False', reason, lastTransitionTime: timestamp(at) }
-      : condition,
-  );
-  const status = { ...reported, ...(conditions && { conditions }) };
+  const status = asUnready(reported, at, reason);
   return {
     ...contextAfterReport({ ...context, clientPhase }, { status, at }),
     clientPhase,
@@ -89,12 +85,38 @@ export function contextAfterClientPhase(context: PodContext, at: number) {
   };
 }
 
+/** The reported containers no longer run, so the pod is not ready until its next report. */
+export function contextAfterContainerLoss(context: PodContext, at: number): ReportedContext {
+  return context.reported ? contextAfterReport(context, { status: asUnready(context.reported, at), at }) : {};
+}
+
+function asUnready(reported: ReportedStatus, at: number, reason = 'ContainersNotReady'): ReportedStatus {
+  const conditions = reported.conditions?.map((condition) =>
+    ['Ready', 'ContainersReady'].includes(condition.type)
+      ? { type: condition.type, status: 'False', reason, lastTransitionTime: timestamp(at) }
+      : condition,
+  );
+  return { ...reported, ...(conditions && { conditions }) };
+}
+
+/** A node that returns in another epoch has rebooted or was replaced, so an earlier report makes no pod ready. */
 export function contextAfterNodeChange(
-  { object, reported, ready, clientConditions = [], node }: PodContext,
+  context: PodContext,
   state: CurrentNodeHealth,
   at: number,
-) {
-  const next = observedNodeOf(state, node, at, tolerationsOf(object));
+): Partial<PodContext> {
+  const { object, reported, ready, clientConditions = [], node, counter } = context;
+  const epoch = node?.lastReport?.counter === counter ? node.lastReport.epoch : state.epoch;
+  const observed = observedNodeOf(state, node, at, tolerationsOf(object));
+  const next =
+    observed?.ready === false && epoch !== undefined
+      ? { ...observed, lastReport: { counter, epoch } }
+      : observed;
+  const hasNewEpoch = state.ready && state.epoch !== undefined && state.epoch !== epoch;
+  if (hasNewEpoch && isConditionTrue(reported?.conditions, 'Ready')) {
+    // If the view lagged, the report is from the new epoch. The lower counter lets the node's confirmation restore it.
+    return { ...contextAfterContainerLoss(context, at), node: next, counter: counter - 1 };
+  }
   const now = applyNodeReadiness(next, podReadyCondition(object, reported, clientConditions));
   return { node: next, ready: withTransitionTime(now, ready, timestamp(at)) };
 }

@@ -14,10 +14,12 @@ export interface ObservedNode {
   readonly isOutOfService?: boolean;
   /** Start of the toleration period, in epoch milliseconds. Absent while all taints are tolerated indefinitely. */
   readonly taintedSince?: number;
+  /** The pod's last report, and the epoch in which the node was first seen unready after it. */
+  readonly lastReport?: { readonly counter: number; readonly epoch: number };
 }
 
 /** The current health of a node. */
-export interface CurrentNodeHealth extends Pick<NodeState, 'exists' | 'ready' | 'isOutOfService'> {
+export interface CurrentNodeHealth extends Pick<NodeState, 'exists' | 'ready' | 'isOutOfService' | 'epoch'> {
   readonly taints: readonly NodeState['taints'][number][];
 }
 

@@ -92,6 +92,7 @@ export const NodeState = t.intersection(
     }),
     t.partial({
       isOutOfService: meta(t.boolean, 'The node is not ready, and has the out-of-service taint.'),
+      epoch: meta(t.number, 'Changes when the node reboots or is replaced. It is 0 for a deleted node.'),
     }),
   ],
   'NodeState',

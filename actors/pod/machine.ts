@@ -149,7 +149,11 @@ export const podMachine = podSetup.createMachine({
         'object.statusChanged': END_BOUND,
         'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
-          { guard: and(['isNewerReport', 'isGone']), target: 'bound', actions: 'storeCounter' },
+          {
+            guard: and(['isNewerReport', 'isGone']),
+            target: 'bound',
+            actions: ['storeCounter', 'storeContainerLoss'],
+          },
           {
             guard: and(['isNewerReport', 'isEnded']),
             target: 'ended',

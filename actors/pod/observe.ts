@@ -11,6 +11,7 @@ import { hasOutOfServiceTaint, noExecuteTaints, readinessIn, taintsIn } from '..
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { claimKind } from '../../schemas/volume/claim.ts';
+import { nodeEpoch } from '../access/node-authorizer/node-epoch.ts';
 import { stateOf } from '../machines/index.ts';
 import {
   createObject,
@@ -101,9 +102,9 @@ function nodeChange(context: PodContext, view: View): NodeState | undefined {
   const entry = view.get(keyOf({ plural: nodeKind.plural, namespace: '', name: node }));
   const health = entry ? nodeHealthSummary(entry) : DELETED;
   const { exists, ready, taints, isOutOfService } = context.node ?? HEALTHY;
-  return sameJson(health, { exists, ready, taints, isOutOfService })
-    ? undefined
-    : { type: 'node.state', node, ...health };
+  if (sameJson(health, { exists, ready, taints, isOutOfService })) return undefined;
+  const epoch = entry ? nodeEpoch(view, node) : 0;
+  return { type: 'node.state', node, ...health, ...(epoch !== undefined && { epoch }) };
 }
 
 /** A user may pin a pod to a node that joins later, so the node affects the pod only once it has answered. */

@@ -19,6 +19,7 @@ import {
   announceStatusChange,
   boundNodeName,
   contextAfterClientPhase,
+  contextAfterContainerLoss,
   contextAfterNodeChange,
   contextAfterRemoval,
   contextAfterReport,
@@ -55,12 +56,10 @@ export const podSetup = setup({
       setUpdateTimer(enqueue);
     }),
     storeNodeState: enqueueActions(({ context, event, enqueue }) => {
-      const after = {
-        ...context,
-        ...contextAfterNodeChange(context, eventOf(event, 'node.state'), event.at),
-      };
+      const change = contextAfterNodeChange(context, eventOf(event, 'node.state'), event.at);
+      const after = { ...context, ...change };
       announceStatusChange(context, after, enqueue);
-      enqueue.assign({ node: after.node, ready: after.ready });
+      enqueue.assign(change);
       setOrphanTimer(context, after, enqueue);
       const [was, is] = [evictionDeadline(context), evictionDeadline(after)];
       if (was === is || isDeletionRequested(context)) return;
@@ -137,6 +136,11 @@ export const podSetup = setup({
     }),
     cancelUpdateTimer: cancel('update.due'),
     storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
+    storeContainerLoss: enqueueActions(({ context, event, enqueue }) => {
+      const change = contextAfterContainerLoss(context, event.at);
+      announceStatusChange(context, change, enqueue);
+      enqueue.assign(change);
+    }),
     announceYielding: enqueueActions(({ context, event, enqueue }) => {
       const { message } = eventOf(event, 'pod.gaveWay');
       const params = { fact: 'unscheduled', node: boundNodeName(context.object), message };

@@ -282,7 +282,7 @@ class RunningAgent implements ManagedAgent {
 
   /**
    * Subscribes to the node's requests while this computer holds the node name, and unsubscribes otherwise. With `isNew`
-   * (a new registration), also sends a heartbeat and checks for orphans immediately.
+   * (a new registration), also reports the pods, sends a heartbeat and checks for orphans immediately.
    */
   private onMembershipChange(isNew: boolean): void {
     const { bus } = this.options.world;
@@ -297,6 +297,7 @@ class RunningAgent implements ManagedAgent {
       handleAgentRequest(inbox, message),
     );
     if (!isNew) return;
+    this.podWorkers.reportAll();
     this.heartbeat?.sendNow();
     listRuntimeInventory(scope).then(
       (all) => this.orphans?.reconcileAfterJoin(all),

@@ -1,8 +1,10 @@
 // Two running machines with the same node name, on one host and the manual clock: which one holds the name, whose
 // messages the actors accept, and what the other does with its pods.
+import type { Client } from '../../../client/index.ts';
 import { encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
+import { findCondition } from '../../../schemas/conditions.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 import { AgentMachine } from '../../support/machines.ts';
@@ -94,6 +96,52 @@ test('a rebooted machine reclaims its name after the shorter timeout for contest
   await first.start('n1', { identity: { boot: 'second' } });
   await world.clock.until(first.agent!.ready, 20_000);
   expect(await reasons()).toContain('Rebooted');
+});
+
+const readyStatusOf = ({ status }: any) => findCondition(status?.conditions, 'Ready')?.status;
+
+/** Records each change of the pod's Ready condition, from its current value. */
+function readinessOf(client: Client): unknown[] {
+  const values: unknown[] = [];
+  void (async () => {
+    for await (const { object } of client.watch('pods')) {
+      const value = readyStatusOf(object);
+      if (value && value !== values.at(-1)) values.push(value);
+    }
+  })();
+  return values;
+}
+
+test.each(['is replaced', 'is deleted and replaced', 'reboots'])(
+  'after a lost node %s, its pod is not ready until the node reports it',
+  async (how) => {
+    const { world, client, first, second } = await started();
+    const readiness = readinessOf(client);
+    await first.agent!.stop({ leavePods: true });
+    await world.clock.advance(60_000);
+    if (how === 'is deleted and replaced') await world.clock.until(client.delete('nodes', 'n1'));
+    const next = how === 'reboots' ? first : second;
+    const list = next.runtime.listPodSandbox.bind(next.runtime);
+    const delay = world.clock.sleep(10_000);
+    jest.spyOn(next.runtime, 'listPodSandbox').mockImplementation((filter) => delay.then(() => list(filter)));
+    await next.start('n1', { identity: { boot: 'second' } });
+    await world.clock.advance(9_000);
+    const node = await world.clock.until(client.get('nodes', 'n1'));
+    expect([readyStatusOf(node), readiness]).toEqual(['True', ['True', 'False']]);
+    await world.clock.advance(6_000);
+    expect([readiness, await next.running()]).toEqual([['True', 'False', 'True'], ['web']]);
+  },
+);
+
+test('a pod that its node reports as missing is not ready, although the node cannot start it', async () => {
+  const { world, client, first, second } = await started();
+  const readiness = readinessOf(client);
+  await first.agent!.stop({ leavePods: true });
+  await second.files.write('node.json', (await first.files.read('node.json'))!);
+  jest.spyOn(second.files, 'write').mockRejectedValue(new Error('no space left on device'));
+  await second.start('n1');
+  await world.clock.advance(5_000);
+  expect([readiness, await second.running()]).toEqual([['True', 'False'], []]);
 });
 
 test.each([

@@ -166,6 +166,12 @@ export class PodWorkers {
     for (const { reporter } of this.entries.values()) reporter.retryNow();
   }
 
+  /** Reports all pods immediately with new counters, because a report from an earlier epoch makes no pod ready. */
+  reportAll(): void {
+    for (const { reporter } of this.entries.values()) reporter.changed(true);
+    this.retryNow();
+  }
+
   /** Reconfirms all pods after a long outage, since any of them may have been moved. */
   confirm(): void {
     for (const { reporter } of this.entries.values()) reporter.confirmSoon();
