@@ -1,10 +1,21 @@
 // The audit's kind of handlers.
 import * as library from '../../../library/actors/index.ts';
-import { isImmediate, kindOf, type Work } from './plan.ts';
+import { callsOf, childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 import { eventOf, type Outcome, type Program, sendsOf, WORK_SCHEMA } from './program.ts';
 
+/** True if a handler changes the key of a call, and has another call with the same receiver and method. */
+function mixesKeys(work: Work): boolean {
+  const calls = callsOf(work).filter(({ via }) => via.startsWith('call'));
+  const hasPeer = (call: Work) =>
+    calls.some((one) => one !== call && one.to === call.to && isImmediate(one) === isImmediate(call));
+  return (
+    calls.some((call) => call.variant?.startsWith('keyed') && hasPeer(call)) ||
+    childrenOf(work).some(mixesKeys)
+  );
+}
+
 export function walletOf(program: Program) {
-  const { coverage } = program.outside;
+  const { coverage, journal } = program.outside;
   const troupe: any = coverage.watch('troupe/actors', { ...library });
   const ring = program.hasChanged('renamed method') ? 'chime' : 'ring';
 
@@ -40,12 +51,14 @@ export function walletOf(program: Program) {
 
   const note = (scope: any, work: Work) => apply(coverage.watch('scope', scope), work);
 
+  // The fixed program takes Troupe's advice, and has the key in both releases.
+  const hasKeys = () => program.release === 1 || program.outside.isEnding;
+
   async function run(given: any, work: Work) {
     const scope = coverage.watch('scope', given);
     function ask(call: Work) {
       const { token, via, variant = '' } = call;
-      // The fixed program takes Troupe's advice, and has the key in both releases.
-      const isKeyed = variant.startsWith('keyed') && (program.release === 1 || program.outside.isEnding);
+      const isKeyed = variant.startsWith('keyed') && hasKeys();
       const options =
         via === 'call with a key' || isKeyed ? coverage.given('call', { key: token }) : undefined;
       const input = variant.endsWith('now') ? { ...call, at: scope.now } : call;
@@ -54,6 +67,10 @@ export function walletOf(program: Program) {
     const means = { ask, send: (sent: Work) => pass(scope.send, sent), refuse: scope.refuse };
     return apply(scope, work, await program.perform(work, scope, means));
   }
+
+  // Such a key must change in the handler's own source (docs/reference/handlers.md). Any other changes as in a helper.
+  if (journal.plan.steps.some(({ work }) => mixesKeys(work)))
+    run.toString = () => `run with keys: ${hasKeys()}`;
 
   const isNoteAsync = program.hasChanged('mutation becomes handler');
   const options = {
