@@ -177,6 +177,11 @@ export interface ActorHandle {
   bytesOf(object: unknown): number;
   /** What the record must keep of a request in order to complete it. */
   pendingRequest(message: ActorMessage, name?: string): PendingRequest;
+  /**
+   * @internal True while a copy of this request would run after an exception, because the kind has `rerunFailed` and
+   * the request's number is not stored. Until then its sender must not get the exception of another request's run.
+   */
+  mayRerun(message: ActorMessage): boolean;
   /** The last outcome that was stored under this name for this event type. Errors: those of the store. */
   outcomeOf(name: string, type: string): Promise<ActorReply | undefined>;
   /**

@@ -166,6 +166,10 @@ export class Callers {
     this.timer = undefined;
     for (const message of this.unanswered) {
       if (!ticket || message.id !== request?.id || message.event.type !== request.type) continue;
+      if (this.owner.actor.mayRerun(message)) {
+        this.startTimer();
+        continue;
+      }
       this.withoutTicket = undefined;
       this.answerUntil(message, { ok: true, value: ticketReply({ ...ticket, heldMs: TICKET_DELAY_MS }) });
     }

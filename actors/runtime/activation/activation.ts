@@ -144,6 +144,10 @@ export class Activation implements GroupingActor {
     return pendingRequestOf(message, this.decider.joins?.(message) !== false, name);
   }
 
+  mayRerun(message: ActorMessage): boolean {
+    return this.requests.mayRerun(message);
+  }
+
   outcomeOf(name: string, type: string): Promise<ActorReply | undefined> {
     return this.requests.receipts.outcomeOf(name, type);
   }
@@ -354,6 +358,8 @@ export class Activation implements GroupingActor {
       throw new TroupeError('GONE', `"${this.id.name}" has been erased, and so are its earlier dead letters`);
     const preparing = requests.prepare(received);
     if (preparing) await preparing;
+    // The number of such a repeat can be stored, and its successors would then overtake its predecessor.
+    if (requests.mayRerun(received) && requests.park(received)) return true;
     const found = requests.earlierReply(received);
     const earlier = found && found !== 'joined' ? await found : found;
     if (earlier) {

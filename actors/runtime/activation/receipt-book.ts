@@ -10,7 +10,7 @@ import {
   type CurrentRequest,
   DEFAULT_KEY_RETENTION,
   type GroupedRequest,
-  hasOutcome,
+  stopsCopies,
 } from '../ledger/outcomes.ts';
 import type { Completion } from '../ledger/pending.ts';
 import {
@@ -231,7 +231,7 @@ export class ReceiptBook {
     const { identity } = message.origin;
     const reply = await this.replyTo(message, receipt);
     if (reply.ok) return reply;
-    const isCopy = typeof identity === 'object' && hasOutcome(cache.outcomes, identity);
+    const isCopy = typeof identity === 'object' && stopsCopies(cache.outcomes, identity);
     if (
       this.retention.rerunFailed &&
       reply.error.code === 'STEP_FAILED' &&

@@ -12,7 +12,9 @@ import {
   type GroupedRequest,
   hasOutcome,
   type Outcomes,
+  requestEntry,
   requestLedger,
+  stopsCopies,
 } from '../ledger/outcomes.ts';
 import { ParkedRequests } from '../ledger/parked-requests.ts';
 import {
@@ -34,6 +36,8 @@ import { JoinedRequests, retryReply } from './joined-requests.ts';
 import { ReceiptBook } from './receipt-book.ts';
 import { repeatedReply, storedRefusal, unfinishedReply } from './repeated-requests.ts';
 import { stamped } from './stamp.ts';
+
+type Earlier = ActorReply | 'joined' | undefined;
 
 const UNSTORED_BYTES = 1024 * 1024;
 const ENTRY_BYTES = 64;
@@ -130,23 +134,46 @@ export class RequestDeduplicator {
   }
 
   /** Undefined if the request is new; `joined` if it waits for its first copy. Errors: those of {@link Ledger.find}. */
-  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply | undefined> | 'joined' | undefined {
+  earlierReply(message: ActorMessage): Earlier | Promise<Earlier> {
     const { decider } = this.actor;
     // A request can be pending for longer than the table remembers it.
     const pending = decider.pending && this.pendingFor(message);
     const refused = pending && refusalOfOtherType(storedTypeOf(pending), message);
     if (refused) return refused;
     if (pending && decider.joins?.(message) !== false) {
-      this.join(message, pending.id);
-      return 'joined';
+      const join = (): Earlier => {
+        this.join(message, pending.id);
+        return 'joined';
+      };
+      return this.mayRerun(message) ? this.storeNumber(message).then(join) : join();
     }
     const reply = this.book && hasKey(message.origin) && this.book.earlierReply(message);
     if (reply)
       return this.actor.kind.behavior.keyRetention?.rerunFailed
-        ? reply.then((found) => found ?? this.replyToCopy(message))
+        ? reply.then((found) => this.replyUnlessRerun(message, found))
         : reply;
     if (pending) return { ok: true, value: { kind: 'Reply' } };
     return this.replyToCopy(message);
+  }
+
+  /** See `ActorHandle.mayRerun`. */
+  mayRerun({ origin }: ActorMessage): boolean {
+    const { kind, cache } = this.actor;
+    if (!kind.behavior.keyRetention?.rerunFailed || !hasKey(origin)) return false;
+    return typeof origin.identity === 'object' && !stopsCopies(cache.outcomes, origin.identity);
+  }
+
+  private async replyUnlessRerun(message: ActorMessage, found: ActorReply | undefined): Promise<Earlier> {
+    // Another repeat has replaced the exception first, and has failed too.
+    if (found?.ok === false && message.replaces && this.mayRerun(message)) await this.storeNumber(message);
+    return found ?? this.replyToCopy(message);
+  }
+
+  /** For a repeat that gets the outcome of another request's run. Errors: those of a commit. */
+  private storeNumber({ origin, id }: ActorMessage): Promise<void> {
+    const { host } = this.actor;
+    const { stamp, until } = requestEntry(origin.identity, id, host.world.clock.now());
+    return this.actor.write(() => this.commitTable(host.nextId(), { stamp, until }));
   }
 
   private replyToCopy(message: ActorMessage): ActorReply | Promise<ActorReply> | undefined {

@@ -131,7 +131,7 @@ function isEffectCreation(identity: Identity | undefined, { event }: ActorMessag
 }
 
 /** Identifies a request in {@link CurrentRequest}. */
-function requestEntry(
+export function requestEntry(
   identity: Identity | undefined,
   id: string,
   nowMs: number,
@@ -283,6 +283,11 @@ export function awaitsPredecessor(
 
 export function hasOutcome(table: Outcomes | undefined, { session, sequence }: Stamp): boolean {
   return sessionIn(table, session)?.done.some(([number]) => number === sequence) === true;
+}
+
+/** True if the table keeps every further copy of this request from being decided. */
+export function stopsCopies(table: Outcomes | undefined, stamp: Stamp): boolean {
+  return stamp.sequence < (sessionIn(table, stamp.session)?.floor ?? 0) || hasOutcome(table, stamp);
 }
 
 // COMPAT(0.2.0): converts stored request IDs to outcomes.

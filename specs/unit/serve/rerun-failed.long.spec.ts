@@ -1,5 +1,6 @@
 // With `rerunFailed`, a repeat after an exception runs again, and applies nothing twice.
 import { assign, createMachine } from 'xstate';
+import { clientOf } from '../../../client/index.ts';
 import { defineKind } from '../../../library/actors/index.ts';
 import { fail, sagaBank, Wallet } from '../../support/saga-bank.ts';
 
@@ -76,6 +77,36 @@ describe('rerunFailed', () => {
     expect(await bank.failures()).toMatchObject([{ name: type, needsReview: true }]);
     await bank.ask(type, how);
     expect([await bank.entries(), await bank.failures()]).toEqual([end === 'refuses' ? [] : [-30], []]);
+  });
+
+  test('a repeat that waits behind another call gets the outcome of its own run', async () => {
+    const bank = await sagaBank(RERUNS);
+    const end = jest.fn(() => 'paid').mockImplementationOnce(fail);
+    bank.code.order = () => bank.clock.sleep(500);
+    bank.code.pay = () => bank.clock.sleep(500).then(end);
+    const saga = bank.Saga.of(bank.client, 'a');
+    const pay = () => saga.pay(undefined, how).catch(({ code }: any) => code);
+    const [, first, , repeat] = await bank.run(Promise.all([saga.order(), pay(), saga.order(), pay()]));
+    expect([first, repeat, end.mock.calls.length]).toEqual(['STEP_FAILED', 'paid', 2]);
+  });
+
+  test.each(['pay', 'note'])('a delayed copy of an answered repeat does not run %s', async (type) => {
+    const bank = await sagaBank(RERUNS);
+    bank.code.pay = () => bank.clock.sleep(500).then(fail);
+    bank.code.note = fail;
+    await bank.ask(type, how);
+    const worlds = ['one', 'two'].map(bank.world);
+    const spies = worlds.map(({ bus }) => jest.spyOn(bus, 'request'));
+    const repeats = worlds.map((world) =>
+      bank.Saga.of(clientOf({ ...world, cluster: 'dev' }), 'a')
+        [type](undefined, how)
+        .catch(({ code }: any) => code),
+    );
+    expect(await bank.run(Promise.all(repeats))).toEqual(['STEP_FAILED', 'STEP_FAILED']);
+    bank.code.pay = bank.code.note = ({ send }) => debit({ call: send });
+    for (const copy of spies.flatMap(({ mock }) => mock.calls))
+      await bank.run(worlds[0]!.bus.request(...copy));
+    expect([await bank.entries(), await bank.failures()]).toEqual([[], []]);
   });
 
   test('applies the event of a machine once', async () => {
