@@ -15,7 +15,7 @@ import {
   formerResultsAfter,
   resultOf,
 } from '../handlers/call-outcomes.ts';
-import { failureIdOf, HAS_CALLS, RERUN_OF, redeliveryMark } from '../handlers/confirmations.ts';
+import { failureIdOf, NEEDS_REVIEW, RERUN_OF, redeliveryMark } from '../handlers/confirmations.ts';
 import {
   deletedError,
   detailsOfRun,
@@ -123,7 +123,7 @@ function startedCall({ message, before }: DurableTurn, record: ActorRecord) {
 /** Names the dead letter of a call that fails in this turn, and whose caller can get the error. */
 function newLetter({ message, before }: DurableTurn, thrown?: FailedRun): string {
   const digest = digestOfCause(before?.object.metadata.uid, message.id, outboxOf(before)?.sequence);
-  return appliedCalls(thrown?.calls).length > 0 ? digest + HAS_CALLS : digest;
+  return appliedCalls(thrown?.calls).length > 0 ? digest + NEEDS_REVIEW : digest;
 }
 
 function repeaterOf({ request, isLimited }: Partial<RunningCall>, { definition }: DurableTurn): Repeater {
@@ -304,7 +304,7 @@ function deleted(given: Commit, running: RunningCall, turn: DurableTurn): Commit
   const { request } = running;
   const run = failedRunOf(withHeldCalls(before!, turn));
   if (isOwnCall(actor.key, running) && appliedCalls(run.calls).length === 0) return given;
-  const letter = newLetter(turn, run);
+  const letter = newLetter(turn) + NEEDS_REVIEW;
   const isAwaited = request?.isFromOutbox;
   const error = deletedError(
     running,

@@ -112,11 +112,15 @@ export function letterOfFailure(
   event: FateEvent = 'callerLeft',
 ): FailedMessage {
   const failure = message.failure!;
-  const { id, from, caller, stack, release, run, notes, review, isRefusal } = failure;
+  const { id, from, caller, stack, release, run, notes, review, code, isRefusal } = failure;
   const key = keyOf(to);
   // A run that has refused accounts for its own calls.
   const named = (review as NamedCalls | undefined) ?? (isRefusal ? undefined : callsOfRun(run));
-  const fate = fateAfter(fateOf(failure, event), named && 'leftCalls');
+  const fate = fateAfter(
+    fateOf(failure, event),
+    named && 'leftCalls',
+    code === 'UNREACHABLE' && 'interrupted',
+  );
   return {
     id: `${key} ${id}`,
     owner: to,

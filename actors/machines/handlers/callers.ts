@@ -27,7 +27,7 @@ import {
   ticketReply,
   withErrorAsResult,
 } from './call-outcomes.ts';
-import { Confirmations, confirmedBy, failureIdOf, HAS_CALLS, RERUN_OF } from './confirmations.ts';
+import { Confirmations, confirmedBy, failureIdOf, NEEDS_REVIEW, RERUN_OF } from './confirmations.ts';
 
 /** A call that ends within this time needs no second request and no receipt. */
 const TICKET_DELAY_MS = 100;
@@ -117,7 +117,7 @@ export class Callers {
     if (withdrawal && !withdrawal.ok) return message.answer(withdrawal);
     const wasRetried = (withdrawal?.value as Reply | undefined)?.value === false;
     // An entry with calls is deleted by the run that accounts for them.
-    const failureId = letter?.endsWith(HAS_CALLS) === false ? failureIdOf(letter) : undefined;
+    const failureId = letter?.endsWith(NEEDS_REVIEW) === false ? failureIdOf(letter) : undefined;
     const answer = (reply: ActorReply) => {
       // A mutation that refuses has no step to delete the entry.
       if (failureId && !reply.ok && reply.error.details.refused) void withdrawReview(this.owner, failureId);

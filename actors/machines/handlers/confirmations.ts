@@ -7,7 +7,7 @@
 // deleted, so that its request ID stops that late copy.
 //
 // The dead letter of a run with applied calls is not deleted. It becomes an entry for review, which `retry` skips.
-// So does one whose call is about to run again, until the actor has accepted that rerun.
+// So does that of a run which a deletion has stopped, and that of a call whose rerun the actor has not accepted yet.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -38,8 +38,8 @@ const CONFIRM_MS = 1_000;
 /** Only a redelivery that has read its dead letter before the deletion can still arrive. */
 const MAX_DELETED = 256;
 const REDELIVERED = 'troupe.redelivered';
-/** Ends the `details.letter` of a run with applied calls. No digest has this character. */
-export const HAS_CALLS = '+';
+/** Ends the `details.letter` of a failure that stays listed once it is confirmed. No digest has this character. */
+export const NEEDS_REVIEW = '+';
 
 /** An option of a rerun: the ID of the failure whose entry is deleted once the rerun is accepted. */
 export const RERUN_OF = Symbol('rerunOf');
@@ -142,7 +142,7 @@ export class Confirmations {
     if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
     const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
-    const event = isRerun || id.endsWith(HAS_CALLS) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
+    const event = isRerun || id.endsWith(NEEDS_REVIEW) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
     try {
       await host.router.ask(letter, { ...event, isWithdrawal: true }, { from: actor.key });
     } catch (error) {

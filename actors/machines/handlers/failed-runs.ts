@@ -15,6 +15,7 @@ import { withoutFailedCalls, withoutPacks } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { readStored } from '../xstate/json.ts';
+import { NEEDS_REVIEW } from './confirmations.ts';
 
 /** For the other fields of a stored error. */
 const RESERVE_BYTES = 1_024;
@@ -73,7 +74,7 @@ export function detailsOfRun(
   const logs = Object.values(withoutPacks(run.calls ?? {}));
   const callCount = logs.filter(({ isQuery }) => !isQuery).length;
   if (repeater === 'limited') return { ...named, run: JSON.stringify({ callCount }) };
-  const whole = { ...run, letter: named && letter };
+  const whole = { ...run, letter: letter?.endsWith(NEEDS_REVIEW) ? letter : undefined };
   const details = { ...named, run: JSON.stringify(whole) };
   if (bytesOf([error, details]) <= MAX_REPLY_BYTES - RESERVE_BYTES) return details;
   return { ...named, run: JSON.stringify({ ...whole, calls: undefined, callCount }) };

@@ -33,6 +33,8 @@ export type FateEvent =
   | 'senderTold'
   /** The work has made calls that stay applied. */
   | 'leftCalls'
+  /** A deletion has stopped the work. Its error says that it was accepted, so a caller may not compensate. */
+  | 'interrupted'
   | 'retried';
 
 /** An event that a row lacks leaves the fate as it is. */
@@ -41,7 +43,7 @@ const TRANSITIONS: Readonly<Record<Fate, Partial<Record<FateEvent, Fate>>>> = {
   kept: { confirmed: 'answered', refused: 'refused', senderTold: 'reported', retried: 'redelivered' },
   refused: { confirmed: 'answered', senderTold: 'ended' },
   reported: { confirmed: 'answered' },
-  answered: { leftCalls: 'listed' },
+  answered: { leftCalls: 'listed', interrupted: 'listed' },
   redelivered: {},
   listed: {},
   ended: {},

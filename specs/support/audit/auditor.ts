@@ -147,10 +147,13 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       work.conduct === 'refuse' ||
       runs.some(({ hasRefused }) => hasRefused) ||
       (has('outbox.failed') && /send/.test(work.via));
-    const own = listed.filter(
-      (spec) => !spec.review && spec.receiver.name === work.to && tokenOf(spec) === work.token,
+    const own = listed.filter((spec) => spec.receiver.name === work.to && tokenOf(spec) === work.token);
+    // An actor that has got the error of a deletion may have compensated, so its call is only listed for review.
+    return own.some(({ review, code, origin, final, calls }) =>
+      review
+        ? code === 'UNREACHABLE' && origin === 'actor' && AWAITED.includes(work.via)
+        : mayStay || (final === 'Reported' && calls),
     );
-    return own.some(({ final, calls }) => mayStay || (final === 'Reported' && calls));
   }
 
   /** The list does not show inputs, so each call that it names accounts for one piece. */

@@ -247,6 +247,22 @@ describe('a handler whose actor goes away', () => {
     expect([await bank.entries(), await bank.failures(), keys]).toEqual([[-30], [], [keys[0], keys[0]]]);
   });
 
+  test.each(['catches', 'throws'])('is listed without any call, if its caller %s', async (caller) => {
+    const bank = await sagaBank();
+    const onError = caller === 'throws' ? fail : () => {};
+    bank.code.order = ({ call }) => call(bank.Saga, 'b').pay().catch(onError);
+    bank.code.pay = () => new Promise(() => {});
+    await bank.send('order');
+    await bank.run(bank.actor('b').delete());
+    const entry = expect.objectContaining({ name: 'pay', reason: 'PartlyApplied' });
+    expect(await bank.failures()).toContainEqual(entry);
+    bank.code.pay = debit;
+    await bank.retry();
+    expect([await bank.entries(), await bank.failures()]).toEqual(
+      caller === 'throws' ? [[-30], []] : [[], [entry]],
+    );
+  });
+
   test('gets the outcome of a call that was on its way', async () => {
     const bank = await sagaBank();
     const results: unknown[] = [];
