@@ -259,7 +259,12 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const run = stored!.error && failedRunOf(withHeldCalls(before!, turn));
   const thrown = stored!.error?.isRefusal ? undefined : run;
   const letter = run && (running.request || running.sendId) ? newLetter(turn, thrown) : undefined;
-  const details = thrown && detailsOfRun(thrown, { ...stored, letter }, repeaterOf(running, turn));
+  // Each further `retry` would fail in the same way, and so would that of a calling actor.
+  const isFutile = thrown && hasLostOutcome(turn, stored!);
+  const details = thrown && {
+    ...detailsOfRun(thrown, { ...stored, letter }, repeaterOf(running, turn)),
+    ...(isFutile && running.request?.isFromOutbox && { lost: true }),
+  };
   const end: CallEnd = { ...readStored(stored!), letter, details };
   const mayNeedReview = !thrown && (before!.actor.outgoing?.calls || memory.attempt);
   let decision = {
@@ -282,11 +287,9 @@ function ended(given: Commit, running: RunningCall, turn: DurableTurn): Commit {
   const error = failureOf({ ...end.error, fields: undefined });
   const report = (message.event as ReportEvent)[REPORT];
   const stack = report?.type === 'error' && !error.details.refused ? framesOf(report.value) : undefined;
-  // Each further `retry` would fail in the same way.
-  const isFutile = thrown && isRedelivery({ from }) && hasLostOutcome(turn, error);
   return withFailure(decision, turn, {
     ...sentCallOf(before!, running),
-    ...(isFutile && { isReported: true }),
+    ...(isFutile && isRedelivery({ from }) && { isReported: true }),
     id: letter ? failureIdOf(letter) : message.id,
     isAwaited: request && true,
     error,

@@ -8,7 +8,7 @@ import { listing } from '../failures/reviews.ts';
 import { failedRunOf, sentCallOf } from '../handlers/failed-runs.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import { appliedCalls, errorIn, isRefused, type ListedCall } from '../record/applied-calls.ts';
-import { HANDLER, handlersContextOf, type RunningCall } from '../record/stored-call.ts';
+import { type CallEnd, HANDLER, handlersContextOf, type RunningCall } from '../record/stored-call.ts';
 import { type CallLogs, resultOfCall } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import type { Commit, DurableTurn } from './turn.ts';
@@ -41,9 +41,9 @@ export function withDroppedCall(decision: Commit, turn: DurableTurn): Commit {
 }
 
 /** True if the handler has thrown the error of a call, and has a call whose outcome no later run can get. */
-export function hasLostOutcome({ memory }: DurableTurn, { details }: TroupeError): boolean {
+export function hasLostOutcome({ memory }: DurableTurn, end: CallEnd): boolean {
   const isLost = ({ error }: CallNote) => error instanceof TroupeError && error.details.lost === true;
-  return details.quotesOtherActor === true && memory.attempt?.notes.some(isLost) === true;
+  return end.error?.quotesOtherActor === true && memory.attempt?.notes.some(isLost) === true;
 }
 
 function workOf(before: ActorRecord, running: RunningCall, { message }: DurableTurn) {

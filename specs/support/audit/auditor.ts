@@ -141,18 +141,23 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       ),
     );
 
+  const entriesOf = ({ token, to }: Work) =>
+    listed.filter((spec) => spec.receiver.name === to && tokenOf(spec) === token);
+  const hasListedCalls = (work: Work): boolean =>
+    entriesOf(work).some(({ calls }) => calls) ||
+    childrenOf(work).some((call) => call.via.startsWith('call') && hasListedCalls(call));
+
   /** After the last `retry`, work is kept only if it was refused or reported, or if a call's outcome is lost. */
   function isListed({ work, runs }: Piece): boolean {
     const mayStay =
       work.conduct === 'refuse' ||
       runs.some(({ hasRefused }) => hasRefused) ||
       (has('outbox.failed') && /send/.test(work.via));
-    const own = listed.filter((spec) => spec.receiver.name === work.to && tokenOf(spec) === work.token);
     // An actor that has got the error of a deletion may have compensated, so its call is only listed for review.
-    return own.some(({ review, code, origin, final, calls }) =>
+    return entriesOf(work).some(({ review, code, origin, final }) =>
       review
         ? code === 'UNREACHABLE' && origin === 'actor' && AWAITED.includes(work.via)
-        : mayStay || (final === 'Reported' && calls),
+        : mayStay || (final === 'Reported' && hasListedCalls(work)),
     );
   }
 

@@ -329,6 +329,18 @@ describe('the retry of a caller', () => {
     );
   });
 
+  test('ends in a review if its callee has lost the outcome of a call', async () => {
+    const bank = await sagaBank();
+    bank.code.order = ({ call, id }) =>
+      id === 'a' ? call(bank.Saga, 'b').order() : call(bank.Saga, 'c').pay();
+    bank.code.pay = (scope) => bank.clock.sleep(10_000).then(() => debit(scope));
+    await bank.send('order');
+    await bank.run(bank.actor('b').delete());
+    await bank.retry();
+    const reviews = (await bank.failures()).map(({ needsReview }) => needsReview);
+    expect([await bank.entries(), reviews]).toEqual([[-30], [true, true]]);
+  });
+
   test('finishes a callee that has failed after it', async () => {
     const bank = await sagaBank();
     const order = ({ call }: any) => call(bank.Saga, 'b').pay();
