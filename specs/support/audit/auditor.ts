@@ -131,6 +131,15 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return ['from a replica', 'NATS', "app's handle"].includes(work.via) && isDisturbed(ranUntil);
   }
 
+  /** A failed call ends with its handler, if that has thrown to a waiting caller. Applied calls must still be listed. */
+  function hasFailedWithCaller({ work, parent, ranUntil }: Piece): boolean {
+    const mayHaveFailed = ranUntil !== undefined && (work.conduct !== 'succeed' || work.body);
+    if (!work.via.startsWith('call') || !mayHaveFailed) return false;
+    const caller = journal.find(parent!.token, parent!.to);
+    if (caller.commits.length > 0 || caller.runs.at(-1)?.hasRefused) return false;
+    return caller.answer === 'declined' || caller.wasErrorSeen || hasFailedWithCaller(caller);
+  }
+
   const listed = rest.letters
     .map(({ spec }) => spec)
     .filter(({ code, final, review, receiver }) =>
@@ -205,7 +214,12 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       // A Job's own code, or the operator, can give its invocation up.
       const isGivenUp = livesOf(work.to).some((life) => last(life).answers[work.token] === 'cancelled');
       const hasEnd =
-        isListed(piece) || piece.wasDiscarded || isGivenUp || wasDropped(piece) || isNamed(piece, 'failed');
+        isListed(piece) ||
+        piece.wasDiscarded ||
+        isGivenUp ||
+        wasDropped(piece) ||
+        isNamed(piece, 'failed') ||
+        hasFailedWithCaller(piece);
       must('accepted work has an end that somebody can see', hasEnd, name);
     }
     if (commit && work.via.startsWith('call')) {
