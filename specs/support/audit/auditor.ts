@@ -273,7 +273,12 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     }
     if (commit && DELAYED.includes(work.via) && !mayRepeat(piece)) {
       const [set] = commitsOf(parent!);
-      if (OWN_TIMERS.includes(work.via)) must('a timer ends with its actor', set?.life === commit.life, name);
+      // A handler that has stopped after a call is kept, even if a timer has started it.
+      const isKept = journal.letters.some(
+        (spec) => spec.calls && !spec.review && tokenOf(spec) === work.token,
+      );
+      if (OWN_TIMERS.includes(work.via) && !isKept)
+        must('a timer ends with its actor', set?.life === commit.life, name);
       must('a timer is not early', commit.version.at >= startedAt + work.delayMs, name);
       const setAt = commit.version.due[work.token]! - work.delayMs;
       if (work.via === 'timer')
