@@ -107,9 +107,10 @@ export class PastReads {
     if (!since) await bucket.lastRevision().catch(throwNoLeader);
     const stored = await this.versionsFrom(keyOf(id), since);
     if (since) await indexAt(this.host, stored, since);
-    const entries = stored
-      .slice(stored.findLastIndex(isErasure) + 1)
-      .filter((entry) => !isOutcomeOnly(entry));
+    const retained = stored.slice(stored.findLastIndex(isErasure) + 1);
+    const entries = retained.filter((entry) => !isOutcomeOnly(entry));
+    // A version that only stores an outcome can outlast the last change of its object.
+    if (entries.length === 0 && retained[0]?.operation === 'put') entries.push(retained[0]);
     if (entries.length === 0) throw notFound(id);
     const diffBytes = kind.confidential ? 0 : pageBytes(world.bus) / 2;
     const changes = (await changesOf(bucket, entries, diffBytes, this.host.registry.get(id.plural))).filter(
