@@ -27,6 +27,7 @@ const last = (life: Life) => life.versions.at(-1)!;
 const names = ({ id, method }: any, work: Work) =>
   id === work.to && method === (isImmediate(work) ? 'note' : 'run');
 const waitsFor = (work: Work, ways: string[]) => childrenOf(work).some(({ via }) => ways.includes(via));
+const hasId = ({ via }: Work) => /request ID|page|app's handle/.test(via);
 const nameOf = ({ work }: Piece) =>
   `${work.token} (${work.via} to ${work.to}, ${work.place}, ${work.conduct})`;
 
@@ -88,9 +89,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   function mayRepeat({ work, parent, startedAt }: Piece): boolean {
     const sender = parent && journal.find(parent.token, parent.to);
     if (sender && (mayRepeat(sender) || isForgotten(sender))) return true;
-    const hasId = /request ID|page|app's handle/.test(work.via);
     return (
-      (hasId && operated(['erase'], work.to, startedAt).length > 0) ||
+      (hasId(work) && operated(['erase'], work.to, startedAt).length > 0) ||
       (work.via === "app's handle" &&
         !has('requestIds') &&
         !has('rerunFailed') &&
@@ -131,12 +131,17 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return ['from a replica', 'NATS', "app's handle"].includes(work.via) && isDisturbed(ranUntil);
   }
 
-  /** A failed call ends with its handler, if that has thrown to a waiting caller. Applied calls must still be listed. */
+  /**
+   * A failed call ends with its run if the handler has thrown to a waiting caller, or has ended in a run without that
+   * call. Applied calls must still be listed.
+   */
   function hasFailedWithCaller({ work, parent, ranUntil }: Piece): boolean {
     const mayHaveFailed = ranUntil !== undefined && (work.conduct !== 'succeed' || work.body);
     if (!work.via.startsWith('call') || !mayHaveFailed) return false;
     const caller = journal.find(parent!.token, parent!.to);
-    if (caller.commits.length > 0 || caller.runs.at(-1)?.hasRefused) return false;
+    const [commit] = caller.commits;
+    if (commit) return !commit.version.calls[parent!.token]?.includes(work.token);
+    if (caller.runs.at(-1)?.hasRefused) return !caller.runs.at(-1)!.calls.has(work.token);
     return caller.answer === 'declined' || caller.wasErrorSeen || hasFailedWithCaller(caller);
   }
 
@@ -162,11 +167,15 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       work.conduct === 'refuse' ||
       runs.some(({ hasRefused }) => hasRefused) ||
       (has('outbox.failed') && /send/.test(work.via));
-    // An actor that has got the error of a deletion may have compensated, so its call is only listed for review.
-    return entriesOf(work).some(({ review, code, origin, final }) =>
-      review
-        ? code === 'UNREACHABLE' && origin === 'actor' && AWAITED.includes(work.via)
-        : mayStay || (final === 'Reported' && hasListedCalls(work)),
+    // An actor that has got the error of a deletion may have compensated, and a rerun may not have got its turn.
+    const needsReview = ({ code, origin }: any) =>
+      origin === 'actor'
+        ? code === 'UNREACHABLE' && AWAITED.includes(work.via)
+        : has('rerunFailed') && hasId(work);
+    return entriesOf(work).some((spec) =>
+      spec.review
+        ? spec.review === 'PartlyApplied' && needsReview(spec)
+        : mayStay || (spec.final === 'Reported' && hasListedCalls(work)),
     );
   }
 
