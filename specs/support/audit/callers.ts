@@ -95,7 +95,11 @@ export const CALLERS: Record<string, Caller> = {
     const order: Answer[] = service.web.program.has('rerunFailed')
       ? ['applied', 'unknown', 'accepted', 'declined']
       : ['declined', 'applied', 'accepted'];
-    return order.find((one) => answers.includes(one)) ?? 'unknown';
+    const answer = order.find((one) => answers.includes(one)) ?? 'unknown';
+    // The error of a rerun ends the work that the other attempt has started, unless that one has run later.
+    return answer === 'accepted' && answers.includes('declined') && kindOf(work.to) === 'Wallet'
+      ? 'unknown'
+      : answer;
   },
   async NATS({ site }, work) {
     const subject = `troupe.dev.api.ask.${pluralOf(work.to)}.default.${work.to}`;
