@@ -22,11 +22,13 @@ export function withReviews(decision: Commit, running: RunningCall, turn: Durabl
   const hasRefused = handlersContextOf(decision.record).ended?.error !== undefined;
   const skipped = appliedCalls(logs, attempt?.made);
   const failed = unawaitedCalls(attempt?.notes ?? [], run, logs, hasRefused);
-  if (skipped.length + failed.length === 0) return decision;
+  const lost = lostCalls(attempt?.notes ?? []);
+  if (skipped.length + failed.length + lost.length === 0) return decision;
   const work = workOf(before, running, turn);
   const effects = [...decision.effects];
   if (skipped.length > 0) effects.push(listing(turn, work, 'SkippedCall', skipped));
   if (failed.length > 0) effects.push(listing(turn, work, 'UnawaitedCall', failed));
+  if (lost.length > 0) effects.push(listing(turn, work, 'PartlyApplied', lost));
   return { ...decision, effects };
 }
 
@@ -48,6 +50,16 @@ export function hasLostOutcome({ memory }: DurableTurn, end: CallEnd): boolean {
 
 function workOf(before: ActorRecord, running: RunningCall, { message }: DurableTurn) {
   return { ...sentCallOf(before, running), id: `${message.id} ${outboxOf(before)?.sequence ?? 0}` };
+}
+
+/** The calls that were on their way when an earlier run stopped, and may have failed without anybody seeing it. */
+function lostCalls(notes: readonly CallNote[]): ListedCall[] {
+  const calls: ListedCall[] = [];
+  for (const { label, error, isQuery } of notes) {
+    if (isQuery || !hasCode(error, 'TIMEOUT') || !error.details.lost || error.details.applied) continue;
+    calls.push({ label, outcome: 'unknown', message: shortMessageOf(error) });
+  }
+  return calls;
 }
 
 /** A refusal can be committed before its note has it. One that arrives later is listed by decide-outbox.ts. */
