@@ -50,11 +50,14 @@ The program gets NATS_URL, HTTP_URL, STATE_DIR, PORT and TROUPE_RUN_NAME, and th
 Fault types: ${FAULT_TYPES.slice(0, 7).join(', ')},
 ${FAULT_TYPES.slice(7, 14).join(', ')},
 ${FAULT_TYPES.slice(14).join(', ')}.
+An outage runs only on request: --only outage refuses connections for 30s, and --only outage:2m for that time.
 
-Exit codes: 0 if every run ends like an undisturbed one, 1 if one differs, 2 for invalid input or no verdict.
+Only your own --check shows that the results are right. Without one, a result that is wrong in every run passes.
+Exit codes: 0 if the check held and the faults that ran changed no compared result, apart from the reported gaps;
+1 if a run failed; 2 for invalid input or no verdict.
 
 Examples:
-  troupe sim nats --config nats-test.yaml -- node worker.js
+  troupe sim nats --config nats-test.yaml --check ./check-ledger -- node worker.js
   troupe sim nats --driver ./send-orders --report out/ -- ./worker --url {nats}`;
 
 export function declareNats(sim: Command): void {

@@ -11,13 +11,14 @@ import {
   type NatsFault,
   planFaults,
   reorders,
+  type StepTraits,
   unsharedWrite,
 } from './faults.ts';
-import type { Injector } from './injector.ts';
 import type { Settings } from './options.ts';
 import { noteOrder } from './order.ts';
 import type { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
+import { type Comparison, candidatesOf, type Order, SerialOrders } from './serial-orders.ts';
 import type { Reference } from './settler.ts';
 import type { Ending } from './steps.ts';
 import { runUndisturbed, type Undisturbed } from './undisturbed.ts';
@@ -35,17 +36,17 @@ export class Baseline {
   readonly exhausted: ReadonlySet<string>;
   readonly #runs: readonly Undisturbed[];
   readonly #scope: Scope;
-  /** The results of undisturbed runs with the messages in another order, by that order. */
-  readonly #reordered = new Map<string, Promise<Results[]>>();
+  readonly #orders: SerialOrders;
 
-  constructor(
-    runs: readonly Undisturbed[],
-    scope: Scope,
-    { driver, dump, messages = [], only = [], skip = [] }: Settings,
-  ) {
-    const { checkpoints, points, steps, acknowledging, memoryStreams, readsMemoryStream } = runs[0]!;
+  constructor(runs: readonly Undisturbed[], scope: Scope, settings: Settings) {
+    const { driver, dump } = settings;
+    const { checkpoints, points, acknowledging, memoryStreams, readsMemoryStream } = runs[0]!;
     this.#runs = runs;
     this.#scope = scope;
+    this.#orders = new SerialOrders(
+      runs.map((run) => run.checkpoints.at(-1)!.results),
+      scope,
+    );
     this.exhausted = new Set(runs[0]!.history.exhausted.map(({ name }) => name));
     this.references = checkpoints.map((_, step) => {
       const all = runs.map((run) => run.checkpoints[step]!);
@@ -63,9 +64,10 @@ export class Baseline {
       };
     });
     const shared = new Set(common(runs.map((run) => run.points.map(({ id }) => id))));
+    const traits = withOwnConsumers(runs);
     this.faults = planFaults(
       [FIRST_CONNECTION, ...points.filter(({ id }) => shared.has(id))],
-      steps,
+      traits,
       acknowledging,
       dump !== undefined,
     ).filter(
@@ -80,6 +82,13 @@ export class Baseline {
         `the server was not restarted${readsMemoryStream ? ' after the first message' : ''}, ` +
           `because that deletes the memory streams ${memoryStreams.join(', ')}`,
       );
+    this.#noteUntested(settings, traits);
+    if (!driver) for (const run of runs.slice(1)) this.#noteOrder(run, 'between runs without faults', true);
+  }
+
+  #noteUntested({ messages = [], only = [], skip = [] }: Settings, traits: readonly StepTraits[]): void {
+    const { checkpoints, points, steps } = this.#runs[0]!;
+    const scope = this.#scope;
     // A type that the user has asked for is a gap if it cannot be tested.
     const untested = (type: NatsFault['type']): Set<string> =>
       (only.length > 0 ? only.includes(type) : !skip.includes(type)) ? scope.gaps : scope.warnings;
@@ -96,6 +105,8 @@ export class Baseline {
         'second-instance was not tested: without a queue group or a durable pull consumer, ' +
           `each instance may repeat ${unshared.noun}`,
       );
+    if (!unshared && unsharedWrite(points, traits) && !skip.includes('second-instance'))
+      scope.warnings.add('second-instance was not tested, because each process has its own consumer');
     const unseen = messages.flatMap(({ publish }, index) =>
       publish && checkpoints[index + 1]!.arrivals === 0 ? [index + 1] : [],
     );
@@ -105,7 +116,6 @@ export class Baseline {
       (steps.some(isCoreMessage) ? untested('disconnect') : scope.warnings).add(
         'some input is delivered at most once, so a kill or a cut connection can lose it; that was not tested',
       );
-    if (!driver) for (const run of runs.slice(1)) this.#noteOrder(run, 'between runs without faults', true);
   }
 
   /** Warns of what a run shows although it has the expected results. */
@@ -130,11 +140,11 @@ export class Baseline {
     noteOrder(expected!, found!, this.#scope, { when, isInputInOrder });
   }
 
-  /** The differences of a fault run, other than those that the order of the messages explains. */
-  async differences(
+  /** Finds the differences of a fault run, unless one serial order of the messages explains all of them. */
+  async compare(
     { checkpoints }: Ending,
-    { injector, deliveries, settings }: NatsRun,
-  ): Promise<Difference[]> {
+    { injector, deliveries, settings, client }: NatsRun,
+  ): Promise<Comparison> {
     const { type } = injector.fault!;
     const step = checkpoints.length - 1;
     const { results } = checkpoints[step]!;
@@ -142,24 +152,30 @@ export class Baseline {
     const found = this.references[step]!.expectation.differences(results, isRace);
     const strict = type === 'late-redelivery' ? this.#withRepeats(found, results, step) : found;
     if (strict.length === 0 || injector.hitStep === undefined || step < this.references.length - 1)
-      return strict;
-    let unexplained = strict;
+      return { differences: strict };
+    let comparison: Comparison = { differences: strict };
     if (this.#runs[0]!.steps[injector.hitStep]!.isDriver) {
       // The driver's messages cannot be sent in another order, so only counts and buckets are certain.
       if (reorders(injector.fault) || deliveries.wasReordered)
-        unexplained = strict.filter((one) => one.type !== 'different-result');
+        comparison = { differences: strict.filter((one) => one.type !== 'different-result') };
     } else if (reorders(injector.fault)) {
-      const known = this.#runs.map((run) => run.checkpoints[step]!.results);
-      for (const order of [undefined, ...otherOrders(injector, settings.messages?.length ?? 0)]) {
-        if (order) known.push(...(await this.#resultsOf(order, settings)));
-        unexplained = new Expectation(known, this.#scope, true).differences(results, isRace);
-        if (unexplained.length === 0) break;
-      }
+      const candidates = candidatesOf({
+        count: settings.messages?.length ?? 0,
+        start: injector.hitStep - 1,
+        end: injector.releaseStep ?? injector.hitStep,
+        isBurst: isBurst(injector.fault),
+        finished: client.finishedSteps.map((one) => one - 1),
+      });
+      comparison = await this.#orders.compare(results, candidates, {
+        run: (order, shiftsSequences) => this.#runInOrder(order, shiftsSequences, settings),
+        isRace,
+        parallel: settings.parallel,
+      });
     }
-    if (unexplained.length === 0)
+    if (comparison.differences.length === 0)
       for (const { object } of strict)
         this.#scope.warnings.add(`${object} depends on the order of the messages, which NATS can change`);
-    return unexplained;
+    return comparison;
   }
 
   /** A late message has lost an update if the key is back at an earlier value. Otherwise it was applied twice. */
@@ -173,30 +189,34 @@ export class Baseline {
     );
   }
 
-  #resultsOf(order: readonly number[], settings: Settings): Promise<Results[]> {
-    const results =
-      this.#reordered.get(`${order}`) ??
-      runUndisturbed(settings, this.#scope, { compensatesOverload: true }, order).then(
-        ({ checkpoints, problems }) => (problems.length > 0 ? [] : [checkpoints.at(-1)!.results]),
-        (error: unknown) => {
-          // A program that cannot handle this order explains no difference by it.
-          if (hasCode(error, 'SETUP') || hasCode(error, 'TIMEOUT') || hasCode(error, 'BAD_REQUEST'))
-            return [];
-          throw error;
-        },
-      );
-    this.#reordered.set(`${order}`, results);
-    return results;
+  async #runInOrder(
+    order: Order,
+    shiftsSequences: boolean,
+    settings: Settings,
+  ): Promise<Results | undefined> {
+    try {
+      const mode = { compensatesOverload: true, shiftsSequences };
+      const { checkpoints, problems } = await runUndisturbed(settings, this.#scope, mode, order);
+      return problems.length > 0 ? undefined : checkpoints.at(-1)!.results;
+    } catch (error) {
+      // A program that cannot handle this order explains no difference by it.
+      if (hasCode(error, 'SETUP') || hasCode(error, 'TIMEOUT') || hasCode(error, 'BAD_REQUEST'))
+        return undefined;
+      throw error;
+    }
   }
 }
 
-/** The orders in which the program may have seen the messages between the start and the end of a held fault. */
-function otherOrders({ fault, hitStep = 1, releaseStep = hitStep }: Injector, count: number): number[][] {
-  const all = Array.from({ length: count }, (_, index) => index);
-  const first = hitStep - 1;
-  const movedTo = (end: number): number[] => all.toSpliced(first, 1).toSpliced(end - 1, 0, first);
-  const span = all.slice(first, releaseStep);
-  const orders = [movedTo(releaseStep), movedTo(Math.max(hitStep, releaseStep - 1))];
-  if (isBurst(fault)) orders.unshift(all.toSpliced(first, span.length, ...span.toReversed()));
-  return orders.filter((order) => `${order}` !== `${all}`);
+/** A consumer with a new name in each run belongs to one process, so instances do not share its messages. */
+function withOwnConsumers(runs: readonly Undisturbed[]): StepTraits[] {
+  return runs[0]!.steps.map((traits, step) => {
+    const names = runs.map(({ points, acknowledging }) =>
+      points
+        .filter((one) => one.step === step && acknowledging.has(one.consumer!))
+        .map(({ consumer }) => consumer!.replace(/run_[0-9a-f]{12}/g, '')),
+    );
+    return traits.isStored && names[0]!.length > 0 && common(names).length === 0
+      ? { ...traits, isShared: false }
+      : traits;
+  });
 }

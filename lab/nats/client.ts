@@ -1,4 +1,5 @@
 // The program's client: sends the input messages, repeats requests that a fault has failed, and follows the driver.
+import { systemClock } from '../../messaging/system/clock.ts';
 import { refuse } from '../../schemas/options.ts';
 import { consumerOf } from './deliveries.ts';
 import type { StepTraits } from './faults.ts';
@@ -17,6 +18,8 @@ export interface Request {
   readonly message?: Message;
   attempts: number;
   reply?: Entry;
+  /** The monotonic time of the last reply. */
+  answeredMs?: number;
   /** Whether the last attempt is known to get no reply. */
   isLost?: boolean;
 }
@@ -28,6 +31,8 @@ export class Client {
   arrivals = 0;
   readonly #run: NatsRun;
   readonly #subjects = new Set<string>();
+  /** The steps of the stored messages, by `STREAM SEQUENCE`. */
+  readonly #stored = new Map<string, number>();
   /** The driver's requests, by subject and payload, and by reply subject. */
   readonly #ofDriver = new Map<string, Request>();
 
@@ -37,6 +42,18 @@ export class Client {
 
   get replies(): Entry[] {
     return [...this.requests, ...new Set(this.#ofDriver.values())].flatMap(({ reply }) => reply ?? []);
+  }
+
+  /** The steps in the order in which the program has acknowledged or answered their messages. */
+  get finishedSteps(): number[] {
+    const stored = this.#run.history.messages.map(({ name, acknowledgedMs }) => ({
+      step: this.#stored.get(name),
+      answeredMs: acknowledgedMs,
+    }));
+    return [...stored, ...this.requests]
+      .filter(({ answeredMs }) => answeredMs !== undefined)
+      .sort((a, b) => a.answeredMs! - b.answeredMs!)
+      .flatMap(({ step }) => step ?? []);
   }
 
   beginStep(traits: StepTraits): void {
@@ -82,6 +99,7 @@ export class Client {
     );
     if (error) reject(`the stream ${stream} refused it: ${error.description}`);
     store.inputs.add(`${stream} ${seq}`);
+    this.#stored.set(`${stream} ${seq}`, journal.step);
   }
 
   ask(request: Request, message: Message): void {
@@ -159,6 +177,7 @@ export class Client {
     const { journal, injector, scope } = this.#run;
     const { place, attempts, step } = request;
     journal.activity += 1;
+    request.answeredMs = systemClock().monotonic();
     request.isLost = statusOf(reply) === '503';
     const error = headerOf(reply.head, 'Nats-Service-Error');
     const text = request.isLost

@@ -100,10 +100,10 @@ export class Deliveries {
       this.#server.publish({ subject: delivery.reply, head: '', data: payloadOf('-NAK') });
   }
 
-  /** Restarts the `ack_wait` of the messages that the program works on. */
-  extend(): void {
+  /** Restarts the `ack_wait` of the messages that the program works on, or of those in another state. */
+  extend(wanted: Delivery['state'] = 'working'): void {
     for (const { state, reply } of this.open)
-      if (state === 'working') this.#server.publish({ subject: reply, head: '', data: payloadOf('+WPI') });
+      if (state === wanted) this.#server.publish({ subject: reply, head: '', data: payloadOf('+WPI') });
   }
 
   /** The `ack_wait` of the oldest message that the program works on. */

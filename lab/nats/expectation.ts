@@ -10,6 +10,11 @@ import type { Scope } from './scope.ts';
 
 const MAX_FIELDS = 3;
 const SEPARATORS = /([./])/;
+/** The first sequence of a stream in a run with shifted sequences. */
+export const SHIFTED_SEQUENCE = 7_300_001;
+const SHIFTED_FIELD = /, field .*(?<!\d)7300\d{3}(?!\d)/;
+
+const withoutNumbers = (name: string): string => name.replace(/\d+/g, '#');
 
 export interface Results {
   readonly entries: readonly Entry[];
@@ -48,7 +53,9 @@ export function effective(entries: readonly Entry[]): Entry[] {
 
 export class Expectation {
   /** The places and fields that differ between the undisturbed runs. */
-  readonly varying = new Set<string>();
+  readonly varying: Set<string>;
+  /** The varying fields with a shifted sequence in their name. They vary under any number. */
+  readonly #numbered = new Set<string>();
   readonly #scope: Scope;
   readonly #sortsArrays: boolean;
   readonly #writes: Results['writes'];
@@ -62,8 +69,9 @@ export class Expectation {
   /** The labels whose payloads are states, and are not split into records. */
   readonly #cumulative: ReadonlySet<string>;
 
-  /** With `sortsArrays`, the order of the items of an array does not matter. */
-  constructor(runs: readonly Results[], scope: Scope, sortsArrays = false) {
+  /** With `sortsArrays`, the order of the items of an array does not matter. `varying` is known from other runs. */
+  constructor(runs: readonly Results[], scope: Scope, sortsArrays = false, varying?: ReadonlySet<string>) {
+    this.varying = new Set(varying);
     this.#scope = scope;
     this.#sortsArrays = sortsArrays;
     this.#writes = runs[0]!.writes;
@@ -84,6 +92,8 @@ export class Expectation {
     this.#cumulative = new Set([...batches].flatMap(([label, all]) => (isCumulative(all) ? label : [])));
     this.#runs = runs.map(({ entries }) => this.#grouped(entries));
     for (const label of new Set(this.#runs.flatMap((run) => [...run.keys()]))) this.#learn(label);
+    if (varying)
+      for (const name of this.varying) if (SHIFTED_FIELD.test(name)) this.#numbered.add(withoutNumbers(name));
   }
 
   /** `isRace`: two writers ran at the same time, or an old message came after newer ones. */
@@ -264,7 +274,10 @@ export class Expectation {
 
   #stableFields(label: string, entry: Entry): Fields {
     return new Map(
-      [...this.#fields(entry)].filter(([path]) => !this.varying.has(fieldName(label, entry.place, path))),
+      [...this.#fields(entry)].filter(([path]) => {
+        const name = fieldName(label, entry.place, path);
+        return !this.varying.has(name) && !this.#numbered.has(withoutNumbers(name));
+      }),
     );
   }
 }

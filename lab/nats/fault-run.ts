@@ -8,6 +8,7 @@ import type { Settings } from './options.ts';
 import type { NatsRunResult } from './result.ts';
 import { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
+import { MAX_ORDERS } from './serial-orders.ts';
 import { type Ending, performSteps } from './steps.ts';
 import { exhaustion } from './undisturbed.ts';
 
@@ -56,21 +57,24 @@ async function judge(
     events: [],
   };
   if (!ending) return { ...result, outcome: 'timed-out', ...evidence([], run.journal, scope) };
+  noteLeftConsumers(run);
+  const comparison = await baseline.compare(ending, run);
+  const differences = [...ending.problems, ...comparison.differences];
   if (run.injector.hitStep === undefined) {
-    const [first] = [...ending.problems, ...(await baseline.differences(ending, run))];
+    const [first] = differences;
     if (first)
       scope.warnings.add(`${first.object} differed in a run before its fault; fix the race, or ignore it`);
     return { ...result, outcome: 'not-reached' };
   }
-  const differences = [...ending.problems, ...(await baseline.differences(ending, run))];
+  if (comparison.isUndecided && ending.problems.length === 0) {
+    scope.gaps.add(undecidedText(id, differences[0]!));
+    return { ...result, outcome: 'not-reached' };
+  }
   const exhausted = run.history.exhausted.filter(({ name }) => !baseline.exhausted.has(name)).map(exhaustion);
   if (differences.length === 0) {
     noteExcused(run, ending, baseline);
     baseline.noteRisks(ending, run);
-    if (type.endsWith('deploy') && run.client.requests.some(({ attempts }) => attempts > 1))
-      scope.warnings.add(
-        'a deploy failed a request, which the client repeated; to forbid that, set retry: false',
-      );
+    if (type.endsWith('deploy')) noteRepeatedRequests(run);
     if (exhausted[0]) scope.warnings.add(`under ${type}, ${exhausted[0].message}`);
     return { ...result, outcome: 'passed' };
   }
@@ -98,6 +102,26 @@ async function judge(
   };
 }
 
+const undecidedText = (id: string, { object, message }: Difference): string =>
+  `${id} was not judged, because its messages have too many orders to try (more than ${MAX_ORDERS}); ` +
+  `send fewer messages. ${object}: ${message}`;
+
+function noteRepeatedRequests({ client, scope }: NatsRun): void {
+  if (client.requests.some(({ attempts }) => attempts > 1))
+    scope.warnings.add(
+      'a deploy failed a request, which the client repeated; to forbid that, set retry: false',
+    );
+}
+
+function noteLeftConsumers({ store, traffic, scope }: NatsRun): void {
+  for (const [name, { config, stream_name }] of store.consumers)
+    if (config.durable_name && !config.inactive_threshold && traffic.readers.isReplaced(name))
+      scope.warnings.add(
+        `durable consumers of ${stream_name} pile up, because each start creates another; ` +
+          'use one name, or set inactive_threshold',
+      );
+}
+
 /** The gap to report instead of a failure, if a correct program can have this difference. */
 function gapOf({ injector, deploy, client }: NatsRun, { object, message }: Difference): string | undefined {
   const { description, gap } = injector.fault!;
@@ -116,7 +140,9 @@ async function savesPositionLater({ settings, scope, mode }: NatsRun, baseline: 
   });
   if (!ending || ending.problems.length > 0 || run.injector.hitStep === undefined) return false;
   // The undisturbed runs may have ended before they saved the position, so other places can differ.
-  return !(await baseline.differences(ending, run)).some(({ place }) => scope.allowsDuplicates(place!));
+  return !(await baseline.compare(ending, run)).differences.some(({ place }) =>
+    scope.allowsDuplicates(place!),
+  );
 }
 
 /** Names the duplicates that `allowDuplicates` has excused, although the program might have avoided them. */

@@ -1,6 +1,9 @@
 // The faults of a NATS program: which apply at each operation of an undisturbed run, and how they are sampled.
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import { parseDuration } from '../../schemas/time.ts';
+import type { Place } from './places.ts';
+import { rivalSteps } from './races.ts';
 
 const NATS_FAULT_TYPES = [
   'ack-lost',
@@ -19,7 +22,7 @@ const NATS_FAULT_TYPES = [
   'unavailable',
 ] as const;
 /** Programs switch over `NatsFaultType`, so it cannot grow. A report names a subtype only in the fault's ID. */
-const NATS_FAULT_SUBTYPES = ['deploy', 'rolling-deploy', 'slow-dependency'] as const;
+const NATS_FAULT_SUBTYPES = ['deploy', 'rolling-deploy', 'slow-dependency', 'outage'] as const;
 export const FAULT_TYPES = [...NATS_FAULT_TYPES, ...NATS_FAULT_SUBTYPES];
 
 export type NatsFaultType = (typeof NATS_FAULT_TYPES)[number];
@@ -28,13 +31,14 @@ type FaultType = NatsFaultType | NatsFaultSubtype;
 
 export function reportedType(type: FaultType): NatsFaultType {
   if (type === 'deploy' || type === 'rolling-deploy') return 'kill';
+  if (type === 'outage') return 'disconnect';
   return type === 'slow-dependency' ? 'redelivery' : type;
 }
 
 /**
  * `message`: the test is about to send input. `deliver` and `receive`: the program gets a message from a consumer, or
  * from core NATS. `store` publishes to a stream and asks for the acknowledgement, and `publish` asks for none.
- * `http` is an HTTP request that writes, and `fetch` one that reads.
+ * `http` is an HTTP request that writes, and `fetch` one that reads. `list` reads a whole stream or bucket.
  */
 export type Verb =
   | 'connect'
@@ -43,6 +47,7 @@ export type Verb =
   | 'receive'
   | 'ack'
   | 'get'
+  | 'list'
   | 'put'
   | 'store'
   | 'publish'
@@ -59,6 +64,7 @@ export interface Point {
   readonly step: number;
   /** Such as `the acknowledgement of ORDERS 3`. */
   readonly noun: string;
+  readonly place?: Place;
   /** `STREAM/CONSUMER` of a delivery or an acknowledgement. */
   readonly consumer?: string;
   /** Whether a stream stores its subject. */
@@ -94,6 +100,10 @@ export interface NatsFault {
   readonly sharesMessage?: boolean;
   /** Whether a downtime starts with SIGTERM instead of SIGKILL. */
   readonly isGraceful?: boolean;
+  /** In a race, the step after which the held write arrives. Its own message is not redelivered meanwhile. */
+  readonly rivalStep?: number;
+  /** How long an outage refuses connections. */
+  readonly durationMs?: number;
   /** Present if a correct program can end differently, so that a difference is a gap. It says what closes the gap. */
   readonly gap?: string;
 }
@@ -145,7 +155,25 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
   deploy: ['message', 'deliver', 'receive', 'put', 'store', ...DEPENDENCIES],
   'rolling-deploy': ['message'],
   'slow-dependency': ['get', 'put', 'store', ...DEPENDENCIES],
+  outage: [],
 };
+
+/** nats.js gives up after 10 attempts that are 2 s apart. */
+const DEFAULT_OUTAGE = '30s';
+
+/** The fault for `outage` or `outage:DURATION`. It takes real time, so it runs only if `only` names it. */
+export function outageOf(name: string): NatsFault | undefined {
+  const [isOutage, duration = DEFAULT_OUTAGE] = /^outage(?::(.+))?$/.exec(name) ?? [];
+  const durationMs = parseDuration(duration) ?? 0;
+  if (!isOutage || durationMs <= 0) return undefined;
+  const fault = faultOf('outage', { id: 'message:1', verb: 'message', step: 1, noun: 'the first message' });
+  return {
+    ...fault,
+    id: `outage:${duration}`,
+    description: `${fault.description}, for ${duration}`,
+    durationMs,
+  };
+}
 
 /** If every instance gets a message that causes a write, a second instance repeats that write by design. */
 export const unsharedWrite = (points: readonly Point[], steps: readonly StepTraits[]): Point | undefined =>
@@ -170,23 +198,6 @@ export function planFaults(
   const operations = groupBy(points, operationOf);
   const isFirst = (point: Point): boolean => operations.get(operationOf(point))![0] === point;
   const firstCoreCalls = firstCallsForCoreMessages(points, steps);
-  const faultsAt = (type: FaultType, point: Point): NatsFault[] => {
-    const { verb, step } = point;
-    const fault = faultOf(type, point);
-    // The program may try again after a longer time than the test waits.
-    if (verb === 'connect') return [{ ...fault, gap: 'exit, or connect again within --settle' }];
-    if (type === 'unavailable' && steps[step]!.isAtMostOnce)
-      return [{ ...fault, gap: 'nothing sends a core message again, so retry the call, or use a stream' }];
-    // The last message must show that the new instance works alone.
-    if (type === 'rolling-deploy')
-      return [{ ...fault, sharesMessage: canScale && steps[step]!.isShared && step < steps.length - 1 }];
-    // A write to a database is no point, so a kill after it is one before the acknowledgement.
-    const hasBefore =
-      type === 'kill'
-        ? hasDump && verb === 'ack'
-        : type === 'deploy' && verb === 'http' && !steps[step]!.isAtMostOnce;
-    return hasBefore ? [faultOf(type, point, true), fault] : [fault];
-  };
   const applies = (type: FaultType, point: Point): boolean => {
     const { id, verb, step, consumer, hasStream, ackWaitMs = Infinity } = point;
     const { isStored, isAtMostOnce, isRequest, isDriver } = steps[step]!;
@@ -227,8 +238,35 @@ export function planFaults(
   return FAULT_TYPES.flatMap((type) =>
     points
       .filter((point) => VERBS[type].includes(point.verb) && applies(type, point))
-      .flatMap((point) => faultsAt(type, point)),
+      .flatMap((point) => faultsAt(type, point, { points, steps, canScale, hasDump })),
   );
+}
+
+interface Plan {
+  readonly points: readonly Point[];
+  readonly steps: readonly StepTraits[];
+  readonly canScale: boolean;
+  readonly hasDump: boolean;
+}
+
+function faultsAt(type: FaultType, point: Point, { points, steps, canScale, hasDump }: Plan): NatsFault[] {
+  const { verb, step } = point;
+  const fault = faultOf(type, point);
+  // The program may try again after a longer time than the test waits.
+  if (verb === 'connect') return [{ ...fault, gap: 'exit, or connect again within --settle' }];
+  if (type === 'unavailable' && steps[step]!.isAtMostOnce)
+    return [{ ...fault, gap: 'nothing sends a core message again, so retry the call, or use a stream' }];
+  if (type === 'second-instance')
+    return [fault, ...rivalSteps(point, points, steps).map((rival, index) => raceOf(point, rival, index))];
+  // The last message must show that the new instance works alone.
+  if (type === 'rolling-deploy')
+    return [{ ...fault, sharesMessage: canScale && steps[step]!.isShared && step < steps.length - 1 }];
+  // A write to a database is no point, so a kill after it is one before the acknowledgement.
+  const hasBefore =
+    type === 'kill'
+      ? hasDump && verb === 'ack'
+      : type === 'deploy' && verb === 'http' && !steps[step]!.isAtMostOnce;
+  return hasBefore ? [faultOf(type, point, true), fault] : [fault];
 }
 
 function faultOf(type: FaultType, point: Point, isBefore = false): NatsFault {
@@ -256,9 +294,22 @@ function faultOf(type: FaultType, point: Point, isBefore = false): NatsFault {
     deploy: `the program gets SIGTERM ${deployMoment(point, isBefore)}, and is started again`,
     'rolling-deploy': `a new instance starts before ${noun}, and then the old one gets SIGTERM`,
     'slow-dependency': `${noun} is answered more slowly than ack_wait`,
+    outage: `the server refuses connections ${moment}`,
   }[type];
   const at = VERBS[type].length === 1 && verb !== 'message' ? point.id.slice(verb.length + 1) : point.id;
   return { id: `${type}:${isBefore ? 'before-' : ''}${at}`, type, description, point, isBefore };
+}
+
+function raceOf(point: Point, rivalStep: number, index: number): NatsFault {
+  return {
+    id: `second-instance:race${index > 0 ? `-${index + 1}` : ''}:${point.id}`,
+    type: 'second-instance',
+    description:
+      `${point.noun} for message ${point.step} waits ` +
+      `until a second instance has handled message ${rivalStep}`,
+    point,
+    rivalStep,
+  };
 }
 
 function deployMoment({ verb, noun }: Point, isBefore: boolean): string {

@@ -42,6 +42,9 @@ function refuse({ link, frame, call, record }: Crossing): void {
   if (sid) link.toClient.send(encode({ subject, sid, head: NO_RESPONDERS, data: payloadOf() }));
 }
 
+const isPulling = ({ links }: Instance): boolean =>
+  links.some(({ subscriptions }) => [...subscriptions.values()].some((one) => one.isPulling));
+
 export class Injector {
   readonly fault: NatsFault | undefined;
   /** The steps in which the fault was injected and released. */
@@ -163,11 +166,13 @@ export class Injector {
         if (type === 'deploy') this.#stopAtWork(instances[0]!);
       };
     } else if (this.fault!.isGraceful) this.#begin(Promise.all(instances.map((one) => deploy.stop(one))));
+    else if (type === 'outage') this.#refuseConnections();
     else if (type === 'downtime') for (const instance of instances) this.#interrupt(instance);
     else if (type !== 'rolling-deploy') this.#interrupt(instances[0]!);
   }
 
   refusesConnection(instance: Instance): boolean {
+    if (this.fault?.type === 'outage') return this.inProgress !== undefined;
     if (this.fault?.point.verb !== 'connect' || this.hitStep !== undefined) return false;
     this.hitStep = this.#run.journal.step;
     instance.wasRefused = true;
@@ -242,6 +247,16 @@ export class Injector {
       });
   }
 
+  #refuseConnections(): void {
+    const run = this.#run;
+    const durationMs = this.fault!.durationMs!;
+    run.noteFault('NATS', `refuses connections for ${durationMs / 1_000} s`);
+    for (const instance of run.instances) this.#interrupt(instance);
+    this.#begin(
+      run.waitFor(() => false, Infinity, durationMs).then(() => run.noteFault('NATS', 'accepts connections')),
+    );
+  }
+
   #stopAtWork(instance: Instance): void {
     const run = this.#run;
     this.#begin(run.waitFor(() => false, START_MS).then(() => run.deploy.stop(instance)));
@@ -305,6 +320,11 @@ export class Injector {
         .filter(([, { queue, isPulling }]) => queue || isPulling)
         .map(([sid, subscription]) => ({ ...subscription, sid, toServer: one.toServer })),
     );
+    // In a race, the instance keeps its message. A redelivery would let the other instance finish that one first.
+    const kept = this.#run.deliveries.open.filter(
+      (one) => this.fault!.rivalStep && one.state === 'working' && links.includes(one.link),
+    );
+    for (const delivery of kept) delivery.state = 'withheld';
     record('delayed');
     for (const { toServer, sid } of shared) toServer.send(`UNSUB ${sid}\r\n`);
     for (const one of links) one.toServer.hold(...(one === link ? [frame!] : []));
@@ -312,6 +332,11 @@ export class Injector {
     this.#release = () => {
       this.#run.noteFault(instance.name, 'continues');
       this.#run.stalled = undefined;
+      for (const delivery of kept) delivery.state = 'working';
+      // The server has dropped this instance's pull requests, which matters if no other instance pulls.
+      if (kept.length > 0)
+        this.hasDisconnected =
+          !this.#run.instances.some((one) => one !== instance && isPulling(one)) && isPulling(instance);
       for (const { toServer, subject, queue = '', sid } of shared)
         toServer.send(`SUB ${subject} ${queue} ${sid}\r\n`);
       if (!link) pass();

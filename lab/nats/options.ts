@@ -17,7 +17,7 @@ import {
   text,
 } from '../../schemas/options.ts';
 import { withDefaults } from '../programs/runs.ts';
-import { FAULT_TYPES, type NatsFaultSubtype, type NatsFaultType } from './faults.ts';
+import { FAULT_TYPES, type NatsFaultSubtype, type NatsFaultType, outageOf } from './faults.ts';
 import { payloadOf } from './protocol.ts';
 
 export interface NatsTestMessage {
@@ -125,7 +125,7 @@ export interface NatsTestOptions<Subtype extends NatsFaultSubtype = never> exten
   readonly seed?: number;
   /** The test makes at most this many runs with a fault. If there are more faults, it runs a sample. Default: 100. */
   readonly runs?: number;
-  /** The test injects only the faults with these types or IDs. Default: all faults. */
+  /** The test injects only the faults with these types or IDs. Default: all faults except `outage`. */
   readonly only?: readonly string[];
   /** In a run without faults, a message counts as finished when the program has been idle this long. Default: 1,000. */
   readonly idleMs?: number;
@@ -270,6 +270,8 @@ export function settingsOf(options: NatsTestOptions<NatsFaultSubtype>): Settings
   checkArgument(NATS_TEST_OPTIONS, options, 'options');
   if (options.only?.some((one) => !FAULT_TYPES.some((type) => type === one.split(':')[0])))
     refuse('options.only', `must be fault IDs or the types ${FAULT_TYPES.join(', ')}`);
+  if (options.only?.some((one) => one.startsWith('outage') && !outageOf(one)))
+    refuse('options.only', 'an outage must have a positive duration, such as outage:2m');
   return withDefaults(options, DEFAULTS);
 }
 

@@ -31,11 +31,14 @@ export interface NatsRunResult {
   /** The type `none` is a run without faults that already fails, or with the ID `strict`, the gaps of the test. */
   readonly fault: {
     readonly id: string;
-    /** It is `kill` for `deploy` and `rolling-deploy`, and `redelivery` for `slow-dependency`. */
+    /** It is `kill` for the deploys, `redelivery` for `slow-dependency`, and `disconnect` for `outage`. */
     readonly type: NatsFaultType | 'none';
     readonly description: string;
   };
-  /** `not-reached`: the step of the fault did not occur. `timed-out`: the program was never idle. */
+  /**
+   * `not-reached`: the step of the fault did not occur, or the run has too many serial orders to judge, which is a gap.
+   * `timed-out`: the program was never idle.
+   */
   readonly outcome: Outcome;
   readonly differences: readonly NatsDifference[];
   /** The events that led to a failure. Empty for a run that passed. */

@@ -39,6 +39,8 @@ export interface RunMode {
   readonly compensatesOverload?: boolean;
   /** Whether the program gets the settle time before the step of the fault, in which it can save its position. */
   readonly pausesBeforeFault?: boolean;
+  /** Whether messages get other sequence numbers than in other runs. */
+  readonly shiftsSequences?: boolean;
 }
 
 export class NatsRun {

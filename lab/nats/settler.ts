@@ -20,6 +20,8 @@ const MARGIN_MS = { undisturbed: 15, disturbed: 90 };
 const MAX_ATTEMPTS = 8;
 /** After a reordering, a reply may differ without being an error. */
 const ERROR_WORDS = /err|fail|timeout|conflict|busy|retry|again|unavailable|"(ok|success)": ?false/i;
+/** A field such as `"error": null` reports no error. */
+const EMPTY_FIELD = /"(?!ok"|success")\w+": ?(null|false|""|\[\])/gi;
 const RETRY_MS = 1_000;
 const MAX_RESTART_DELAY_MS = 4_000;
 
@@ -124,7 +126,9 @@ export class Settler {
     const consumers =
       reference?.consumers ??
       [...traffic.consumers].filter((name) => store.consumers.get(name)?.config.durable_name);
-    const open = deliveries.open.filter(({ state }) => state !== 'withheld');
+    const open = deliveries.open.filter(
+      (one) => one.state !== 'withheld' && !traffic.readers.isReplaced(consumerOf(one)),
+    );
     const requests = client.requests.filter(
       ({ reply, step }) => !reply && !(injector.isHolding && step === injector.hitStep),
     );
@@ -148,7 +152,7 @@ export class Settler {
       }),
       ...consumers.flatMap((name) => {
         const waiting = store.consumers.get(name)?.num_pending;
-        return waiting
+        return waiting && !traffic.readers.isReplaced(name)
           ? [stopped(`consumer ${name}`, `the program leaves ${waiting} of its messages unread`)]
           : [];
       }),
@@ -168,6 +172,7 @@ export class Settler {
     await run.server.port;
     run.throwIfFailed();
     if (run.mode.extendsAckWait) run.deliveries.extend();
+    if (run.injector.fault?.rivalStep) run.deliveries.extend('withheld');
     run.overload.compensate();
     await run.outside?.look();
     const { frames, activity } = run.journal;
@@ -321,7 +326,9 @@ export class Settler {
     if (!message || attempts >= MAX_ATTEMPTS || (attempts > 1 && !this.#isQuietFor(RETRY_MS))) return false;
     if (!reply) return isLost === true || isGivenUp;
     if (!injector.affects(step)) return false;
-    const isError = Boolean(reply.extra?.['Nats-Service-Error']) || ERROR_WORDS.test(`${reply.data}`);
+    const isError =
+      Boolean(reply.extra?.['Nats-Service-Error']) ||
+      ERROR_WORDS.test(`${reply.data}`.replace(EMPTY_FIELD, ''));
     if (attempts > 1)
       return (
         (injector.affects(journal.step) && isError && this.#differences.length > 0) ||

@@ -1,6 +1,6 @@
 // Takes a run through its steps: the program's start, each input message, the driver and the check.
 import type { Difference, Results } from './expectation.ts';
-import { isBurst } from './faults.ts';
+import { isBurst, isCoreMessage } from './faults.ts';
 import type { NatsRun } from './run.ts';
 import { type Reference, Settler } from './settler.ts';
 
@@ -38,6 +38,7 @@ export async function performSteps(
   await settler.settle(references[0], inputs.length === 0);
   const silent = run.instances.find(({ hasConnected }) => !hasConnected);
   if (silent && !type) throw run.notConnected(silent);
+  if (run.mode.shiftsSequences) await run.store.shiftSequences();
   const checkpoints = [checkpointOf(run, settler)];
   for (const input of inputs) {
     if (settler.isStuck || (settler.hasDiverged && injector.hitStep === undefined) || hasGap(run, settler))
@@ -70,13 +71,7 @@ export async function performSteps(
       injector.release();
     }
     await settler.settle(references[step], isLast);
-    // Requests at the end show the state after the fault.
-    const onlyReadsFollow =
-      !isRequest(step) && !driver && messages.slice(step).every(({ request }) => request);
-    if (injector.isHolding && (isLast || onlyReadsFollow)) {
-      injector.release();
-      await settler.settle(references[step], isLast);
-    }
+    if (await releaseIfDue(run, isLast)) await settler.settle(references[step], isLast);
     checkpoints[step] = checkpointOf(run, settler);
   }
   const unfinished = settler.isStuck ? settler.unfinished(references[journal.step]) : [];
@@ -92,6 +87,22 @@ export async function performSteps(
     problems: [...unfinished, ...failed, ...(isComplete ? run.dump.problems : [])],
     causes: settler.missingConsumers,
   };
+}
+
+/** Resolves to whether a held fault has ended with this step. */
+async function releaseIfDue(run: NatsRun, isLast: boolean): Promise<boolean> {
+  const { injector, client } = run;
+  const { messages = [], driver, idleMs } = run.settings;
+  const { step } = run.journal;
+  // Requests at the end show the state after the fault.
+  const onlyReadsFollow =
+    !client.steps[step]!.isRequest && !driver && messages.slice(step).every(({ request }) => request);
+  const endsRace = step === injector.fault?.rivalStep;
+  if (!injector.isHolding || !(isLast || onlyReadsFollow || endsRace)) return false;
+  injector.release();
+  // No acknowledgement shows when the program has repeated a refused write for a core message.
+  if (endsRace && isCoreMessage(client.steps[injector.hitStep!]!)) await run.waitFor(() => false, idleMs);
+  return true;
 }
 
 /** Resolves to whether an old and a new instance both wait for the message. */

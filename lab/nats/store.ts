@@ -1,6 +1,7 @@
 // Reads the streams, buckets and consumers of a run's server. Each message is fetched once.
 import { matchesAny } from '../../messaging/memory/subject-tree.ts';
 import { inParallel } from '../../messaging/parallel.ts';
+import { SHIFTED_SEQUENCE } from './expectation.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { placeOf } from './places.ts';
 import { headerOf } from './protocol.ts';
@@ -48,6 +49,7 @@ export interface ConsumerInfo {
     max_deliver?: number;
     max_ack_pending?: number;
     idle_heartbeat?: number;
+    inactive_threshold?: number;
   };
 }
 
@@ -100,6 +102,13 @@ export class Store {
   get shortestLifetimeMs(): number {
     const lifetimes = this.streams.flatMap(({ config }) => [config.max_age, config.duplicate_window]);
     return Math.min(...lifetimes.map((nanos) => (nanos || Infinity) / NANOS_PER_MS));
+  }
+
+  /** Makes the empty streams and buckets continue at a high sequence, which shows the fields that hold a sequence. */
+  async shiftSequences(): Promise<void> {
+    for (const { config, state } of await this.#list<StreamInfo>('STREAM.LIST', 'streams'))
+      if (state.messages === 0)
+        await this.#server.request(`$JS.API.STREAM.PURGE.${config.name}`, { seq: SHIFTED_SEQUENCE });
   }
 
   async refresh(step: number): Promise<void> {

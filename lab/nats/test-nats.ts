@@ -5,7 +5,7 @@ import { canSeeThreads } from '../programs/process.ts';
 import { runAll, verdictOf } from '../programs/runs.ts';
 import { Baseline } from './baseline.ts';
 import { evidence, runFault } from './fault-run.ts';
-import { includedTypes, type NatsFault, type NatsFaultSubtype, sampleFaults } from './faults.ts';
+import { includedTypes, type NatsFault, type NatsFaultSubtype, outageOf, sampleFaults } from './faults.ts';
 import { hasInput, type NatsTestOptions, type Settings, settingsOf } from './options.ts';
 import { summaryOf, unseenText } from './outside.ts';
 import type { NatsReport, NatsRunResult } from './result.ts';
@@ -63,7 +63,7 @@ export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Prom
     return { verdict: 'failed', seed, runs: [run], notSampled: [], notCompared: [], warnings: [] };
   }
   const baseline = new Baseline(undisturbed, scope, settings);
-  const selected = selectFaults(baseline.faults, settings, scope);
+  const selected = [...selectFaults(baseline.faults, settings, scope), ...selectOutages(settings, scope)];
   const faults = sampleFaults(selected, settings.runs, seed);
   const counts = { done: 0, failed: 0 };
   const showProgress = (): void =>
@@ -111,12 +111,21 @@ function strictFailure(gaps: readonly string[]): NatsRunResult {
   return { fault: STRICT, outcome: 'failed', exits: 0, differences, events: [] };
 }
 
+function selectOutages(settings: Settings, scope: Scope): NatsFault[] {
+  const outages = settings.only?.flatMap((one) => outageOf(one) ?? []) ?? [];
+  if (hasInput(settings)) return [...new Map(outages.map((one) => [one.id, one])).values()];
+  if (outages.length > 0) scope.gaps.add('outage was not tested, because it needs messages or a driver');
+  return [];
+}
+
 function selectFaults(
   planned: readonly NatsFault[],
   { only = [], skip = [], strict }: Settings,
   scope: Scope,
 ): NatsFault[] {
-  const unknown = only.find((one) => one.includes(':') && !planned.some(({ id }) => id === one));
+  const unknown = only.find(
+    (one) => one.includes(':') && !outageOf(one) && !planned.some(({ id }) => id === one),
+  );
   if (unknown) {
     const similar = planned.filter(({ type }) => unknown.startsWith(`${type}:`)).map(({ id }) => id);
     refuse(

@@ -7,14 +7,17 @@ import type { Instance, InstanceHandlers } from './instance.ts';
 import { type JournalEvent, RUN_LIMITS } from './journal.ts';
 import { called, type Operation, outcomeText, received, replied, sent } from './operations.ts';
 import { hasInput, type NatsTestRoute } from './options.ts';
-import { globMatches, type Place } from './places.ts';
+import { globMatches, type Place, placeOf } from './places.ts';
 import { type Frame, headerOf, jsonOf, type Message } from './protocol.ts';
+import { Readers } from './readers.ts';
 import type { HttpCall } from './real/http-stand-in.ts';
 import type { Link } from './real/proxy.ts';
 import { NANOS_PER_MS } from './resources.ts';
 import type { NatsRun } from './run.ts';
 
 const CONSUMER_CALL = /^\$JS\.API\.CONSUMER\.(MSG\.NEXT|CREATE|DURABLE\.CREATE)\.([^.]+)\.?([^.]*)/;
+/** Clients list keys through a new consumer, or count them in the stream's state. */
+const LISTING = /^\$JS\.API\.(?:CONSUMER\.CREATE|STREAM\.INFO)\.([^.]+)/;
 /** Clients give a consumer up after two missed heartbeats, which they notice by the third. */
 const HEARTBEATS = 3;
 
@@ -27,6 +30,7 @@ export class Traffic {
   readonly points: Point[] = [];
   /** The consumers that the program has read, as `STREAM/CONSUMER`. */
   readonly consumers = new Set<string>();
+  readonly readers = new Readers();
   /** The largest batch of a pull request without `max_bytes`, by consumer. */
   readonly pullBatches = new Map<string, number>();
   /** How long the program's client may take to notice that a pull request or a consumer is gone. */
@@ -122,8 +126,10 @@ export class Traffic {
 
   #noteApiCall(instance: Instance, link: Link, { subject, reply = '', data }: Message): void {
     if (/^\$JS\.API\.STREAM\.(CREATE|UPDATE)\./.test(subject)) this.#run.store.expect(jsonOf(data));
+    this.#noteListing(subject);
     const [, call, stream, consumer] = CONSUMER_CALL.exec(subject) ?? [];
     if (!stream) return;
+    if (consumer) this.readers.add(`${stream}/${consumer}`, instance.process!);
     type Timing = { expires?: number; idle_heartbeat?: number; config?: Timing };
     const body = jsonOf<Timing & { batch?: number; max_bytes?: number }>(data);
     const { expires = 0, idle_heartbeat = 0 } = body?.config ?? body ?? {};
@@ -140,6 +146,19 @@ export class Traffic {
     this.#lastPulled.set(stream, name);
     remember(this.pullBatches, name, Math.max(batch, this.pullBatches.get(name) ?? 1));
     for (const one of link.subscriptions.values()) one.isPulling ||= subjectMatches(one.subject, reply);
+  }
+
+  #noteListing(subject: string): void {
+    const [, stream] = LISTING.exec(subject) ?? [];
+    const { step } = this.#run.journal;
+    if (!stream || step === 0 || this.#run.isInspected || this.points.length >= RUN_LIMITS.operations) return;
+    this.points.push({
+      id: `list:${stream}:${step}`,
+      verb: 'list',
+      step,
+      noun: `the listing of ${stream}`,
+      place: placeOf(stream, stream),
+    });
   }
 
   #fromServer(instance: Instance, link: Link, frame: Frame): void {
@@ -165,6 +184,7 @@ export class Traffic {
       this.consumers.add(consumerOf(address));
     }
     if (link.isCut) return;
+    if (address) this.readers.add(consumerOf(address), instance.process!);
     this.#cross({ instance, link, frame, operation }, () => {
       link.toClient.send(bytes);
       this.lastReceiver = instance;
@@ -232,6 +252,7 @@ export class Traffic {
         verb,
         noun: scope.values.redact(noun),
         step: journal.step,
+        place,
         consumer: address && consumerOf(address),
         ackWaitMs: this.#run.deliveries.currentAckWaitMs,
         hasStream: place?.sort === 'stream' || place?.sort === 'bucket',

@@ -48,7 +48,7 @@ export async function runUndisturbed(
     store,
   } = run;
   if (ending.problems.length === 0) {
-    if (points.every(({ verb }) => verb === 'message' || verb === 'fetch'))
+    if (points.every(({ verb }) => verb === 'message' || verb === 'fetch' || verb === 'list'))
       throw run.failure(
         'SETUP',
         'received no message and sent none; give it messages or a driver on its subjects',

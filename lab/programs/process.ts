@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { killAtEnd } from './real/watchdog.ts';
 
 const OUTPUT_CHARACTERS = 4_000;
 /** Running or runnable, waiting for a disk, and stopped by a signal or a debugger. */
@@ -56,6 +57,7 @@ export class ProgramProcess {
       this.#stdout?.push(Buffer.from(text));
     });
     if (running.add(this.#killGroup).size === 1) process.once('exit', killAll);
+    const cancelKill = this.pid === undefined ? undefined : killAtEnd(this.pid);
     this.#ended = new Promise<string>((resolve) => {
       this.#child.once('error', ({ message }) => resolve(`could not be started: ${message}`));
       this.#child.once('exit', (code, signal) => resolve(`exited with ${signal ?? `code ${code}`}`));
@@ -63,6 +65,7 @@ export class ProgramProcess {
       // A shell ends on SIGTERM before the program that it has started.
       while (this.#isTerminating && !this.wasKilled && this.isAlive()) await sleep(20);
       this.#killGroup();
+      cancelKill?.();
       running.delete(this.#killGroup);
       if (running.size === 0) process.off('exit', killAll);
       // Its last output may still be in the pipes, which a daemon that it started can keep open. The event loop reads

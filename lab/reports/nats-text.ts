@@ -56,8 +56,10 @@ export const idsOf = (runs: readonly NatsRunResult[]): string[] =>
 export const passLimits = ({ verdict }: NatsReport): string[] =>
   verdict === 'passed'
     ? [
-        'A pass does not cover a result that is wrong in every run, unless a check finds it, ' +
-          "or an outage that outlasts the client's reconnect limit.",
+        'Only your own --check shows that the results are right. ' +
+          'A pass shows that the faults that ran, one at a time, did not change the compared results.',
+        'A pass does not cover a result that is wrong in every run, every race, ' +
+          'or a long outage unless --only outage ran.',
       ]
     : [];
 

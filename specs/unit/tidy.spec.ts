@@ -124,6 +124,7 @@ const ADAPTERS = [
   'lab/machines/',
   'lab/nats/real/',
   'lab/programs/process.ts',
+  'lab/programs/real/',
   'lab/operator/proxy.ts',
   'daemon/',
   'dashboard/server/',

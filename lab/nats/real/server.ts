@@ -9,6 +9,7 @@ import { poll } from '../../../messaging/retry.ts';
 import { systemClock } from '../../../messaging/system/clock.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { ProgramProcess } from '../../programs/process.ts';
+import { removeAtEnd } from '../../programs/real/watchdog.ts';
 import type { Settings } from '../options.ts';
 import { encode, type Frame, FrameParser, jsonOf, type Message, payloadOf } from '../protocol.ts';
 import { LOOPBACK } from './ports.ts';
@@ -30,6 +31,7 @@ export class TestServer {
   readonly #fill: (value: unknown) => Buffer;
   readonly #binary: string;
   readonly #directory: string;
+  readonly #cancelRemoval: () => void;
   readonly #responders: NonNullable<Settings['responders']>;
   readonly #waiting = new Map<string, (reply: Message) => void>();
   readonly #polling = { clock: systemClock(), delayMs: 10, withinMs: TIMEOUT_MS };
@@ -43,6 +45,7 @@ export class TestServer {
     this.#binary = findServer({ ...process.env, ...env });
     this.#responders = responders;
     this.#directory = mkdtempSync(join(tmpdir(), 'troupe-sim-nats-'));
+    this.#cancelRemoval = removeAtEnd(this.#directory);
     this.stateDirectory = join(this.#directory, 'state');
     mkdirSync(this.stateDirectory);
     this.port = this.#start();
@@ -88,6 +91,7 @@ export class TestServer {
     this.#socket?.destroy();
     await this.#process?.kill();
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 3 });
+    this.#cancelRemoval();
   }
 
   async #start(): Promise<number> {

@@ -1,0 +1,156 @@
+// Compares a run in which messages overlapped with serial orders: runs without faults that send one message at a time.
+//
+// The run passes only if its whole result equals that of one order. A comparison field by field would accept a mix of
+// two orders, such as two buyers who both got the last seat.
+//
+// Another order also gives the messages other sequence numbers, and can have random values in other places. So if every
+// differing field also differs between orders, the orders run again with shifted sequences. What differs between two
+// runs of the same order does not come from the order, and is not compared.
+import { type Difference, Expectation, type Results } from './expectation.ts';
+import type { Scope } from './scope.ts';
+
+/** All orders of four messages. */
+export const MAX_ORDERS = 24;
+/** How many of the likeliest orders are tried if there are more. */
+const SAMPLED_ORDERS = 8;
+const ORDERS_AT_A_TIME = 3;
+
+/** The indexes of the messages. */
+export type Order = readonly number[];
+
+/** The messages from the index `start` up to, but not including, `end` were open at the same time. */
+export interface Overlap {
+  readonly count: number;
+  readonly start: number;
+  readonly end: number;
+  /** Whether all of them can change places. Otherwise only the first was held, and the others kept their order. */
+  readonly isBurst: boolean;
+  /** The order in which the program finished messages, as far as it is known. */
+  readonly finished: Order;
+}
+
+export interface Candidates {
+  /** The order of the configuration, and then the likeliest first. */
+  readonly orders: readonly Order[];
+  readonly isComplete: boolean;
+}
+
+export interface Comparison {
+  readonly differences: Difference[];
+  /** Whether an order that was not tried may explain the differences. */
+  readonly isUndecided?: boolean;
+}
+
+interface Trial {
+  readonly order: Order;
+  readonly runs: readonly Results[];
+  readonly expectation: Expectation;
+  readonly differences: Difference[];
+}
+
+/** Resolves to nothing if the program cannot handle the order. */
+type RunOrder = (order: Order, shiftsSequences: boolean) => Promise<Results | undefined>;
+
+function* permutations(items: Order): Generator<Order> {
+  if (items.length === 0) yield [];
+  for (const [index, item] of items.entries())
+    for (const rest of permutations(items.toSpliced(index, 1))) yield [item, ...rest];
+}
+
+function* arrangements(span: Order, { isBurst, finished }: Overlap): Generator<Order> {
+  yield span;
+  if (isBurst) {
+    yield [...new Set([...finished.filter((index) => span.includes(index)), ...span])];
+    yield span.toReversed();
+  }
+  for (let at = span.length - 1; at > 0; at--) yield span.slice(1).toSpliced(at, 0, span[0]!);
+  if (isBurst) yield* permutations(span);
+}
+
+export function candidatesOf(overlap: Overlap): Candidates {
+  const { count, start, end } = overlap;
+  const all = Array.from({ length: count }, (_, index) => index);
+  const orders = new Map<string, Order>();
+  for (const span of arrangements(all.slice(start, end), overlap)) {
+    orders.set(`${span}`, all.toSpliced(start, span.length, ...span));
+    if (orders.size > MAX_ORDERS)
+      return { orders: [...orders.values()].slice(0, SAMPLED_ORDERS), isComplete: false };
+  }
+  return { orders: [...orders.values()], isComplete: true };
+}
+
+const isMatch = ({ differences }: Trial): boolean => differences.length === 0;
+const nearestFirst = (trials: readonly Trial[]): Trial[] =>
+  trials.toSorted((a, b) => a.differences.length - b.differences.length);
+const agrees = ({ expectation }: Trial, runs: readonly Results[]): boolean =>
+  runs.every((run) => expectation.differences(run).length === 0);
+
+export class SerialOrders {
+  readonly #undisturbed: readonly Results[];
+  readonly #scope: Scope;
+  readonly #varying: ReadonlySet<string>;
+  readonly #results = new Map<string, Promise<Results | undefined>>();
+
+  /** `undisturbed` has the results for the order of the configuration. */
+  constructor(undisturbed: readonly Results[], scope: Scope) {
+    this.#undisturbed = undisturbed;
+    this.#scope = scope;
+    this.#varying = new Expectation(undisturbed, scope, true).varying;
+  }
+
+  /** The differences from the nearest order. */
+  async compare(
+    found: Results,
+    { orders: [original, ...waiting], isComplete }: Candidates,
+    { run, isRace, parallel }: { run: RunOrder; isRace: boolean; parallel: number },
+  ): Promise<Comparison> {
+    const trialOf = (order: Order, runs: readonly Results[]): Trial => {
+      const expectation = new Expectation(runs, this.#scope, true, this.#varying);
+      return { order, runs, expectation, differences: expectation.differences(found, isRace) };
+    };
+    const first = trialOf(original!, this.#undisturbed);
+    const trials = [first];
+    while (waiting.length > 0 && !trials.some(isMatch)) {
+      const batch = waiting.splice(0, Math.min(trials.length, parallel, ORDERS_AT_A_TIME));
+      const started = batch.map((order) => this.#resultsOf(order, false, run));
+      // After an error, the other runs must still clean up.
+      await Promise.allSettled(started);
+      for (const [index, runs] of (await Promise.all(started)).entries())
+        if (runs.length > 0) trials.push(trialOf(batch[index]!, runs));
+    }
+    if (trials.some(isMatch)) return { differences: [] };
+    const all = trials.flatMap(({ runs }) => runs);
+    if (isMatch(trialOf(original!, all))) {
+      for (const trial of [...nearestFirst(trials.slice(1)), first]) {
+        const shifted = await this.#resultsOf(trial.order, true, run);
+        if (agrees(trial, shifted)) break;
+        const repeated = trialOf(trial.order, [...trial.runs, ...shifted]);
+        trials[trials.indexOf(trial)] = repeated;
+        if (!isMatch(repeated)) continue;
+        for (const name of repeated.expectation.varying)
+          if (!this.#varying.has(name)) this.#scope.notes.add(`${name}: varies within one serial order`);
+        return { differences: [] };
+      }
+    }
+    const { order, differences } = nearestFirst(trials)[0]!;
+    const suffix = ` in the nearest serial order (messages ${order.map((index) => index + 1).join(', ')})`;
+    return {
+      differences: differences.map((one) => ({ ...one, message: one.message + suffix })),
+      // If all orders of the sample end alike, the result does not depend on the order.
+      isUndecided: !isComplete && !agrees(first, all),
+    };
+  }
+
+  async #resultsOf(order: Order, shiftsSequences: boolean, run: RunOrder): Promise<Results[]> {
+    const key = `${order} ${shiftsSequences}`;
+    if (!this.#results.has(key)) this.#results.set(key, run(order, shiftsSequences));
+    const results = await this.#results.get(key);
+    if (!results) return [];
+    // `allowDuplicates` needs the step that the message has in the configuration.
+    const entries = results.entries.map((entry) => {
+      const index = order[(entry.step ?? 0) - 1];
+      return index === undefined ? entry : { ...entry, step: index + 1 };
+    });
+    return [{ ...results, entries }];
+  }
+}
