@@ -62,7 +62,7 @@ export class Deploy {
       const own = run.interestsOf([successor]);
       return successor.isConnected && interests.every((one) => own.has(one));
     };
-    run.noteFault(successor.name, 'starts beside the old instance');
+    if (!run.isInspected) run.noteFault(successor.name, 'starts beside the old instance');
     await run.waitFor(() => isListening() || !successor.isRunning, settleMs);
     await run.waitFor(() => !successor.isRunning, idleMs);
     return isListening();

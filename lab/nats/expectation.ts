@@ -10,11 +10,10 @@ import type { Scope } from './scope.ts';
 
 const MAX_FIELDS = 3;
 const SEPARATORS = /([./])/;
-/** The first sequence of a stream in a run with shifted sequences. */
-export const SHIFTED_SEQUENCE = 7_300_001;
-const SHIFTED_FIELD = /, field .*(?<!\d)7300\d{3}(?!\d)/;
 
-const withoutNumbers = (name: string): string => name.replace(/\d+/g, '#');
+/** A number in the path of a field may be the sequence of a message. One after a letter is part of a name. */
+const withoutNumbers = (name: string): string =>
+  name.replace(/, field .*/, (path) => path.replace(/(?<![a-z\d])\d+/gi, '#'));
 
 export interface Results {
   readonly entries: readonly Entry[];
@@ -54,7 +53,7 @@ export function effective(entries: readonly Entry[]): Entry[] {
 export class Expectation {
   /** The places and fields that differ between the undisturbed runs. */
   readonly varying: Set<string>;
-  /** The varying fields with a shifted sequence in their name. They vary under any number. */
+  /** For a serial order, the varying fields without their numbers, because they vary under any sequence. */
   readonly #numbered = new Set<string>();
   readonly #scope: Scope;
   readonly #sortsArrays: boolean;
@@ -92,8 +91,7 @@ export class Expectation {
     this.#cumulative = new Set([...batches].flatMap(([label, all]) => (isCumulative(all) ? label : [])));
     this.#runs = runs.map(({ entries }) => this.#grouped(entries));
     for (const label of new Set(this.#runs.flatMap((run) => [...run.keys()]))) this.#learn(label);
-    if (varying)
-      for (const name of this.varying) if (SHIFTED_FIELD.test(name)) this.#numbered.add(withoutNumbers(name));
+    if (varying) for (const name of this.varying) this.#numbered.add(withoutNumbers(name));
   }
 
   /** `isRace`: two writers ran at the same time, or an old message came after newer ones. */

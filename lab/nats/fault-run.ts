@@ -48,6 +48,7 @@ async function judge(
       if (!hasCode(error, 'TIMEOUT')) throw error;
       scope.warnings.add(`${id}: ${error.details.reason}`);
     })
+    .finally(() => noteLeftConsumers(run))
     .finally(() => run[Symbol.asyncDispose]());
   if (run.firstExit) scope.warnings.add(`under ${type}, the program ${run.firstExit} and was started again`);
   const result = {
@@ -57,7 +58,6 @@ async function judge(
     events: [],
   };
   if (!ending) return { ...result, outcome: 'timed-out', ...evidence([], run.journal, scope) };
-  noteLeftConsumers(run);
   const comparison = await baseline.compare(ending, run);
   const differences = [...ending.problems, ...comparison.differences];
   if (run.injector.hitStep === undefined) {

@@ -21,12 +21,10 @@ export function rivalSteps(write: Point, points: readonly Point[], steps: readon
   const { place, step, hasStream } = write;
   if (!place || !hasStream) return [];
   if (!points.slice(0, points.indexOf(write)).some((one) => one.step === step && isRead(one))) return [];
-  // Requests at the end show the state after the fault. Input that no stream stores is not redelivered, so the plain
-  // `second-instance` fault already is its race with the last message.
+  // Requests at the end show the state after the fault.
   const last = steps[step]!.isRequest ? steps.length - 1 : steps.findLastIndex((one) => !one.isRequest);
-  const end = steps[step]!.isStored ? last : last - 1;
   const rivals = points.filter(
-    (one) => one.step > step && one.step <= end && !steps[one.step]!.isDriver && uses(one, place),
+    (one) => one.step > step && one.step <= last && !steps[one.step]!.isDriver && uses(one, place),
   );
   return [...new Set(rivals.map((one) => one.step))].slice(0, MAX_RIVALS);
 }

@@ -61,7 +61,7 @@ export class NatsRun {
   readonly client: Client = new Client(this);
   readonly instances: Instance[] = [];
   driver: Instance | undefined;
-  /** Whether the check or the dump runs. No fault hits what the program does for them. */
+  /** Whether the check or the dump runs, or an instance starts for a race. No fault hits the program meanwhile. */
   isInspected = false;
   /** The consumers that a restart of the server has deleted with their memory streams. */
   deletedConsumers: readonly ConsumerInfo[] = [];

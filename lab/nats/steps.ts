@@ -45,6 +45,8 @@ export async function performSteps(
       break;
     if (run.mode.pausesBeforeFault && injector.fault!.point.step === journal.step + 1)
       await run.waitFor(() => false, settings.settleMs);
+    if (injector.fault?.rivalStep && injector.fault.point.step === journal.step + 1)
+      await startRival(run, references[journal.step]!);
     const step = ++journal.step;
     const id = `message:${step}`;
     traffic.points.push({
@@ -87,6 +89,14 @@ export async function performSteps(
     problems: [...unfinished, ...failed, ...(isComplete ? run.dump.problems : [])],
     causes: settler.missingConsumers,
   };
+}
+
+/** The second instance of a race starts first, because its start could outlast the timeout of the held write. */
+async function startRival(run: NatsRun, previous: Reference): Promise<void> {
+  if (run.instances.length > 1) return;
+  run.isInspected = true;
+  await run.deploy.startSuccessor(previous);
+  run.isInspected = false;
 }
 
 /** Resolves to whether a held fault has ended with this step. */

@@ -1,7 +1,6 @@
 // Reads the streams, buckets and consumers of a run's server. Each message is fetched once.
 import { matchesAny } from '../../messaging/memory/subject-tree.ts';
 import { inParallel } from '../../messaging/parallel.ts';
-import { SHIFTED_SEQUENCE } from './expectation.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { placeOf } from './places.ts';
 import { headerOf } from './protocol.ts';
@@ -11,6 +10,7 @@ import type { Scope } from './scope.ts';
 
 /** Values with a shorter lifetime can expire during a run. */
 const MIN_LIFETIME_MS = 120_000;
+const SHIFTED_SEQUENCE = 100_000;
 /** Advisories, and the chunks of objects, whose metadata has their digest. */
 const INTERNAL = /^\$(JS\.|O\.[^.]+\.C\.)/;
 

@@ -35,7 +35,7 @@ test.concurrent.each<[string, string, Options]>([
   ['concurrent', 'burst', {}],
   ['stamps', RACE, {}],
   ['lists', RACE, {}],
-  ['plain', 'second-instance', requests],
+  ['plain', RACE, requests],
 ])('fails a double sale by the %s seller under %s', async (traits, fault, options) => {
   const { verdict, runs } = await testNats({ ...optionsOf(traits, fault), ...options });
   expect(verdict).toBe('failed');
@@ -46,7 +46,7 @@ test.concurrent.each<[string, string, Options]>([
 
 test.concurrent.each<[string, string, Options]>([
   ['conditional stamps', RACE, {}],
-  ['conditional', 'second-instance', requests],
+  ['conditional', RACE, requests],
   ['conditional persists', 'outage:3s', {}],
 ])('passes the %s seller under %s, strictly', async (traits, fault, options) => {
   const { runs } = await testNats({ ...optionsOf(traits, fault), ...options, strict: true });
