@@ -17,7 +17,11 @@ export const runTitle = ({ outcome, fault }: NatsRunResult): string =>
 export function failureGroups({ runs }: NatsReport): NatsRunResult[][] {
   const failed = runs.filter(({ outcome }) => outcome === 'failed' || outcome === 'timed-out');
   const keyOf = ({ type, object }: NatsDifference): string => `${type} ${/^reply|^\S+ [^ .]+/.exec(object)}`;
-  return [...groupBy(failed, ({ differences: [first] }) => first && keyOf(first)).values()];
+  // Reports show the first run of a group, and a race has the clearest events.
+  const rankOf = ({ fault }: NatsRunResult): number => (fault.id.startsWith('second-instance:race') ? 0 : 1);
+  return [...groupBy(failed, ({ differences: [first] }) => first && keyOf(first)).values()].map((group) =>
+    group.sort((a, b) => rankOf(a) - rankOf(b)),
+  );
 }
 
 export function differenceLines({ fault, differences }: NatsRunResult): string[] {
