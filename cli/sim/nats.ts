@@ -53,7 +53,7 @@ ${FAULT_TYPES.slice(14).join(', ')}.
 An outage runs only on request: --only outage refuses connections for 30s, and --only outage:2m for that time.
 
 Only your own --check shows that the results are right. Without one, a result that is wrong in every run passes.
-Exit codes: 0 if the check held and the faults that ran changed no compared result, apart from the reported gaps;
+Exit codes: 0 if no check failed and the faults that ran changed no compared result, apart from the reported gaps;
 1 if a run failed; 2 for invalid input or no verdict.
 
 Examples:

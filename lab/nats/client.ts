@@ -2,7 +2,7 @@
 import { systemClock } from '../../messaging/system/clock.ts';
 import { refuse } from '../../schemas/options.ts';
 import { consumerOf } from './deliveries.ts';
-import type { StepTraits } from './faults.ts';
+import { reorders, type StepTraits } from './faults.ts';
 import type { InstanceHandlers } from './instance.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { isSystemSubject, sent } from './operations.ts';
@@ -20,6 +20,8 @@ export interface Request {
   reply?: Entry;
   /** The monotonic time of the last reply. */
   answeredMs?: number;
+  /** The first reply, without its times and generated IDs. */
+  firstAnswer?: string;
   /** Whether the last attempt is known to get no reply. */
   isLost?: boolean;
 }
@@ -184,13 +186,17 @@ export class Client {
       ? 'no responders'
       : scope.values.show(error ? `the error ${error}` : reply.data);
     journal.event({ actor: 'client', peer: 'NATS', isIncoming: true, text: `gets ${text}` }, place);
-    if (!request.isLost)
-      request.reply = {
-        place,
-        data: reply.data,
-        extra: { 'Nats-Service-Error': error },
-        isRetried: attempts > 1 && injector.affects(step),
-      };
+    if (request.isLost) return;
+    const answer = scope.values.mask(`${error} ${reply.data}`);
+    if (attempts === 1) request.firstAnswer = answer;
+    // A reply that a repeat confirms was no passing error, so a serial order must explain it.
+    const isConfirmed = request.message && reorders(injector.fault) && answer === request.firstAnswer;
+    request.reply = {
+      place,
+      data: reply.data,
+      extra: { 'Nats-Service-Error': error },
+      isRetried: attempts > 1 && injector.affects(step) && !isConfirmed,
+    };
   }
 
   #record(message: Message, place?: Place): void {

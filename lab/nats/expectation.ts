@@ -91,7 +91,8 @@ export class Expectation {
     this.#cumulative = new Set([...batches].flatMap(([label, all]) => (isCumulative(all) ? label : [])));
     this.#runs = runs.map(({ entries }) => this.#grouped(entries));
     for (const label of new Set(this.#runs.flatMap((run) => [...run.keys()]))) this.#learn(label);
-    if (varying) for (const name of this.varying) this.#numbered.add(withoutNumbers(name));
+    if (varying && runs.length > 1)
+      for (const name of this.varying) if (!varying.has(name)) this.#numbered.add(withoutNumbers(name));
   }
 
   /** `isRace`: two writers ran at the same time, or an old message came after newer ones. */
@@ -110,6 +111,18 @@ export class Expectation {
       const difference = this.#compare(object, expected, found, cause, results);
       return difference ? [{ ...difference, object, place }] : [];
     });
+  }
+
+  /** The values of a field that is named as in `varying`, other than in places that may have duplicates. */
+  valuesOf(field: string, { entries }: Results): string[] {
+    const grouped = this.#grouped(entries.filter(({ place }) => !this.#scope.allowsDuplicates(place)));
+    return [...grouped].flatMap(([label, all]) =>
+      all.flatMap((entry) =>
+        [...this.#fields(entry)].flatMap(([path, value]) =>
+          fieldName(label, entry.place, path) === field ? value : [],
+        ),
+      ),
+    );
   }
 
   /** The results that have an order, in that order. */
@@ -148,7 +161,7 @@ export class Expectation {
     }
     if (missing.length === extra.length) {
       const shown = (fields: Fields, path: string): string =>
-        fields.has(path) ? values.show(fields.get(path)!, path) : 'no value';
+        fields.has(path) ? values.show(fields.get(path)!, path) || 'an empty value' : 'no value';
       const parts = differingPaths(missing[0]!, extra[0]!)
         .slice(0, MAX_FIELDS)
         .map((path) => `${path && `${path} has `}${shown(extra[0]!, path)}, but ${shown(missing[0]!, path)}`);
@@ -168,6 +181,8 @@ export class Expectation {
         message: `${value} came again, although its acknowledgement was not in doubt: ${counts}`,
         isReplay: missing.length === 0 && extra.every((one) => known.has(textOf(one))),
       };
+    if (!known.has(textOf(extra[0]!)))
+      return { type: 'repeated-work', message: `${value} is extra: ${counts}` };
     const key = place.sort === 'http' ? ` with ${entry.key ? 'a new' : 'no'} idempotency key` : '';
     return { type: 'repeated-work', message: `${value} came again${key}: ${counts}` };
   }

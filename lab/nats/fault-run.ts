@@ -103,7 +103,7 @@ async function judge(
 }
 
 const undecidedText = (id: string, { object, message }: Difference): string =>
-  `${id} was not judged, because its messages have too many orders to try (more than ${MAX_ORDERS}); ` +
+  `${id} was not judged, because it has too many orders to try (more than ${MAX_ORDERS}), or one did not finish; ` +
   `send fewer messages. ${object}: ${message}`;
 
 function noteRepeatedRequests({ client, scope }: NatsRun): void {

@@ -170,7 +170,7 @@ export function outageOf(name: string): NatsFault | undefined {
   return {
     ...fault,
     id: `outage:${duration}`,
-    description: `${fault.description}, for ${duration}`,
+    description: `${fault.description}, for ${durationMs / 1_000} s`,
     durationMs,
   };
 }

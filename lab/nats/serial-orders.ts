@@ -85,6 +85,20 @@ const nearestFirst = (trials: readonly Trial[]): Trial[] =>
 const agrees = ({ expectation }: Trial, runs: readonly Results[]): boolean =>
   runs.every((run) => expectation.differences(run).length === 0);
 
+/** A number that the program derives from a sequence has no fixed value, but a race can give it out twice. */
+function losesUniqueness(
+  expectation: Expectation,
+  field: string,
+  serial: readonly Results[],
+  found: Results,
+): boolean {
+  const isUnique = (results: Results): boolean => {
+    const values = expectation.valuesOf(field, results);
+    return new Set(values).size === values.length;
+  };
+  return !isUnique(found) && serial.every(isUnique);
+}
+
 export class SerialOrders {
   readonly #undisturbed: readonly Results[];
   readonly #scope: Scope;
@@ -110,6 +124,7 @@ export class SerialOrders {
     };
     const first = trialOf(original!, this.#undisturbed);
     const trials = [first];
+    const count = waiting.length + 1;
     while (waiting.length > 0 && !trials.some(isMatch)) {
       const batch = waiting.splice(0, Math.min(trials.length, parallel, ORDERS_AT_A_TIME));
       const started = batch.map((order) => this.#resultsOf(order, false, run));
@@ -120,24 +135,28 @@ export class SerialOrders {
     }
     if (trials.some(isMatch)) return { differences: [] };
     const all = trials.flatMap(({ runs }) => runs);
-    if (isMatch(trialOf(original!, all))) {
+    const mayDependOnOrder = isMatch(trialOf(original!, all));
+    if (mayDependOnOrder) {
       for (const trial of [...nearestFirst(trials.slice(1)), first]) {
         const shifted = await this.#resultsOf(trial.order, true, run);
         if (agrees(trial, shifted)) break;
         const repeated = trialOf(trial.order, [...trial.runs, ...shifted]);
+        const learned = [...repeated.expectation.varying].filter((name) => !this.#varying.has(name));
+        if (learned.some((name) => losesUniqueness(first.expectation, name, all, found))) continue;
         trials[trials.indexOf(trial)] = repeated;
         if (!isMatch(repeated)) continue;
-        for (const name of repeated.expectation.varying)
-          if (!this.#varying.has(name)) this.#scope.notes.add(`${name}: varies within one serial order`);
+        for (const name of learned) this.#scope.notes.add(`${name}: varies within one serial order`);
         return { differences: [] };
       }
     }
     const { order, differences } = nearestFirst(trials)[0]!;
-    const suffix = ` in the nearest serial order (messages ${order.map((index) => index + 1).join(', ')})`;
+    const unfinished = count - trials.length;
+    const suffix =
+      ` in the nearest serial order (messages ${order.map((index) => index + 1).join(', ')})` +
+      (unfinished > 0 ? `; the program did not finish ${unfinished} of ${count} orders` : '');
     return {
       differences: differences.map((one) => ({ ...one, message: one.message + suffix })),
-      // If all orders of the sample end alike, the result does not depend on the order.
-      isUndecided: !isComplete && !agrees(first, all),
+      isUndecided: mayDependOnOrder && (!isComplete || unfinished > 0),
     };
   }
 

@@ -19,9 +19,10 @@ const TICK_MS = { min: 15, max: 200 };
 const MARGIN_MS = { undisturbed: 15, disturbed: 90 };
 const MAX_ATTEMPTS = 8;
 /** After a reordering, a reply may differ without being an error. */
-const ERROR_WORDS = /err|fail|timeout|conflict|busy|retry|again|unavailable|"(ok|success)": ?false/i;
+const ERROR_WORDS =
+  /error|(?<![a-z])err|fail|timeout|conflict|busy|retry|again|unavailable|"(ok|success)": ?false/i;
 /** A field such as `"error": null` reports no error. */
-const EMPTY_FIELD = /"(?!ok"|success")\w+": ?(null|false|""|\[\])/gi;
+const EMPTY_FIELD = /"(?!ok"|success")\w+": ?(null|false|0(?![.\d])|""|\[\])/gi;
 const RETRY_MS = 1_000;
 const MAX_RESTART_DELAY_MS = 4_000;
 

@@ -62,7 +62,7 @@ export const passLimits = ({ verdict }: NatsReport): string[] =>
     ? [
         'Only your own --check shows that the results are right. ' +
           'A pass shows that the faults that ran, one at a time, did not change the compared results.',
-        'A pass does not cover a result that is wrong in every run, every race, ' +
+        'A pass does not cover other messages or timings, a wrong result that all runs share and no check finds, ' +
           'or a long outage unless --only outage ran.',
       ]
     : [];

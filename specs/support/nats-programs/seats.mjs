@@ -27,7 +27,7 @@ async function sell(message) {
   if (!owner) await seats[has('conditional') ? 'create' : 'put'](has('lists') ? buyer : seat, buyer);
   const sold = (owner ?? buyer) === buyer;
   const stamps = has('stamps') && sold && { seq: message.seq, code: Math.random(), [message.seq]: true };
-  return JSON.stringify({ sold, error: null, ...stamps });
+  return JSON.stringify({ sold, onFailure: 'refund', ...stamps });
 }
 
 nats.subscribe('buy', {

@@ -68,6 +68,22 @@ test('too many orders leave a run undecided, unless a likely order matches or al
   });
 });
 
+test('a field on which all tried orders agree fails a run with too many orders', async () => {
+  const answers = (total: number, last?: number) => Array(5).fill({ total, last });
+  const { differences, isUndecided } = await compare(answers(1, 4), (order) => answers(5, order.at(-1)));
+  expect([differences[0]!.message, isUndecided]).toEqual([
+    expect.stringContaining('total has 1, but 5'),
+    false,
+  ]);
+});
+
+test('a ticket that is derived from a sequence must stay unique', async () => {
+  const { differences } = await compare(tickets(0, 0), (order, isShifted) =>
+    counter(order).map(({ ticket }) => ({ ticket: ticket + (isShifted ? 100 : 0) })),
+  );
+  expect(differences).toMatchObject([{ message: expect.stringContaining('ticket has 0, but 1') }]);
+});
+
 test('a held message moves only among those that were sent meanwhile', () => {
   const { orders } = candidatesOf({ count: 5, start: 1, end: 4, isBurst: false, finished: [] });
   expect(orders.map((order) => order.join(''))).toEqual(['01234', '02314', '02134']);
