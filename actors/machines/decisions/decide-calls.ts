@@ -19,6 +19,7 @@ import { failureIdOf, NEEDS_REVIEW, RERUN_OF, redeliveryMark } from '../handlers
 import {
   deletedError,
   detailsOfRun,
+  EMPTY_RUN,
   failedRunOf,
   type Repeater,
   runningEvent,
@@ -150,9 +151,14 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   // An actor repeats a mutation as a new call, unless that has been a handler.
   const request =
     hasThrown && isAwaited && (earlier || hasKey(message.origin)) && turn.actor.pendingRequest(message);
+  const isCreator =
+    hasThrown &&
+    message.origin.type === 'outbox' &&
+    (turn.before?.actor.createdBy ?? message.id) === message.id;
+  const withoutRun = isCreator ? EMPTY_RUN : undefined;
   const details = request
     ? detailsOfRun(earlier, { error: result.error, letter }, repeaterOf({ request }, turn))
-    : undefined;
+    : withoutRun;
   const end: CallEnd = { output: result.returned?.output, error: result.error, letter, details };
   if (earlier && (!hasThrown || letter)) effects.push(...withdrawalOf(earlier, turn));
   const skipped = earlier && !hasThrown && appliedCalls(earlier.calls, result.repeated);

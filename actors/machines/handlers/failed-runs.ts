@@ -20,6 +20,9 @@ import { NEEDS_REVIEW } from './confirmations.ts';
 /** For the other fields of a stored error. */
 const RESERVE_BYTES = 1_024;
 
+/** The details of a failed mutation that has created its actor. They only mark its repeat as one (`uidFrom`). */
+export const EMPTY_RUN = { run: JSON.stringify({ callCount: 0 }) };
+
 export function failedRunOf(record: ActorRecord): FailedRun {
   const { children, actors } = record.actor.machine!;
   const ref = children![HANDLER]!;

@@ -80,7 +80,11 @@ export function digestOfCause(...parts: readonly unknown[]): string {
 /** The uid of an actor that this message creates, if that is the same whenever the message is repeated. */
 export function uidFrom(message: ActorMessage, cluster: string, key: string): string | undefined {
   const { type, id } = causeOf(message);
-  return type === 'once' ? uuidOf(`${cluster} ${key} ${id}`) : undefined;
+  const { origin, options } = message;
+  // A failed call is made again with its ID, and may have created an earlier actor with this name.
+  const isRetried = origin.type === 'outbox' && options?.isRetriedCall;
+  const cause = isRetried ? `${id} ${origin.identity.sequence}` : id;
+  return type === 'once' ? uuidOf(`${cluster} ${key} ${cause}`) : undefined;
 }
 
 /** The idempotency key of a stored child. Only its record decides it, so it is the same in every replica. */

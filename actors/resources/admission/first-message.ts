@@ -31,13 +31,18 @@ export async function admitFirstMessage(
   const { apiVersion, kind } = definition.kind;
   const body = { apiVersion, kind, metadata: { name: id.name }, spec: definition.initialSpec!(id) };
   const isRead = isQuery(definition, message.event) && !mustExist(definition, body as KubeObject);
+  const isRetriedCall = (message.options?.run ?? message.options?.callCount) !== undefined;
   const creation: ActorMessage = {
     origin: message.origin,
     event: { type: CREATE, body },
     id: message.id,
     from: message.from,
     user: message.user,
-    options: { fieldValidation: 'Strict', ...(isRead && { dryRun: true }) },
+    options: {
+      fieldValidation: 'Strict',
+      ...(isRead && { dryRun: true }),
+      ...(isRetriedCall && { isRetriedCall }),
+    },
     answer: () => {},
   };
   if (!isRead) return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));
