@@ -16,6 +16,7 @@ import { defineKind } from '../../index.ts';
 import { defineHandlers } from '../../library/actors/handlers/define-handlers.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { countedCluster } from './counted-cluster.ts';
+import { withoutTime } from './without-time.ts';
 
 const REPEATS = 100;
 const WATCHERS = 100;
@@ -48,22 +49,8 @@ async function takeCalls(): Promise<[string, number][]> {
 
 const clock = new ManualClock();
 
-/** Lets sockets work, but no time pass, so that a busy computer does not add heartbeats to the counts. */
-async function withoutTime<T>(work: Promise<T>): Promise<T> {
-  let isPending = true;
-  const end = () => {
-    isPending = false;
-  };
-  work.then(end, end);
-  while (isPending) {
-    await setImmediate();
-    if (clock.untilNextMs === 0) clock.step();
-  }
-  return work;
-}
-
 const { client, world, gatewayWorld, take } = await clock.until(countedCluster(clock, { nodes: 4 }));
-const api = await withoutTime(serveOnLoopback('dev', gatewayWorld));
+const api = await withoutTime(clock, serveOnLoopback('dev', gatewayWorld));
 const { clusters, users } = parse(readFileSync(api.kubeconfigPath, 'utf8'));
 const access = { ...clusters[0].cluster, ...users[0].user };
 const pem = (field: string) => Buffer.from(access[`${field}-data`], 'base64');
@@ -102,8 +89,8 @@ async function measure(operation: (index: number) => Promise<unknown>, settleMs 
     const caller = async () => {
       while (next < first + REPEATS) await operation(next++);
     };
-    if (callers > 1) await withoutTime(Promise.all(Array.from({ length: callers }, caller)));
-    else while (next < first + REPEATS) await withoutTime(operation(next++));
+    if (callers > 1) await withoutTime(clock, Promise.all(Array.from({ length: callers }, caller)));
+    else while (next < first + REPEATS) await withoutTime(clock, operation(next++));
     await clock.advance(settleMs);
   }
   const calls = (await takeCalls()).sort((a, b) => b[1] - a[1]);
@@ -151,11 +138,11 @@ const pod = await measure(
 const annotate = (value: string) => send('PATCH', 'pods/web-0', { metadata: { annotations: { value } } });
 const patch = await measure((index) => annotate(`alone ${index}`));
 
-const running = await withoutTime(send('GET', 'pods?fieldSelector=status.phase=Running'));
+const running = await withoutTime(clock, send('GET', 'pods?fieldSelector=status.phase=Running'));
 let delivered = 0;
 for (let index = 0; index < WATCHERS; index += 1) {
   const path = `pods?watch=true&resourceVersion=${running.metadata.resourceVersion}`;
-  (await withoutTime(open('GET', path))).on('data', (chunk) => {
+  (await withoutTime(clock, open('GET', path))).on('data', (chunk) => {
     delivered += String(chunk).split('\n').length - 1;
   });
 }
@@ -219,7 +206,7 @@ const done = {
   running: running.items.length,
   delivered,
 };
-await withoutTime(api.close());
+await withoutTime(clock, api.close());
 const output = JSON.stringify(
   {
     done,

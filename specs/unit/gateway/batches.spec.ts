@@ -3,16 +3,19 @@
 import { createInterface } from 'node:readline';
 import { clientOf } from '../../../client/index.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
+import { ManualClock } from '../../../messaging/memory/index.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
 import { gatewayOf, type OpenReply } from '../../support/gateway.ts';
+import { withoutTime } from '../../support/without-time.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const map = (name: string, data: object = { text: 'é"],\n' }) =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, labels: { set: name[0] } }, data }) as never;
 
-async function start() {
-  const cluster = await countedCluster(systemClock({ background: true }), { maxPayloadBytes: 128 * 1024 });
+const LIMITS = { maxPayloadBytes: 128 * 1024 };
+
+async function withGateways(cluster: Awaited<ReturnType<typeof countedCluster>>) {
   const world = cluster.world('older');
   const { request, stream } = world.bus;
   const plain = ({ headers: { [HEADER.batch]: _batch, ...headers }, ...options }: any) => ({
@@ -28,9 +31,9 @@ async function start() {
   };
 }
 
-let rig: Awaited<ReturnType<typeof start>>;
+let rig: Awaited<ReturnType<typeof withGateways>>;
 beforeAll(async () => {
-  rig = await start();
+  rig = await withGateways(await countedCluster(systemClock({ background: true }), LIMITS));
 });
 afterAll(async () => {
   await Promise.all([rig.gateway.stop(), rig.older.stop()]);
@@ -44,8 +47,8 @@ async function eventsOf(response: OpenReply, count: number) {
   return events;
 }
 
-async function watch(gateway: typeof rig.gateway, set: string) {
-  const { resourceVersion } = (await rig.client.list('configmaps', { limit: 1 })).metadata;
+async function watch(gateway: typeof rig.gateway, set: string, { client } = rig) {
+  const { resourceVersion } = (await client.list('configmaps', { limit: 1 })).metadata;
   return gateway.open(
     'GET',
     `${MAPS}?watch=true&labelSelector=set%3D${set}&resourceVersion=${resourceVersion}`,
@@ -53,15 +56,23 @@ async function watch(gateway: typeof rig.gateway, set: string) {
 }
 
 test('a burst reaches each watcher in a few messages, with implied managers', async () => {
-  const watchers = await Promise.all(
-    [rig.older, ...Array(10).fill(rig.gateway)].map((one) => watch(one, 'a')),
-  );
-  rig.take();
-  await Promise.all(Array.from({ length: 100 }, (_, index) => rig.client.create(map(`a${index}`))));
-  await rig.client.patch('configmaps', 'a0', { data: { more: '1' } });
-  await rig.client.patch('configmaps', 'a1', { metadata: { labels: { set: 'other' } } });
-  await rig.client.delete('configmaps', 'a2');
-  const [expected, ...others] = await Promise.all(watchers.map((response) => eventsOf(response, 103)));
+  // A batch ends after a time, so a real clock would give more batches on a slower computer.
+  const clock = new ManualClock();
+  const cluster = await clock.until(countedCluster(clock, LIMITS));
+  const own = await withoutTime(clock, withGateways(cluster));
+  const { client, gateway, older, take } = own;
+  const opening = [older, ...Array(10).fill(gateway)].map((one) => watch(one, 'a', own));
+  const watchers = await withoutTime(clock, Promise.all(opening));
+  take();
+  await clock.until(Promise.all(Array.from({ length: 100 }, (_, index) => client.create(map(`a${index}`)))));
+  await clock.until(client.patch('configmaps', 'a0', { data: { more: '1' } }));
+  await clock.until(client.patch('configmaps', 'a1', { metadata: { labels: { set: 'other' } } }));
+  await clock.until(client.delete('configmaps', 'a2'));
+  await clock.advance(100);
+  const { messages } = take();
+  const reading = watchers.map((response) => eventsOf(response, 103));
+  const [expected, ...others] = await withoutTime(clock, Promise.all(reading));
+  await withoutTime(clock, Promise.all([gateway.stop(), older.stop()]));
   expect(expected!.map(({ type }) => type)).toEqual([
     ...Array(100).fill('ADDED'),
     'MODIFIED',
@@ -71,7 +82,7 @@ test('a burst reaches each watcher in a few messages, with implied managers', as
   expect(expected![0].object.metadata.managedFields).toMatchObject([{ manager: 'troupe' }]);
   for (const events of others) expect(events).toEqual(expected);
   // 103 requests, replies and events of the older watch, and at most 10 messages for each other watcher.
-  expect(rig.take().messages).toBeLessThan(3 * 103 + 10 * 10);
+  expect(messages).toBeLessThan(3 * 103 + 10 * 10);
 });
 
 test('lists with several pages, one page or no items are the same with and without batches', async () => {
