@@ -113,6 +113,18 @@ export class Expectation {
     });
   }
 
+  /** The text of a reply without the fields that every expected reply on its subject has, with the same value. */
+  unusualText({ place, data }: Entry): string {
+    const partsOf = (payload?: Buffer): string[] => `${payload}`.split(/[{},]/);
+    const usual = [...this.#runs[0]!.values()]
+      .flat()
+      .filter((one) => one.place.sort === 'reply' && one.place.name === place.name)
+      .map((one) => new Set(partsOf(one.data)));
+    return partsOf(data)
+      .filter((part) => usual.length < 2 || !usual.every((all) => all.has(part)))
+      .join();
+  }
+
   /** The values of a field that is named as in `varying`, other than in places that may have duplicates. */
   valuesOf(field: string, { entries }: Results): string[] {
     const grouped = this.#grouped(entries.filter(({ place }) => !this.#scope.allowsDuplicates(place)));

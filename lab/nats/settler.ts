@@ -314,7 +314,7 @@ export class Settler {
     if (isReady && injector.isOver) injector.release();
     if (isReady && injector.hitStep !== undefined && !injector.isHolding) {
       // One at a time, or they would conflict again.
-      const request = client.requests.find((one) => this.#needsRetry(one, isGivenUp));
+      const request = client.requests.find((one) => this.#needsRetry(one, isGivenUp, reference));
       if (request) client.ask(request, request.message!);
     }
     this.#hasActed ||= journal.activity !== before;
@@ -322,14 +322,19 @@ export class Settler {
   }
 
   /** A service may answer with an error while a fault lasts, and its client then asks again. */
-  #needsRetry({ message, attempts, reply, isLost, step, place }: Request, isGivenUp: boolean): boolean {
+  #needsRetry(
+    { message, attempts, reply, isLost, step, place }: Request,
+    isGivenUp: boolean,
+    reference?: Reference,
+  ): boolean {
     const { injector, journal } = this.#run;
     if (!message || attempts >= MAX_ATTEMPTS || (attempts > 1 && !this.#isQuietFor(RETRY_MS))) return false;
     if (!reply) return isLost === true || isGivenUp;
     if (!injector.affects(step)) return false;
+    const text =
+      (reorders(injector.fault) ? reference?.expectation.unusualText(reply) : undefined) ?? `${reply.data}`;
     const isError =
-      Boolean(reply.extra?.['Nats-Service-Error']) ||
-      ERROR_WORDS.test(`${reply.data}`.replace(EMPTY_FIELD, ''));
+      Boolean(reply.extra?.['Nats-Service-Error']) || ERROR_WORDS.test(text.replace(EMPTY_FIELD, ''));
     if (attempts > 1)
       return (
         (injector.affects(journal.step) && isError && this.#differences.length > 0) ||
