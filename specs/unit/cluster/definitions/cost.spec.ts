@@ -153,7 +153,7 @@ test.each<[string, JsonSchema, unknown]>([
   ['a pattern', { type: 'string', pattern: '^[A-Za-z0-9+/]*={0,2}$' }, 'a'.repeat(1_000_000)],
   ['map', schemaWithRule('self.a.map(x, x) == self.a'), { a: times(20_000, (at) => at) }],
   ['sets', schemaWithRule('sets.contains(self.a, self.a)'), { a: times(100_000, (at) => `h${at}`) }],
-])('a large object with %s is valid', (_name, schema, spec) => {
+])('a large object with %s is valid [long]', (_name, schema, spec) => {
   expect(verdict(schema, spec)).toBe('valid');
 });
 
