@@ -465,7 +465,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     this.reconcile(isRemoved);
     if (isRemoved && actor.outgoing?.log)
       void removeLog(this.host, committedLog(this.actor.id, record)).then(this.actor.begin());
-    if (isRemoved && actor.deferred) void this.openDeferrals().onRemoved(record);
+    if (isRemoved && actor.deferred) void this.openDeferrals().onRemoved(record).finally(this.actor.begin());
     this.deferrals?.asks.offer();
   }
 

@@ -48,7 +48,7 @@ export { durableMachine } from './durable-machine.ts';
 export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
-export { keepPartlyApplied } from './handlers/forced-deletion.ts';
+export { PartlyApplied, partlyAppliedIn } from './handlers/forced-deletion.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';
 export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
 export { purposeOfTimer } from './handlers/timer-names.ts';

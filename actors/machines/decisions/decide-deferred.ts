@@ -7,14 +7,17 @@ import type { AnyStateMachine } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { busyError, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.ts';
+import { callsOfRun, isOwnCall } from '../failures/dead-letters.ts';
+import { failureMessage } from '../failures/failed-calls.ts';
 import { unknownMethodAdvice } from '../handlers/unknown-method.ts';
+import { recordLimitsOn } from '../outbox/progress.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
-import { isDeferral, RECALL } from '../record/stored-deferred.ts';
-import { messageOf, withFields } from '../record/stored-machine.ts';
-import { bytesOf } from '../record/stored-outbox.ts';
+import { droppedError, isDeferral, RECALL } from '../record/stored-deferred.ts';
+import { messageOf, outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
+import { bytesOf, withMessages } from '../record/stored-outbox.ts';
 import { causeOf, notesOf } from '../xstate/causes.ts';
 import { nodesOf } from '../xstate/charts.ts';
-import { SEND } from '../xstate/protocol.ts';
+import { localEffect, SEND } from '../xstate/protocol.ts';
 import type { Step } from '../xstate/step.ts';
 import { callerOf } from '../xstate/step-caller.ts';
 import {
@@ -126,6 +129,30 @@ export function withRecall(decision: Commit, turn: Turn): Commit {
   const { [RECALL]: since = turn.nowMs, ...others } = record.actor.deadlines;
   const deadlines = nextRecalled(turn, record) ? { ...others, [RECALL]: since } : others;
   return { ...decision, record: withFields(record, { deadlines }) };
+}
+
+/** The deferred events that become dead letters when the actor is deleted. What it has sent to itself ends with it. */
+export function outlastingEvents(key: string, { actor }: ActorRecord): DeferredEvent[] {
+  return (actor.deferred ?? []).filter((entry) => !isOwnCall(key, entry) || callsOfRun(entry.run));
+}
+
+/** Moves those events to the outbox of a deleted actor, if the record has room, so that a crash cannot skip them. */
+export function withDroppedEvents(decision: Decision, { actor, definition, host }: DurableTurn): Decision {
+  const given = decision.record!;
+  const events = outlastingEvents(actor.key, given);
+  if (events.length === 0) return decision;
+  const error = droppedError();
+  const release = definition.announced().id;
+  const letters = events.map(({ id, from, caller, event, run, notes }) =>
+    failureMessage(actor, { id, from, caller, event, run, notes, error, release }),
+  );
+  const outbox = withMessages(outboxOf(given), letters);
+  const record = withOutbox(withFields(given, { deferred: undefined }), outbox);
+  if (bytesOf(record) > recordLimitsOn(host).maxRecordBytes) return decision;
+  const published = localEffect(() => {
+    for (const { event, id, from } of events) actor.deadLetter(actor.id, { event, id, from }, error);
+  });
+  return { ...decision, record, effects: [...decision.effects, published] };
 }
 
 const guarded = new WeakMap<AnyStateMachine, readonly string[]>();

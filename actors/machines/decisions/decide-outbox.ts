@@ -56,6 +56,7 @@ import { withSlots } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 import { noChange, storing } from './decide.ts';
 import { resultOfAsk } from './decide-asks.ts';
+import { withDroppedEvents } from './decide-deferred.ts';
 import { traceOfStep } from './decide-work.ts';
 import type { DurableTurn } from './turn.ts';
 
@@ -191,7 +192,7 @@ function withSends(
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
   if (!decision.remove && !outbox.isDeleted) return stored;
-  if (isPending(outbox)) return retained(stored, nowMs);
+  if (isPending(outbox)) return retained(withDroppedEvents(stored, turn), nowMs);
   return record.object.metadata.finalizers?.length ? stored : { ...stored, remove: true, fact: 'deleted' };
 }
 

@@ -1,15 +1,14 @@
 // The part of an activation that deals with deferred events, beyond the pure decisions.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
-import { nextRecalled } from '../decisions/decide-deferred.ts';
+import { nextRecalled, outlastingEvents } from '../decisions/decide-deferred.ts';
 import type { Turn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import {
   callsOfRun,
   type FailedMessage,
-  isOwnCall,
   limitsRefusals,
   originOfSender,
   partiesOf,
@@ -17,7 +16,7 @@ import {
   storeUntilStopped,
 } from '../failures/dead-letters.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
-import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
+import { CREATE_ONLY, deferralError, droppedError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
 
@@ -70,13 +69,11 @@ export class Deferrals {
     }));
   }
 
-  /** The events that others have sent to a deleted actor. A crash can skip their dead letters. */
+  /** Stores the events that the deletion has not moved to the outbox. A crash can skip their dead letters. */
   async onRemoved(record: ActorRecord): Promise<void> {
     const { host, actor } = this.owner;
-    const error = new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
-    for (const entry of record.actor.deferred ?? [])
-      if (!isOwnCall(actor.key, entry) || callsOfRun(entry.run))
-        await storeUntilStopped(host, this.dropped(record, entry, error));
+    for (const entry of outlastingEvents(actor.key, record))
+      await storeUntilStopped(host, this.dropped(record, entry, droppedError()));
   }
 
   /** Publishes the event, and returns its dead letter. */

@@ -5,6 +5,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import { callText } from '../../../schemas/custom/failure-text.ts';
 import { NO_RUN, type ReviewReason } from '../../../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -14,7 +15,7 @@ import { type ListedCall, namedCalls } from '../record/applied-calls.ts';
 import { textIfJson } from '../xstate/json.ts';
 import { SEND } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
-import { deadLetterIdOf } from './dead-letters.ts';
+import { type DeadLetterHost, deadLetterIdOf, type FailedMessage } from './dead-letters.ts';
 import { type FailedCall, failureMessage } from './failed-calls.ts';
 
 /** The entry shares the outbox with the sends of its work. */
@@ -72,12 +73,20 @@ export function listing(
 }
 
 /** Deletes the entry of work that goes on. It never rejects, since an entry that stays hides nothing. */
-export async function withdrawReview({ actor, host }: DurableOwner, id: string): Promise<void> {
-  const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
+export function withdrawReview({ actor, host }: DurableOwner, id: string): Promise<void> {
+  return withdrawEntry(host, { owner: actor.id, id: `${actor.key} ${id}` });
+}
+
+export async function withdrawEntry(
+  host: DeadLetterHost,
+  entry: Pick<FailedMessage, 'owner' | 'id'>,
+): Promise<void> {
+  const letter = deadLetterIdOf(entry);
+  const key = keyOf(entry.owner);
   try {
-    await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: actor.key });
+    await host.router.ask(letter, { type: DELETE, body: {}, isWithdrawal: true }, { from: key });
   } catch (error) {
-    const fields = { key: actor.key, name: letter.name, message: asTroupeError(error).message };
+    const fields = { key, name: letter.name, message: asTroupeError(error).message };
     if (!hasCode(error, 'NOT_FOUND')) host.world.trace.log('warn', 'failed to delete a dead letter', fields);
   }
 }

@@ -311,13 +311,13 @@ export class Outbox {
       acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
   }
 
-  /** True for a call, unless its handler or invocation has ended for good. An effect can outlive its state. */
+  /** True for a call, unless its work has ended for good. An effect can outlive its state, but not its activation. */
   private isAwaited(message: OutboxMessage): boolean {
     const run = callOf(message)?.run;
     if (run === undefined) return false;
     const { record } = this;
     return (
-      invocationOfRun(run) === undefined ||
+      (invocationOfRun(run) === undefined && this.writer.hasCaller(callOf(message)!)) ||
       isOfFailedWork(this.outbox, callOf(message)!) ||
       (!!record && !outboxOf(record)?.isDeleted && isRunActive(record, run))
     );

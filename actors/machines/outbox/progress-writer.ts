@@ -123,6 +123,10 @@ export class ProgressWriter {
     });
   }
 
+  hasCaller(call: Call): boolean {
+    return this.callers.has(callId(call));
+  }
+
   /** Undefined if the call cannot wait in memory, or was stored by an earlier run. */
   private asHeld(uid: string, call: NewCall): NewCall | undefined {
     const { record } = this.delivery;

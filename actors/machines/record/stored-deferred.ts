@@ -25,3 +25,8 @@ export function deferralError(type: string): TroupeError {
 export function isDeferral(error: unknown): error is TroupeError {
   return hasCode(error, 'TOO_MANY_REQUESTS') && error.details.deferred === true;
 }
+
+/** For an event that is still deferred when its actor is deleted. */
+export function droppedError(): TroupeError {
+  return new TroupeError('NOT_FOUND', 'the actor was deleted while it deferred the event');
+}

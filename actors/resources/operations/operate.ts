@@ -17,7 +17,7 @@ import { sameJson } from '../../../schemas/json.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keepPartlyApplied, outboxOf, READ, runningCallOf } from '../../machines/index.ts';
+import { outboxOf, PartlyApplied, partlyAppliedIn, READ, runningCallOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
@@ -62,13 +62,15 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
   const isChange = (edit.state ?? edit.context) !== undefined;
   let checked: CheckedEdit = isChange ? await checkEdit(host, request, edit) : { warnings: [] };
   let lacksStatus = false;
+  const { world, router, view } = host;
+  const work = new PartlyApplied({ world, router, stopped: view.stopped }, request.message.id);
   const policy = { maxAttempts: host.limits.commitAttempts, retryIf: onCodes('STALE_REVISION') };
   try {
     return await retry(policy, undefined, async (attempt) => {
       // A busy actor commits again before a read and a write of this host are done.
       if (attempt > 0) await askOwner(host, request, { type: YIELD }).catch(() => {});
       const entry = await host.bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
-      if (operation === 'forcedelete') return remove(host, request, entry);
+      if (operation === 'forcedelete') return remove(host, request, entry, work);
       lacksStatus = checked.revision !== undefined && checked.revision !== entry?.revision;
       // A paused actor computes no status until it is resumed.
       if (lacksStatus && entry && recordIn(entry)?.actor.isPaused)
@@ -76,6 +78,8 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
       return update(host, request, entry, edit, checked);
     });
   } catch (error) {
+    // After one of these, the record may be gone.
+    if (!hasCode(error, 'TIMEOUT') && !hasCode(error, 'UNAVAILABLE')) void work.replaceWith([]);
     throw hasCode(error, 'STALE_REVISION') ? commitFailedError(keyOf(id), error) : error;
   } finally {
     if (host.view.isSelective) await askOwner(host, request, OUTSIDE_WRITE).catch(() => {});
@@ -202,6 +206,7 @@ async function remove(
   host: ResourceHost,
   request: OperationRequest,
   entry: Entry | undefined,
+  work: PartlyApplied,
 ): Promise<ActorResponse> {
   const { id, kind, message } = request;
   const writer = new OutsideWriter(host, keyOf(id), entry, message);
@@ -211,7 +216,7 @@ async function remove(
   checkStored(kind, message, entry);
   const record = recordIn(entry);
   if (!isDryRun(message.options)) {
-    // A damaged record must not keep its actor from being deleted.
+    // A damaged record or a full store must not keep the actor from being deleted.
     const warn = (error: unknown) =>
       void host.world.trace.log('warn', 'failed to keep the work of a deleted actor', {
         key: keyOf(id),
@@ -219,21 +224,25 @@ async function remove(
       });
     const mayHaveCalls =
       record && (outboxOf(record) || record.actor.deferred) && orElse(false, () => hasHandlers(record));
-    const whole =
-      mayHaveCalls &&
-      (await Promise.resolve(withInputs(host.bucket, keyOf(id), recordIn(entry)!)).catch(warn));
+    const read = async () => partlyAppliedIn(id, await withInputs(host.bucket, keyOf(id), recordIn(entry)!));
+    const letters = (mayHaveCalls && (await read().catch(warn))) || [];
+    if (letters.length > 0) {
+      await work.list(letters).catch(warn);
+      if (host.view.stopped.aborted) throw new TroupeError('UNAVAILABLE', `${host.name} has stopped`);
+    }
     const revision = await writer.remove();
     if (record) {
       host.facts.announce(id, kind.kind, { fact: 'deleted' }, { record, revision });
       void removePagesOf(host, id, record);
-      if (whole)
-        keepPartlyApplied(
-          { world: host.world, router: host.router, stopped: host.view.stopped },
-          id,
-          whole,
-        ).catch(warn);
       void releaseReceivers(host, id, { record, revision });
     }
+    // A graceful stop waits for the request, and a list after the reply has the dead letters.
+    const kept = work.replaceWith(letters).catch(warn);
+    if (letters.length > 0)
+      await new Promise<void>((resolve) => {
+        const timer = host.world.clock.after(OWNER_MS, resolve);
+        void kept.then(resolve).then(() => timer.cancel());
+      });
   }
   return { value, headers: resultHeaders({ result: 'configured', warnings: record ? skipped(record) : [] }) };
 }

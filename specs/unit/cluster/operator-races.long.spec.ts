@@ -362,9 +362,10 @@ describe("the dead letter of an actor's own call", () => {
     await send('work', { ms: 1e9 });
     await clock.advance(2_000);
     await run(cart.delete());
-    expect(await letters()).toHaveLength(3);
+    const types = async () => (await letters()).map(({ spec }: any) => spec.type).sort();
+    expect(await types()).toEqual(['bill', 'bill', 'bill', 'work']);
     await clock.advance(61_000);
-    expect(await letters()).toHaveLength(2);
+    expect(await types()).toEqual(['bill', 'bill', 'work']);
     code.isBroken = false;
     await run(cart.retry());
     expect(await state()).toMatchObject({ cents: 2 });

@@ -416,3 +416,66 @@ test('a caller gets its result if a full mailbox refuses a timer during a slow c
   );
   expect(paid).toBe('paid');
 });
+
+test.each([
+  ['delete', 'kill', ['UNREACHABLE', 'NOT_FOUND']],
+  ['delete', 'stop', ['UNREACHABLE', 'NOT_FOUND']],
+  ['forceDelete', 'kill', ['PartlyApplied']],
+  ['forceDelete', 'stop', ['PartlyApplied']],
+])('the work that %s ends is listed, although a %s follows at once', async (verb, end, reasons) => {
+  const service: any = meteredService();
+  const { client, clock, replicas, run, start } = service;
+  const Wallet: any = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    mutations: { debit() {} },
+    handlers: {
+      async pay({ call }: any) {
+        await call(Wallet, 'b').debit();
+        await clock.sleep(25_000);
+      },
+    },
+  });
+  await run(start([Wallet]));
+  const actor = client.actor(Wallet, 'a');
+  await run(actor.send({ type: 'pay' }).then(() => actor.send({ type: 'pay' })));
+  const routers = Object.getPrototypeOf(replicas[0].replica.source.router);
+  const { ask } = routers;
+  using _slow = jest.spyOn(routers, 'ask').mockImplementation(async function (
+    this: unknown,
+    to: any,
+    ...rest: unknown[]
+  ) {
+    if (to.plural.startsWith('deadletters')) await clock.sleep(300);
+    return ask.call(this, to, ...rest);
+  });
+  actor[verb]().catch(() => {});
+  while (await clock.until(actor.get().catch(() => {}))) await clock.advance(20);
+  await run(Promise.resolve(service[end]()));
+  await run(start([Wallet]));
+  const listed = await run(client.failures());
+  expect(new Set(listed.map(({ reason }: any) => reason))).toEqual(new Set(reasons));
+});
+
+test("an effect's call is kept if it fails after the effect's state and process have ended", async () => {
+  const { client, clock, run, start, kill } = meteredService();
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: {},
+    handlers: { pay: () => clock.sleep(10_000).then(() => Promise.reject(new Error('no bank'))) },
+  });
+  const Job: any = defineKind({
+    kind: 'Job',
+    effects: { pay: (_: unknown, scope: any) => scope.ask(Wallet, 'a', { type: 'pay' }) },
+    machine: createMachine({
+      initial: 'paying',
+      states: { paying: { entry: 'pay', after: { 1000: 'idle' } }, idle: {} },
+    } as any),
+  } as any);
+  await run(start([Wallet, Job]));
+  await run(client.actor(Job, 'a').apply({} as never));
+  kill();
+  await run(start([Wallet, Job]));
+  await clock.advance(30_000);
+  expect(await run(client.failures())).toMatchObject([{ reason: 'STEP_FAILED', message: 'no bank' }]);
+});
