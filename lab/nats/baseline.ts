@@ -16,12 +16,17 @@ import {
 } from './faults.ts';
 import type { Settings } from './options.ts';
 import { noteOrder } from './order.ts';
+import { driverRace, mayMixOrders } from './races.ts';
+import { isClearError } from './replies.ts';
 import type { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
 import { type Comparison, candidatesOf, type Order, SerialOrders } from './serial-orders.ts';
 import type { Reference } from './settler.ts';
 import type { Ending } from './steps.ts';
 import { runUndisturbed, type Undisturbed } from './undisturbed.ts';
+
+const DRIVER_GAP = "a driver's messages cannot be sent in another order; use messages";
+const REPLY_GAP = 'the client repeated a request whose reply may have been no error; set retry: false';
 
 function common<T>([first, ...others]: readonly (readonly T[])[]): T[] {
   const sets = others.map((other) => new Set(other));
@@ -107,6 +112,12 @@ export class Baseline {
       );
     if (!unshared && unsharedWrite(points, traits) && !skip.includes('second-instance'))
       scope.warnings.add('second-instance was not tested, because each process has its own consumer');
+    const racy = !unsharedWrite(points, traits) && driverRace(points, steps);
+    if (racy && !skip.includes('second-instance'))
+      untested('second-instance').add(
+        `races between a driver's messages were not tested, and ${racy.noun} follows a read without a condition; ` +
+          'use messages, or a conditional write',
+      );
     const unseen = messages.flatMap(({ publish }, index) =>
       publish && checkpoints[index + 1]!.arrivals === 0 ? [index + 1] : [],
     );
@@ -125,6 +136,13 @@ export class Baseline {
     const isInputInOrder = type === 'burst' && instances === 1 && !run.deliveries.wasReordered;
     // All messages of a driver are one step, and a fault can reorder them.
     if (!driver) this.#noteOrder(ending, `under ${id}`, isInputInOrder);
+    const array =
+      reorders(run.injector.fault) && this.#orders.changedArray(ending.checkpoints.at(-1)!.results);
+    if (array)
+      this.#scope.gaps.add(
+        `${array} changed under ${type}, but was not compared, because one of its items varies; ` +
+          'move that item to a field, or ignore the array',
+      );
     if (type === 'burst')
       noteBacklog(
         run,
@@ -141,23 +159,40 @@ export class Baseline {
   }
 
   /** Finds the differences of a fault run, unless one serial order of the messages explains all of them. */
-  async compare(
-    { checkpoints }: Ending,
+  async compare({ checkpoints }: Ending, run: NatsRun): Promise<Comparison> {
+    const step = checkpoints.length - 1;
+    const { results } = checkpoints[step]!;
+    const comparison = await this.#compare(results, step, run);
+    if (comparison.differences.length > 0 || !reorders(run.injector.fault)) return comparison;
+    // The reply to a repeat may have any value, so it would hide a first reply that was a result.
+    const { expectation } = this.references[step]!;
+    const replaced = run.client.requests.flatMap(({ reply, firstReply, place, message }) =>
+      reply?.isRetried && firstReply && !isClearError(firstReply, expectation.repliesOn(place), message!.data)
+        ? firstReply
+        : [],
+    );
+    if (replaced.length === 0) return comparison;
+    const entries = results.entries.map((one) => replaced.find(({ place }) => place === one.place) ?? one);
+    const { differences } = await this.#compare({ ...results, entries }, step, run);
+    return differences.length > 0 ? { differences, gap: REPLY_GAP } : comparison;
+  }
+
+  async #compare(
+    results: Results,
+    step: number,
     { injector, deliveries, settings, client }: NatsRun,
   ): Promise<Comparison> {
     const { type } = injector.fault!;
-    const step = checkpoints.length - 1;
-    const { results } = checkpoints[step]!;
+    const { points, steps } = this.#runs[0]!;
     const isRace = type === 'second-instance' || type === 'burst' || type === 'late-redelivery';
     const found = this.references[step]!.expectation.differences(results, isRace);
     const strict = type === 'late-redelivery' ? this.#withRepeats(found, results, step) : found;
     if (strict.length === 0 || injector.hitStep === undefined || step < this.references.length - 1)
       return { differences: strict };
     let comparison: Comparison = { differences: strict };
-    if (this.#runs[0]!.steps[injector.hitStep]!.isDriver) {
-      // The driver's messages cannot be sent in another order, so only counts and buckets are certain.
+    if (steps[injector.hitStep]!.isDriver) {
       if (reorders(injector.fault) || deliveries.wasReordered)
-        comparison = { differences: strict.filter((one) => one.type !== 'different-result') };
+        comparison = this.#compareDriven(results, strict);
     } else if (reorders(injector.fault)) {
       const candidates = candidatesOf({
         count: settings.messages?.length ?? 0,
@@ -170,12 +205,21 @@ export class Baseline {
         run: (order, shiftsSequences) => this.#runInOrder(order, shiftsSequences, settings),
         isRace,
         parallel: settings.parallel,
+        mayMix: mayMixOrders(points, steps),
       });
     }
     if (comparison.differences.length === 0)
       for (const { object } of strict)
         this.#scope.warnings.add(`${object} depends on the order of the messages, which NATS can change`);
     return comparison;
+  }
+
+  /** The driver's messages cannot be sent in another order, so only counts and buckets are certain. */
+  #compareDriven(results: Results, differences: Difference[]): Comparison {
+    const certain = differences.filter(({ type }) => type !== 'different-result');
+    return certain.length > 0 || this.#orders.keepsValues(results)
+      ? { differences: certain }
+      : { differences, gap: DRIVER_GAP };
   }
 
   /** A late message has lost an update if the key is back at an earlier value. Otherwise it was applied twice. */

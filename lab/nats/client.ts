@@ -20,8 +20,8 @@ export interface Request {
   reply?: Entry;
   /** The monotonic time of the last reply. */
   answeredMs?: number;
-  /** The first reply, without its times and generated IDs. */
-  firstAnswer?: string;
+  /** The reply to the first attempt. */
+  firstReply?: Entry;
   /** Whether the last attempt is known to get no reply. */
   isLost?: boolean;
 }
@@ -187,16 +187,14 @@ export class Client {
       : scope.values.show(error ? `the error ${error}` : reply.data);
     journal.event({ actor: 'client', peer: 'NATS', isIncoming: true, text: `gets ${text}` }, place);
     if (request.isLost) return;
-    const answer = scope.values.mask(`${error} ${reply.data}`);
-    if (attempts === 1) request.firstAnswer = answer;
+    const entry = { place, data: reply.data, extra: { 'Nats-Service-Error': error } };
+    if (attempts === 1) request.firstReply = entry;
+    const [first, last] = [request.firstReply, entry].map(
+      (one) => one && scope.values.mask(`${one.extra?.['Nats-Service-Error']} ${one.data}`),
+    );
     // A reply that a repeat confirms was no passing error, so a serial order must explain it.
-    const isConfirmed = request.message && reorders(injector.fault) && answer === request.firstAnswer;
-    request.reply = {
-      place,
-      data: reply.data,
-      extra: { 'Nats-Service-Error': error },
-      isRetried: attempts > 1 && injector.affects(step) && !isConfirmed,
-    };
+    const isConfirmed = request.message && reorders(injector.fault) && first === last;
+    request.reply = { ...entry, isRetried: attempts > 1 && injector.affects(step) && !isConfirmed };
   }
 
   #record(message: Message, place?: Place): void {

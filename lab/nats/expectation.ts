@@ -113,28 +113,26 @@ export class Expectation {
     });
   }
 
-  /** The text of a reply without the fields that every expected reply on its subject has, with the same value. */
-  unusualText({ place, data }: Entry): string {
-    const partsOf = (payload?: Buffer): string[] => `${payload}`.split(/[{},]/);
-    const usual = [...this.#runs[0]!.values()]
+  /** The expected replies on the subject of a request. */
+  repliesOn({ name }: Place): Entry[] {
+    return [...this.#runs[0]!.values()]
       .flat()
-      .filter((one) => one.place.sort === 'reply' && one.place.name === place.name)
-      .map((one) => new Set(partsOf(one.data)));
-    return partsOf(data)
-      .filter((part) => usual.length < 2 || !usual.every((all) => all.has(part)))
-      .join();
+      .filter(({ place }) => place.sort === 'reply' && place.name === name);
   }
 
-  /** The values of a field that is named as in `varying`, other than in places that may have duplicates. */
-  valuesOf(field: string, { entries }: Results): string[] {
-    const grouped = this.#grouped(entries.filter(({ place }) => !this.#scope.allowsDuplicates(place)));
-    return [...grouped].flatMap(([label, all]) =>
-      all.flatMap((entry) =>
-        [...this.#fields(entry)].flatMap(([path, value]) =>
-          fieldName(label, entry.place, path) === field ? value : [],
-        ),
-      ),
-    );
+  /** The sorted values of each field, by its name in `varying`. Where duplicates are allowed, a record counts once. */
+  valuesOf({ entries }: Results): Map<string, string[]> {
+    const values = [...this.#grouped(entries)].flatMap(([label, all]) => {
+      const { place } = all[0]!;
+      const counted = this.#scope.allowsDuplicates(place)
+        ? [...new Map(all.map((one) => [textOf(this.#stableFields(label, one)), one])).values()]
+        : all;
+      return counted.flatMap((entry) =>
+        [...this.#fields(entry)].map(([path, value]) => ({ name: fieldName(label, place, path), value })),
+      );
+    });
+    const fields = [...groupBy(values, ({ name }) => name)];
+    return new Map(fields.map(([name, all]) => [name, all.map(({ value }) => value).sort()]));
   }
 
   /** The results that have an order, in that order. */

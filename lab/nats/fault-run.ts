@@ -8,11 +8,14 @@ import type { Settings } from './options.ts';
 import type { NatsRunResult } from './result.ts';
 import { NatsRun } from './run.ts';
 import type { Scope } from './scope.ts';
-import { MAX_ORDERS } from './serial-orders.ts';
+import { type Comparison, MAX_ORDERS } from './serial-orders.ts';
 import { type Ending, performSteps } from './steps.ts';
 import { exhaustion } from './undisturbed.ts';
 
 const MAX_DIFFERENCES = 100;
+const ORDERS_GAP =
+  `it has too many orders to try (more than ${MAX_ORDERS}), or one did not finish; ` +
+  'send fewer messages, which can come in any order';
 /** Why a program repeats work under the faults that do not force it to. */
 const AVOIDABLE: Partial<Record<NatsFault['type'], string>> = {
   burst: 'a backlog outlasts ack_wait, or work is retried',
@@ -66,9 +69,9 @@ async function judge(
       scope.warnings.add(`${first.object} differed in a run before its fault; fix the race, or ignore it`);
     return { ...result, outcome: 'not-reached' };
   }
-  if (comparison.isUndecided && ending.problems.length === 0) {
-    scope.gaps.add(undecidedText(id, differences[0]!));
-    return { ...result, outcome: 'not-reached' };
+  if ((comparison.gap || comparison.isUndecided) && ending.problems.length === 0) {
+    scope.gaps.add(undecidedText(id, comparison));
+    return { ...result, outcome: comparison.gap ? 'passed' : 'not-reached' };
   }
   const exhausted = run.history.exhausted.filter(({ name }) => !baseline.exhausted.has(name)).map(exhaustion);
   if (differences.length === 0) {
@@ -102,9 +105,8 @@ async function judge(
   };
 }
 
-const undecidedText = (id: string, { object, message }: Difference): string =>
-  `${id} was not judged, because it has too many orders to try (more than ${MAX_ORDERS}), or one did not finish; ` +
-  `send fewer messages. ${object}: ${message}`;
+const undecidedText = (id: string, { differences: [first], gap = ORDERS_GAP }: Comparison): string =>
+  `${id} was not judged, because ${gap}. ${first!.object}: ${first!.message}`;
 
 function noteRepeatedRequests({ client, scope }: NatsRun): void {
   if (client.requests.some(({ attempts }) => attempts > 1))

@@ -65,6 +65,7 @@ export interface Point {
   /** Such as `the acknowledgement of ORDERS 3`. */
   readonly noun: string;
   readonly place?: Place;
+  readonly isConditional?: boolean;
   /** `STREAM/CONSUMER` of a delivery or an acknowledgement. */
   readonly consumer?: string;
   /** Whether a stream stores its subject. */
@@ -160,12 +161,13 @@ const VERBS: Record<FaultType, readonly Verb[]> = {
 
 /** nats.js gives up after 10 attempts that are 2 s apart. */
 const DEFAULT_OUTAGE = '30s';
+const MAX_OUTAGE_MS = 3_600_000;
 
 /** The fault for `outage` or `outage:DURATION`. It takes real time, so it runs only if `only` names it. */
 export function outageOf(name: string): NatsFault | undefined {
   const [isOutage, duration = DEFAULT_OUTAGE] = /^outage(?::(.+))?$/.exec(name) ?? [];
   const durationMs = parseDuration(duration) ?? 0;
-  if (!isOutage || durationMs <= 0) return undefined;
+  if (!isOutage || durationMs <= 0 || durationMs > MAX_OUTAGE_MS) return undefined;
   const fault = faultOf('outage', { id: 'message:1', verb: 'message', step: 1, noun: 'the first message' });
   return {
     ...fault,
@@ -323,11 +325,16 @@ export function sampleFaults(faults: readonly NatsFault[], count: number, seed: 
   const random = seededRandom(seed);
   // A delayed write can overwrite only what later messages wrote, so the earliest one comes first.
   const stepOf = ({ type, point }: NatsFault): number => (type === 'second-instance' ? point.step : 0);
+  // Races draw last and rank after the first round, so they do not change how a seed ranks the other faults.
+  const minRankOf = ({ rivalStep }: NatsFault): number => (rivalStep ? 1 : 0);
   const shuffled = faults
+    .toSorted((a, b) => minRankOf(a) - minRankOf(b))
     .map((fault) => ({ fault, draw: random.next() }))
     .sort((a, b) => stepOf(a.fault) - stepOf(b.fault) || a.draw - b.draw);
   const ranked = [...groupBy(shuffled, ({ fault }) => fault.id.replace(/\d+$/, '')).values()]
-    .flatMap((group) => group.map(({ fault, draw }, round) => ({ fault, rank: round + draw })))
+    .flatMap((group) =>
+      group.map(({ fault, draw }, round) => ({ fault, rank: Math.max(minRankOf(fault), round + draw) })),
+    )
     .sort((a, b) => a.rank - b.rank);
   const chosen = new Set(ranked.slice(0, count).map(({ fault }) => fault));
   return faults.filter((fault) => chosen.has(fault));

@@ -15,6 +15,8 @@ export interface Operation {
   readonly text: string;
   readonly place?: Place;
   readonly address?: AckAddress;
+  /** Whether a write names the sequence that it expects. */
+  readonly isConditional?: boolean;
 }
 
 const OTHER_ACKS: Readonly<Record<string, string>> = {
@@ -63,8 +65,9 @@ export function sent(
   if (isSystemSubject(subject)) return undefined;
   const place = placeOf(subject, stream);
   const name = nameOf(place);
+  const revision = headerOf(head, 'Nats-Expected-Last-Subject-Sequence');
+  const isConditional = (revision ?? headerOf(head, 'Nats-Expected-Last-Sequence')) !== undefined;
   if (place.sort === 'bucket') {
-    const revision = headerOf(head, 'Nats-Expected-Last-Subject-Sequence');
     const action = revision === undefined ? 'puts' : revision === '0' ? 'creates' : 'updates';
     const text = headerOf(head, 'KV-Operation')
       ? `deletes ${name}`
@@ -75,6 +78,7 @@ export function sent(
       noun: `the write of ${name}`,
       text,
       place,
+      isConditional,
     };
   }
   const id = headerOf(head, 'Nats-Msg-Id');
@@ -88,6 +92,7 @@ export function sent(
     noun: `the publish to ${name}`,
     text: `publishes ${content}`,
     place,
+    isConditional,
   };
 }
 

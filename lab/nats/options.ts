@@ -271,7 +271,7 @@ export function settingsOf(options: NatsTestOptions<NatsFaultSubtype>): Settings
   if (options.only?.some((one) => !FAULT_TYPES.some((type) => type === one.split(':')[0])))
     refuse('options.only', `must be fault IDs or the types ${FAULT_TYPES.join(', ')}`);
   if (options.only?.some((one) => one.startsWith('outage') && !outageOf(one)))
-    refuse('options.only', 'an outage must have a positive duration, such as outage:2m');
+    refuse('options.only', 'an outage must have a positive duration of at most 1h, such as outage:2m');
   return withDefaults(options, DEFAULTS);
 }
 

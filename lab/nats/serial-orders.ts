@@ -6,6 +6,7 @@
 // Another order also gives the messages other sequence numbers, and can have random values in other places. So if every
 // differing field also differs between orders, the orders run again with shifted sequences. What differs between two
 // runs of the same order does not come from the order, and is not compared.
+import { groupBy } from '../../schemas/group-by.ts';
 import { type Difference, Expectation, type Results } from './expectation.ts';
 import type { Scope } from './scope.ts';
 
@@ -14,6 +15,8 @@ export const MAX_ORDERS = 24;
 /** How many of the likeliest orders are tried if there are more. */
 const SAMPLED_ORDERS = 8;
 const ORDERS_AT_A_TIME = 3;
+const MIX_GAP =
+  'conditional writes to separate keys can take effect in different orders; use one key, or ignore the fields of one';
 
 /** The indexes of the messages. */
 export type Order = readonly number[];
@@ -39,6 +42,8 @@ export interface Comparison {
   readonly differences: Difference[];
   /** Whether an order that was not tried may explain the differences. */
   readonly isUndecided?: boolean;
+  /** Present if a correct program can have these differences. It says why, and what closes the gap. */
+  readonly gap?: string;
 }
 
 interface Trial {
@@ -50,6 +55,14 @@ interface Trial {
 
 /** Resolves to nothing if the program cannot handle the order. */
 type RunOrder = (order: Order, shiftsSequences: boolean) => Promise<Results | undefined>;
+
+interface CompareOptions {
+  readonly run: RunOrder;
+  readonly isRace: boolean;
+  readonly parallel: number;
+  /** Whether a correct program can apply the messages to each of its keys in another order. */
+  readonly mayMix?: boolean;
+}
 
 function* permutations(items: Order): Generator<Order> {
   if (items.length === 0) yield [];
@@ -93,7 +106,7 @@ function losesUniqueness(
   found: Results,
 ): boolean {
   const isUnique = (results: Results): boolean => {
-    const values = expectation.valuesOf(field, results);
+    const values = expectation.valuesOf(results).get(field) ?? [];
     return new Set(values).size === values.length;
   };
   return !isUnique(found) && serial.every(isUnique);
@@ -102,6 +115,7 @@ function losesUniqueness(
 export class SerialOrders {
   readonly #undisturbed: readonly Results[];
   readonly #scope: Scope;
+  readonly #expectation: Expectation;
   readonly #varying: ReadonlySet<string>;
   readonly #results = new Map<string, Promise<Results | undefined>>();
 
@@ -109,14 +123,45 @@ export class SerialOrders {
   constructor(undisturbed: readonly Results[], scope: Scope) {
     this.#undisturbed = undisturbed;
     this.#scope = scope;
-    this.#varying = new Expectation(undisturbed, scope, true).varying;
+    this.#expectation = new Expectation(undisturbed, scope, true);
+    this.#varying = this.#expectation.varying;
+  }
+
+  /** Whether each field that has the same values in all `serial` runs has them in `found`, for whichever messages. */
+  keepsValues(found: Results, serial: readonly Results[] = this.#undisturbed): boolean {
+    const [seen, ...wanted] = [found, ...serial].map((one) => this.#expectation.valuesOf(one));
+    return [...seen!.keys(), ...wanted[0]!.keys()].every((name) => {
+      const texts = new Set(wanted.map((one) => `${one.get(name)}`));
+      return this.#varying.has(name) || texts.size > 1 || texts.has(`${seen!.get(name)}`);
+    });
+  }
+
+  /**
+   * If one item of an array varies, none is compared. This finds such an array in which an item that all undisturbed
+   * runs have equally often is more or less frequent.
+   */
+  changedArray(found: Results): string | undefined {
+    // An item of a batch is a whole value.
+    const names = [...this.#varying].filter((name) => /(\[\*\]|, the value)$/.test(name));
+    if (names.length === 0) return undefined;
+    const [seen, ...wanted] = [found, ...this.#undisturbed].map((results) => {
+      const values = this.#expectation.valuesOf(results);
+      const items = names.flatMap((name) => (values.get(name) ?? []).map((value) => ({ name, value })));
+      return groupBy(items, ({ value }) => value);
+    });
+    for (const [value, items] of wanted[0]!) {
+      const isSteady =
+        !/<(id|time)>/.test(value) && wanted.every((one) => one.get(value)?.length === items.length);
+      if (isSteady && seen!.get(value)?.length !== items.length) return items[0]!.name;
+    }
+    return undefined;
   }
 
   /** The differences from the nearest order. */
   async compare(
     found: Results,
     { orders: [original, ...waiting], isComplete }: Candidates,
-    { run, isRace, parallel }: { run: RunOrder; isRace: boolean; parallel: number },
+    { run, isRace, parallel, mayMix }: CompareOptions,
   ): Promise<Comparison> {
     const trialOf = (order: Order, runs: readonly Results[]): Trial => {
       const expectation = new Expectation(runs, this.#scope, true, this.#varying);
@@ -156,7 +201,9 @@ export class SerialOrders {
       (unfinished > 0 ? `; the program did not finish ${unfinished} of ${count} orders` : '');
     return {
       differences: differences.map((one) => ({ ...one, message: one.message + suffix })),
-      isUndecided: mayDependOnOrder && (!isComplete || unfinished > 0),
+      // One order alone does not show which fields depend on the order.
+      isUndecided: (mayDependOnOrder || trials.length === 1) && (!isComplete || unfinished > 0),
+      ...(mayMix && count > 1 && (mayDependOnOrder || this.keepsValues(found, all)) && { gap: MIX_GAP }),
     };
   }
 

@@ -11,6 +11,7 @@ import type { Difference, Expectation } from './expectation.ts';
 import { reorders } from './faults.ts';
 import { type Entry, RUN_LIMITS } from './journal.ts';
 import { labelOf } from './places.ts';
+import { mayBeError } from './replies.ts';
 import type { NatsRun } from './run.ts';
 import type { ConsumerInfo } from './store.ts';
 
@@ -18,11 +19,6 @@ const TICK_MS = { min: 15, max: 200 };
 /** Added to the program's own longest pause, before and after the fault. */
 const MARGIN_MS = { undisturbed: 15, disturbed: 90 };
 const MAX_ATTEMPTS = 8;
-/** After a reordering, a reply may differ without being an error. */
-const ERROR_WORDS =
-  /error|(?<![a-z])err|fail|timeout|conflict|busy|retry|again|unavailable|"(ok|success)": ?false/i;
-/** A field such as `"error": null` reports no error. */
-const EMPTY_FIELD = /"(?!ok"|success")\w+": ?(null|false|0(?![.\d])|""|\[\])/gi;
 const RETRY_MS = 1_000;
 const MAX_RESTART_DELAY_MS = 4_000;
 
@@ -331,10 +327,10 @@ export class Settler {
     if (!message || attempts >= MAX_ATTEMPTS || (attempts > 1 && !this.#isQuietFor(RETRY_MS))) return false;
     if (!reply) return isLost === true || isGivenUp;
     if (!injector.affects(step)) return false;
-    const text =
-      (reorders(injector.fault) ? reference?.expectation.unusualText(reply) : undefined) ?? `${reply.data}`;
-    const isError =
-      Boolean(reply.extra?.['Nats-Service-Error']) || ERROR_WORDS.test(text.replace(EMPTY_FIELD, ''));
+    const isError = mayBeError(
+      reply,
+      reorders(injector.fault) ? reference?.expectation.repliesOn(place) : [],
+    );
     if (attempts > 1)
       return (
         (injector.affects(journal.step) && isError && this.#differences.length > 0) ||

@@ -253,6 +253,7 @@ export class Traffic {
         noun: scope.values.redact(noun),
         step: journal.step,
         place,
+        isConditional: crossing.operation.isConditional,
         consumer: address && consumerOf(address),
         ackWaitMs: this.#run.deliveries.currentAckWaitMs,
         hasStream: place?.sort === 'stream' || place?.sort === 'bucket',

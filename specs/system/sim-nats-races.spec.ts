@@ -34,7 +34,7 @@ const optionsOf = (traits: string, fault: string): NatsTestOptions => ({
 test.concurrent.each<[string, string, Options]>([
   ['concurrent', 'burst', {}],
   ['stamps', RACE, {}],
-  ['lists', RACE, {}],
+  ['lists conditional', RACE, {}],
   ['plain', RACE, requests],
 ])('fails a double sale by the %s seller under %s', async (traits, fault, options) => {
   const { verdict, runs } = await testNats({ ...optionsOf(traits, fault), ...options });
@@ -46,11 +46,25 @@ test.concurrent.each<[string, string, Options]>([
 
 test.concurrent.each<[string, string, Options]>([
   ['conditional stamps', RACE, {}],
-  ['conditional', RACE, requests],
+  ['conditional thanks', RACE, requests],
+  ['conditional tuple', RACE, {}],
   ['conditional persists', 'outage:3s', {}],
 ])('passes the %s seller under %s, strictly', async (traits, fault, options) => {
   const { runs } = await testNats({ ...optionsOf(traits, fault), ...options, strict: true });
   expect(runs).toMatchObject([{ outcome: 'passed', differences: [] }]);
+});
+
+const driven = { messages: [], driver: optionsOf('drives', '').command, runs: 1 };
+
+test.concurrent.each<[string, string, Options, string]>([
+  ['conditional counts', 'second-instance:race:put:seats:2', {}, 'conditional writes to separate keys'],
+  ['tuple', RACE, {}, 'one of its items varies'],
+  ['thanks', RACE, requests, 'may have been no error'],
+  ['plain', 'second-instance', driven, "races between a driver's messages were not tested"],
+])('has a gap with the %s seller under %s', async (traits, fault, options, gap) => {
+  const { verdict, warnings } = await testNats({ ...optionsOf(traits, fault), ...options });
+  expect(warnings).toContainEqual(expect.stringMatching(`${gap}.*gap: fails --strict`));
+  expect(verdict).toBe('passed');
 });
 
 test.concurrent('the default outage uses up the reconnects of nats.js', async () => {

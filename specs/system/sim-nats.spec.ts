@@ -203,7 +203,7 @@ describe('troupe sim nats', () => {
   test('passes the fixed worker, and names the sample', async () => {
     const { code, out, err } = await sim(`--only ack-lost --only second-instance --runs 2 ${fixed}`);
     expect(out).toMatch(
-      /^Sampled: \S+ second-instance:\S+\n\nPASS: 2 of 2 .* \(sampled from 5 with seed 1\)\n$/,
+      /^Sampled: ack-lost:\S+ second-instance:put:balances:1\n\nPASS: 2 of 2 .* \(sampled from 5 with seed 1\)\n$/,
     );
     expect(err).toContain('A pass does not cover');
     expect(code).toBe(0);

@@ -11,6 +11,10 @@ const nats = await connect({
 });
 const js = jetstream(nats);
 const seats = await new Kvm(nats).open('seats');
+if (has('drives')) {
+  for (const buyer of ['bob', 'eve']) await js.publish('orders', JSON.stringify({ seat: 'a1', buyer }));
+  process.exit();
+}
 // A health endpoint would also keep the process alive without a connection.
 setInterval(() => {}, 60_000);
 
@@ -21,11 +25,29 @@ async function ownerOf(seat) {
   return owner;
 }
 
+async function numberOf(counter, buyer) {
+  const entry = await seats.get(counter);
+  const buyers = [...new Set([...(entry?.json() ?? []), buyer])];
+  await seats.put(
+    counter,
+    JSON.stringify(buyers),
+    has('conditional') ? { previousSeq: entry?.revision ?? 0 } : {},
+  );
+  return buyers.indexOf(buyer) + 1;
+}
+
 async function sell(message) {
   const { seat, buyer } = message.json();
+  if (has('counts'))
+    return JSON.stringify({
+      invoice: await numberOf('invoice', buyer),
+      parcel: await numberOf('parcel', buyer),
+    });
   const owner = await ownerOf(seat);
   if (!owner) await seats[has('conditional') ? 'create' : 'put'](has('lists') ? buyer : seat, buyer);
   const sold = (owner ?? buyer) === buyer;
+  if (has('tuple')) return JSON.stringify([sold, Math.random()]);
+  if (has('thanks') && sold) return JSON.stringify({ sold, note: 'come again' });
   const stamps = has('stamps') && sold && { seq: message.seq, code: Math.random(), [message.seq]: true };
   return JSON.stringify({ sold, onFailure: 'refund', ...stamps });
 }

@@ -1,10 +1,12 @@
 // How `sim nats` plans races, and compares a run with serial orders.
 import fc from 'fast-check';
-import { type Point, planFaults } from '../../../lab/nats/faults.ts';
+import { type Point, planFaults, sampleFaults } from '../../../lab/nats/faults.ts';
 import { settingsOf } from '../../../lab/nats/options.ts';
 import { placeOf } from '../../../lab/nats/places.ts';
 import { payloadOf } from '../../../lab/nats/protocol.ts';
+import { driverRace, mayMixOrders } from '../../../lab/nats/races.ts';
 import { Readers } from '../../../lab/nats/readers.ts';
+import { isClearError } from '../../../lab/nats/replies.ts';
 import { Scope } from '../../../lab/nats/scope.ts';
 import { candidatesOf, type Order, SerialOrders } from '../../../lab/nats/serial-orders.ts';
 
@@ -18,15 +20,20 @@ const resultsOf = (answers: readonly object[]) => ({
 
 function compare(
   found: object[],
-  program: (order: Order, isShifted: boolean) => object[],
+  program: (order: Order, isShifted: boolean) => object[] | undefined,
   finished: Order = [],
+  mayMix = false,
 ) {
   const count = found.length;
-  const undisturbed = [1, 2, 3].map(() => resultsOf(program([...found.keys()], false)));
+  const undisturbed = [1, 2, 3].map(() => resultsOf(program([...found.keys()], false)!));
+  const run = async (order: Order, isShifted: boolean) => {
+    const answers = program(order, isShifted);
+    return answers && resultsOf(answers);
+  };
   return new SerialOrders(undisturbed, new Scope(settingsOf({ command: ['x'] }))).compare(
     resultsOf(found),
     candidatesOf({ count, start: 0, end: count, isBurst: true, finished }),
-    { run: async (...args) => resultsOf(program(...args)), isRace: true, parallel: 2 },
+    { run, isRace: true, parallel: 2, mayMix },
   );
 }
 
@@ -84,9 +91,84 @@ test('a ticket that is derived from a sequence must stay unique', async () => {
   expect(differences).toMatchObject([{ message: expect.stringContaining('ticket has 0, but 1') }]);
 });
 
+test('a run is undecided if no other order finishes', async () => {
+  const { isUndecided } = await compare(tickets(1, 0), (order) => (order[0] ? undefined : counter(order)));
+  expect(isUndecided).toBe(true);
+});
+
+test('a mix of orders is a gap only for separate keys, and only if it keeps what all orders agree on', async () => {
+  // The invoice number is the subject, so each subject has the same parcel in every order.
+  const program = (order: Order) => order.map((id, parcel) => ({ id, parcel }));
+  const gapOf = async (parcels: number[], mayMix: boolean) =>
+    (
+      await compare(
+        parcels.map((parcel, id) => ({ id, parcel })),
+        program,
+        [],
+        mayMix,
+      )
+    ).gap;
+  expect(await gapOf([1, 0], true)).toContain('separate keys');
+  expect([await gapOf([1, 0], false), await gapOf([0, 0], true)]).toEqual([undefined, undefined]);
+});
+
+test.each([
+  [{ error: 'wrong last sequence' }, true],
+  [{ error: 'taken' }, false],
+  [{ holder: 'errol' }, false],
+])('the reply %j is clearly an error: %s', (reply, isError) => {
+  const [found, ...expected] = resultsOf([reply, { holder: 'ada' }, { error: 'taken' }]).entries;
+  expect(isClearError(found!, expected, payloadOf({ editor: 'errol' }))).toBe(isError);
+});
+
 test('a held message moves only among those that were sent meanwhile', () => {
   const { orders } = candidatesOf({ count: 5, start: 1, end: 4, isBurst: false, finished: [] });
   expect(orders.map((order) => order.join(''))).toEqual(['01234', '02314', '02134']);
+});
+
+const steps = Array(6).fill({ isShared: true, isStored: true });
+const pointsOf = (text: string) =>
+  text.split(', ').flatMap((message, index) =>
+    message.split(' ').map((id): Point => {
+      const [verb, key, condition] = id.split(':') as [Point['verb'], string?, string?];
+      return {
+        id: `${id}:${index + 1}`,
+        verb,
+        step: index + 1,
+        noun: '',
+        hasStream: true,
+        isConditional: condition === 'if',
+        place: placeOf(key ? `$KV.b.${key}` : 'KV_b', 'KV_b'),
+      };
+    }),
+  );
+
+test.each([
+  ['get:a put:a:if get:b put:b:if get:own put:own, get:a get:b', true],
+  ['get:a put:a:if get:b put:b:if get:c put:c, get:a get:b get:c', false],
+  ['get:a put:a:if put:a:if put:own:if, get:a', false],
+  ['get:a put:a:if, get:b put:b:if, get:a get:b', false],
+])('the messages "%s" may mix orders: %s', (text, mayMix) => {
+  expect(mayMixOrders(pointsOf(text), steps)).toBe(mayMix);
+});
+
+test.each([
+  ['get:a put:a get:a', true],
+  ['get:a put:a:if get:a', false],
+  ['get:a put:a get:b put:b', false],
+])('the work "%s" for a driver can race: %s', (text, canRace) => {
+  expect(driverRace(pointsOf(text), [{}, { isDriver: true }]) !== undefined).toBe(canRace);
+});
+
+test('races do not change which other faults a seed prefers, and come before any second fault of a type', () => {
+  const faults = planFaults(pointsOf('get:a put:a, get:a put:a, get:a put:a'), steps, new Set());
+  const others = (all: typeof faults) => all.filter(({ rivalStep }) => !rivalStep);
+  const types = new Set(faults.map(({ type }) => type)).size;
+  for (let count = 1; count <= faults.length; count++) {
+    const kept = others(sampleFaults(faults, count, count));
+    expect(kept).toEqual(sampleFaults(others(faults), kept.length, count));
+    expect(kept.length < count).toBe(count > types);
+  }
 });
 
 test.each<[string, number[]]>([
@@ -95,20 +177,7 @@ test.each<[string, number[]]>([
   ['list put:a, list', [2]],
   ['put:a get:a, get:a', []],
 ])('the messages "%s" race at the steps %j', (text, rivals) => {
-  const points = text.split(', ').flatMap((message, index) =>
-    message.split(' ').map((id): Point => {
-      const [verb, key] = id.split(':') as [Point['verb'], string?];
-      return {
-        id,
-        verb,
-        step: index + 1,
-        noun: '',
-        hasStream: true,
-        place: placeOf(key ? `$KV.b.${key}` : 'KV_b', 'KV_b'),
-      };
-    }),
-  );
-  const faults = planFaults(points, Array(6).fill({ isShared: true, isStored: true }), new Set());
+  const faults = planFaults(pointsOf(text), steps, new Set());
   expect(faults.flatMap(({ rivalStep }) => rivalStep ?? [])).toEqual(rivals);
 });
 
@@ -123,6 +192,6 @@ test('only a new consumer of the same stream replaces that of a dead process', (
   expect(['A/old', 'A/shared'].map((name) => readers.isReplaced(name))).toEqual([true, false]);
 });
 
-test.each(['outage:', 'outage:soon', 'outage:0s'])('refuses the fault %s', (fault) => {
+test.each(['outage:', 'outage:soon', 'outage:0s', 'outage:999h'])('refuses the fault %s', (fault) => {
   expect(() => settingsOf({ command: ['x'], only: [fault] })).toThrow('positive duration');
 });
