@@ -11,6 +11,8 @@ import { connect } from '@nats-io/transport-node';
 const [source, effect, ...traits] = process.argv.slice(2);
 const has = (trait) => traits.includes(trait);
 const { NATS_URL, HTTP_URL, STATE_DIR, PEER_PORT, PEER_PATH } = process.env;
+// The first request loads the HTTP client. On a busy computer, that blocks the progress timer beyond a short ack_wait.
+if (has('progress')) await fetch(HTTP_URL);
 const nats = await connect({ servers: NATS_URL }).catch(async (error) => {
   if (has('quits')) process.exit(0);
   if (has('hangs')) await sleep(600_000);
