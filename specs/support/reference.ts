@@ -115,7 +115,7 @@ function objectPages(types: TypeIndex): Pages {
     return [`[${kind}](${path})`, `\`${apiVersion}\``];
   });
   const intro =
-    'Troupe serves these kinds. Some [fields of pods](../guides/pods.md#limits) are not supported.\n';
+    'Troupe serves these kinds. Some [fields of pods](kubernetes-differences.md#pods) are not supported.\n';
   return { ...pages, 'objects.md': `# Objects\n\n${intro}\n${table(['Kind', 'API version'], rows)}` };
 }
 
