@@ -1,4 +1,4 @@
-// Compiles and runs the programs of docs/guides/recipes.md, and checks what each promises while replicas crash.
+// Compiles and runs the programs of examples/recipes/README.md, and checks what each promises while replicas crash.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -7,7 +7,7 @@ import { serve } from 'troupe/actors';
 import { meteredService } from '../../support/growth/service.ts';
 import { webProcess } from '../../support/web-processes.ts';
 
-const RECIPES = readFileSync('docs/guides/recipes.md', 'utf8')
+const RECIPES = readFileSync('examples/recipes/README.md', 'utf8')
   .split(/^## /m)
   .slice(1)
   .map((section) => {
