@@ -1,4 +1,4 @@
-// The installed command: the guide to local stores, which store a command chooses, and what `troupe init` keeps.
+// The installed command: the pages on local stores, which store a command chooses, and what `troupe init` keeps.
 import * as fs from 'node:fs';
 import { join, resolve } from 'node:path';
 import { findServer } from '../../messaging/nats-server/binary.ts';
@@ -7,9 +7,10 @@ import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../su
 import { serversOf, startJob, untilStopped } from '../support/local-store.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
-const GUIDE = fs.readFileSync(resolve(import.meta.dirname, '../../docs/guides/local-store.md'), 'utf8');
-const blocks = (language: string) =>
-  [...GUIDE.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map(([, text]) => text!);
+const read = (page: string) => fs.readFileSync(resolve(import.meta.dirname, '../../docs', page), 'utf8');
+const MOVE = read('guides/first-actor.md').split('## Move to a real deployment')[1]!;
+const blocks = (language: string, page: string = read('reference/local-store.md')) =>
+  [...page.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs'))].map(([, text]) => text!);
 
 let installed: InstalledPackage;
 jest.setTimeout(240_000);
@@ -32,7 +33,8 @@ const shell = (commands?: string) => installed.run('sh', ...argsOf(commands));
 const background = (command?: string) => startJob('sh', argsOf(command), { cwd: installed.directory });
 
 describe('a local store', () => {
-  const [twice, stay, second, get, backup, toServers, toCluster] = blocks('sh');
+  const [twice, stay, second, get, toCluster] = blocks('sh');
+  const [backup, toServers] = blocks('sh', MOVE.replace('npm start', 'node visit.mjs'));
 
   test('is shared by processes, commands and the dashboard', async () => {
     const printed = [await shell(twice)];
@@ -41,7 +43,7 @@ describe('a local store', () => {
     expect([...printed, await shell(second), await shell(get)]).toEqual(blocks('text'));
     expect(await shell('cd node_modules; troupe actor send page/other visit')).toContain('handled visit');
     expect(await shell(`cd /; troupe get pages --context-file ${at('data')}`)).toContain('other');
-    await expect(shell(`${backup}troupe restore pages.backup --directory data`)).rejects.toThrow(
+    await expect(shell(`${backup}troupe restore actors.backup --directory data`)).rejects.toThrow(
       'stop it first',
     );
     await using dashboard = background('troupe dashboard');
@@ -83,7 +85,7 @@ describe('a local store', () => {
     await shell(backup);
     expect(await shell(toServers!.replaceAll('nats://127.0.0.1:4222', server.url))).toMatch(/\n5\n$/);
     expect(await shell(`troupe doctor --server ${server.url} || true`)).toContain(`reached at ${server.url}`);
-    expect(await shell(`${second}troupe restore pages.backup --directory data; ${second}`)).toMatch(
+    expect(await shell(`${second}troupe restore actors.backup --directory data; ${second}`)).toMatch(
       /^5\n.*\n5\n$/s,
     );
   });

@@ -9,8 +9,10 @@ import { startJob, untilStopped } from '../support/local-store.ts';
 
 const read = (page: string) => readFileSync(resolve(import.meta.dirname, '../../docs', page), 'utf8');
 const TUTORIAL = read('guides/first-actor.md');
+/** local-store-commands.spec.ts runs the commands after this heading. */
+const LOCAL_PART = TUTORIAL.split('## Move to a real deployment')[0]!;
 /** The code blocks in order, each with the file name that introduces it. */
-const BLOCKS = [...TUTORIAL.matchAll(/(?:as `(\S+)`:\n\n)?```(\w+)\n(.*?)```/gs)].map(
+const BLOCKS = [...LOCAL_PART.matchAll(/(?:as `(\S+)`:\n\n)?```(\w+)\n(.*?)```/gs)].map(
   ([, file, language, text]) => ({ file, language, text: text! }),
 );
 
