@@ -48,7 +48,7 @@ export function actorOf<Event = EventObject & Record<string, unknown>>(
 }
 
 /**
- * An action that publishes to a NATS subject through the outbox, with a `Nats-Msg-Id` that is the same for every copy.
+ * An action that publishes to a NATS subject through the outbox, with a `Nats-Msg-Id` that every repeat keeps.
  *
  * @example
  * createMachine({ entry: publish({ stream: 'ORDERS', subject: 'orders.paid', data: { cents: 100 } }) });
