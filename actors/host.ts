@@ -184,7 +184,7 @@ export interface StartHostOptions
   /** @internal The plurals of the built-in kinds to start. Default: all. */
   readonly builtInKinds?: readonly string[];
   /**
-   * This sets the timing of the checks of nodes' heartbeats. By default, the host checks every second, and a node is
+   * Sets the timing of the checks of nodes' heartbeats. By default, the host checks every second, and a node is
    * lost after 40 seconds of silence.
    */
   readonly liveness?: Partial<LivenessLimits>;
@@ -200,7 +200,7 @@ export interface StartHostOptions
   readonly loadBalancerPool?: string;
   /** If true, a new cluster gets a default local-path StorageClass. Default: false. */
   readonly defaultStorageClass?: boolean;
-  /** This changes how much history the whole cluster keeps. Default: the stored setting. */
+  /** Changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
   /**
    * The cluster stores facts in a JetStream stream, up to this age and size. `{}` keeps 24 hours and 256 MiB. By

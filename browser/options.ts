@@ -1,7 +1,7 @@
 // The options of `remoteActor` and `remoteLog`. Only their names are checked, so that a page loads no validators.
 
 export interface RemoteActorOptions {
-  /** This makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
+  /** Makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
 }
 

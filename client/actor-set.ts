@@ -26,7 +26,7 @@ export interface ActorSelector {
   /** Only actors that have failed with this cause are selected. `failures` gives its ID. Default: none. */
   readonly cause?: string;
   /**
-   * This selects every actor, and cannot be combined with a selector or a cause. It is required without them, so that
+   * Selects every actor, and cannot be combined with a selector or a cause. It is required without them, so that
    * you do not change all actors by accident.
    */
   readonly all?: true;

@@ -25,7 +25,7 @@ export interface BulkProgress extends BulkCounts {
 }
 
 export interface FollowOptions {
-  /** This is called when the operation's state has changed, at most about twice a second. Default: none. */
+  /** Called when the operation's state has changed, at most about twice a second. Default: none. */
   readonly onProgress?: (progress: BulkProgress) => void;
   /** Aborting it cancels the operation. The call then resolves with the phase `Cancelled`. Default: none. */
   readonly signal?: AbortSignal;

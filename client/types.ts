@@ -36,7 +36,7 @@ export interface ClientOptions {
   readonly sender?: string;
   /** @internal For the gateway: the clients of all users number their writes together. */
   readonly session?: Session;
-  /** This returns the W3C `traceparent` to send with a request. Default: none. */
+  /** Returns the W3C `traceparent` to send with a request. Default: none. */
   readonly traceparent?: () => string | undefined;
   /** A request fails after this time, which includes its retries. Default: 30,000. */
   readonly requestTimeoutMs?: number;
@@ -45,9 +45,9 @@ export interface ClientOptions {
    * Default: `requestTimeoutMs`.
    */
   readonly pendingWriteMs?: number;
-  /** This gets each warning about an accepted request, such as one about an unknown field. Default: none. */
+  /** Gets each warning about an accepted request, such as one about an unknown field. Default: none. */
   readonly onWarning?: (warning: string) => void;
-  /** This is called for each failed attempt that will be retried. Default: none. */
+  /** Called for each failed attempt that will be retried. Default: none. */
   readonly onRetry?: (reason: TroupeError) => void;
   // COMPAT(0.2.0): the former name of `onRetry`.
   /** @deprecated Use `onRetry`. */

@@ -69,7 +69,7 @@ export interface ClusterOptions {
    */
   readonly api?: boolean;
   /**
-   * This works like `api`, but without nodes, controllers and garbage collection, as envtest does. It needs
+   * Works like `api`, but without nodes, controllers and garbage collection, as envtest does. It needs
    * `nats: 'memory'`. Default: false.
    */
   readonly apiOnly?: boolean;
@@ -84,13 +84,13 @@ export interface ClusterOptions {
    */
   readonly seed?: number | string;
   /**
-   * This chooses the message bus and the store. `memory` needs no server and persists nothing, `embedded` starts a
+   * Chooses the message bus and the store. `memory` needs no server and persists nothing, `embedded` starts a
    * private nats-server in `directory`, and an object names your own servers. Default: `memory`.
    */
   readonly nats?: 'memory' | 'embedded' | NatsTarget;
   /** The embedded server and containerd keep their state in this directory. It is required with either. */
   readonly directory?: string;
-  /** This describes how images behave on simulated nodes. By default, a container runs until it is stopped. */
+  /** Describes how images behave on simulated nodes. By default, a container runs until it is stopped. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
   /** The cluster runs these kinds besides the built-in ones. Default: none. */
   readonly definitions?: readonly ActorDefinition[];
@@ -136,9 +136,9 @@ export interface ClusterOptions {
   readonly random?: Random;
   /** Troupe logs to this pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
-  /** This receives the log in place of `logger`. Default: none. */
+  /** Receives the log in place of `logger`. Default: none. */
   readonly trace?: Trace;
-  /** This gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
+  /** Gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
 }
 

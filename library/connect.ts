@@ -35,7 +35,7 @@ import { applicationTracing } from './tracing.ts';
 export interface ConnectOptions extends NatsTarget {
   /** Troupe logs to this pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
-  /** This gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
+  /** Gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
   /**
    * The client reads its settings from this `context.json`, which `troupe up --directory` writes. By default, unless
@@ -50,11 +50,11 @@ export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'dr
   /** This process runs the actors of these kinds, which are results of `defineKind` or `defineHandlers`. */
   readonly definitions: readonly ActorDefinition[];
   /**
-   * This identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
+   * Identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
    * actors back at once. Default: a random name.
    */
   readonly name?: string;
-  /** This receives the log. Default: none. */
+  /** Receives the log. Default: none. */
   readonly trace?: Trace;
   /**
    * The call waits this long for NATS, and for the cluster to be created and to answer. It can be `Infinity`. By

@@ -33,15 +33,15 @@ export interface SimulatedNodeOptions {
   /** A new Node is created with these taints. Default: none. */
   readonly taints?: NodeGroup['taints'];
   /**
-   * This describes how images behave. By default, a container runs until it is stopped, except in a pod that is a Helm
+   * Describes how images behave. By default, a container runs until it is stopped, except in a pod that is a Helm
    * hook.
    */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
   /** Each named call of the container runtime takes this long. Default: 0. */
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
-  /** This returns a fault to inject into a call of the container runtime. Default: no faults. */
+  /** Returns a fault to inject into a call of the container runtime. Default: no faults. */
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
-  /** This receives the Kubernetes Events about pods. By default, they are dropped. */
+  /** Receives the Kubernetes Events about pods. By default, they are dropped. */
   readonly recordEvent?: RecordEvent;
   /** @deprecated Use `recordEvent`. */
   readonly note?: RecordEvent;

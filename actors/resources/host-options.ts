@@ -19,9 +19,9 @@ export interface HostOptions {
   readonly name: string;
   readonly definitions: readonly ActorDefinition[];
   readonly limits?: LimitOverrides;
-  /** JetStream keeps this many copies of each new bucket. Default: 3 on a NATS cluster, and otherwise 1. */
+  /** JetStream keeps this many replicas of each new bucket. Default: 3 on a NATS cluster, and otherwise 1. */
   readonly replicas?: number;
-  /** This returns the free space on the store's disk. Pass it if this process can see that disk. Default: none. */
+  /** Returns the free space on the store's disk. Pass it if this process can see that disk. Default: none. */
   readonly freeDiskBytes?: () => number;
   /**
    * Set this if Troupe does not manage the NATS servers, because their operator may then set a quota at any time.

@@ -20,7 +20,7 @@ export interface AuditOptions {
   readonly maxBackups?: number;
   /** If true, events are published on `troupe.<cluster>.audit`. Default: false. */
   readonly nats?: boolean;
-  /** This gets one event at a time. If it throws or rejects, it gets that event again. Default: none. */
+  /** Gets one event at a time. If it throws or rejects, it gets that event again. Default: none. */
   readonly onEvent?: (event: AuditEvent) => unknown;
   /**
    * This `audit.k8s.io/v1` Policy decides what is recorded. Default: the metadata of all requests except probes,

@@ -50,7 +50,7 @@ export interface NatsServerOptions {
   /** The server's certificate also names these addresses. Default: none. */
   readonly aliases?: readonly string[];
   /**
-   * This enables signed users with individual permissions, whose credentials and keys are stored in the server's
+   * Enables signed users with individual permissions, whose credentials and keys are stored in the server's
    * directory. Pass `issued` if the holder of the keys has already written the trust settings there. By default,
    * clients use a password.
    */

@@ -106,7 +106,7 @@ export interface ExploredApp {
   readonly ids?: Readonly<Record<string, readonly string[]>>;
   /** These end users send the events, and join and leave. Default: none, or `ada` and `bob` with `presence`. */
   readonly callers?: readonly string[];
-  /** This lists the subjects of each JetStream stream that the kinds publish to. Default: none. */
+  /** Lists the subjects of each JetStream stream that the kinds publish to. Default: none. */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
   /**
    * These invocations, effects and handlers may run twice without failing the test. Write each as `name` or

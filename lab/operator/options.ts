@@ -21,7 +21,7 @@ export type OperatorStep = { readonly apply: OperatorManifests } | { readonly de
 
 export interface OperatorTestOptions {
   /**
-   * This is the program with its arguments, and is required. It gets `KUBECONFIG`, and the same path in place of
+   * The program with its arguments, which is required. It gets `KUBECONFIG`, and the same path in place of
    * `{kubeconfig}`.
    */
   readonly command: readonly string[];
@@ -65,7 +65,7 @@ export interface OperatorTestOptions {
   readonly parallel?: number;
   /** Aborting it ends the test. Default: none. */
   readonly signal?: AbortSignal;
-  /** This gets each line of progress. Default: none. */
+  /** Gets each line of progress. Default: none. */
   readonly onProgress?: (text: string) => void;
 }
 

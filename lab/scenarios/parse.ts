@@ -57,7 +57,7 @@ const DEFAULT_ZONES = 3;
 const MAX_ZONES = 26;
 
 export interface ScenarioOptions {
-  /** This reads the `file` of an `apply` step. It is required if the scenario has such a step. */
+  /** Reads the `file` of an `apply` step. It is required if the scenario has such a step. */
   readonly readFile?: ReadFile;
   /** The cluster has these nodes. Default: those of the scenario. */
   readonly nodes?: readonly NodeLayout[];

@@ -23,7 +23,7 @@ import { SimWorld } from './world.ts';
 export interface SeedOptions extends UserCode {
   /** The run applies these objects, after it has replaced the values of Secrets with placeholders. */
   readonly objects: readonly KubeObject[];
-  /** This describes the cluster, its faults and the steps of its users. */
+  /** Describes the cluster, its faults and the steps of its users. */
   readonly scenario: Scenario;
   /** The same seed repeats the same run. */
   readonly seed: Seed;

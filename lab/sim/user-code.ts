@@ -21,7 +21,7 @@ export interface RunCode {
 
 export interface UserCode extends RunCode {
   /**
-   * This is called before each run. Create or reset state here, such as a fake service that effects and invariants
+   * Called before each run. Create or reset state here, such as a fake service that effects and invariants
    * share, so that runs do not affect each other. Default: none.
    */
   readonly setup?: (() => RunCode | Promise<RunCode>) | (() => void);

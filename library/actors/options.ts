@@ -59,7 +59,7 @@ export interface ServeOptions {
   /** The buckets and subjects have this name, so programs with the same name share their actors. Default: `dev`. */
   readonly cluster?: string | undefined;
   /**
-   * This identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
+   * Identifies the replica, so no two running replicas may share it. One that restarts with the same name gets its
    * actors back at once. Default: a random name.
    */
   readonly name?: string | undefined;
@@ -71,7 +71,7 @@ export interface ServeOptions {
   /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger | undefined;
   /**
-   * This gets each exception of your kinds' code in this replica, as it was thrown, so that you can pass it to an error
+   * Gets each exception of your kinds' code in this replica, as it was thrown, so that you can pass it to an error
    * tracker. Nothing waits for its result. Default: none.
    */
   readonly onError?: ((error: unknown, source: ErrorSource) => unknown) | undefined;
@@ -91,7 +91,7 @@ export interface ServeOptions {
    */
   readonly seed?: number | string | undefined;
   /**
-   * JetStream keeps this many copies of new buckets and streams. If you set it, existing buckets must have the same
+   * JetStream keeps this many replicas of new buckets and streams. If you set it, existing buckets must have the same
    * number. Default: 3 on a NATS cluster, and otherwise 1.
    */
   readonly replicas?: number | undefined;

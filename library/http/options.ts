@@ -36,7 +36,7 @@ type Verdict = boolean | { readonly caller: string } | Response | undefined;
 
 export interface HandlerOptions {
   /**
-   * This decides each request before it reaches an actor. Return `true` to allow it, or `{ caller }` with a name such
+   * Decides each request before it reaches an actor. Return `true` to allow it, or `{ caller }` with a name such
    * as a user's ID. The actor gets that name, and the request's idempotency key is private to it. A `Response`, such as
    * a 401, is sent as it is, and any other result gives 403.
    */

@@ -13,7 +13,7 @@ export interface ProjectionOptions {
    */
   readonly batchSize?: number;
   /**
-   * This is called when every actor has been delivered. Remove what you have stored with a lower `sequence`, because
+   * Called when every actor has been delivered. Remove what you have stored with a lower `sequence`, because
    * those actors no longer exist. By default nothing is pruned, so you miss the deletions of a restore, and of an
    * outage that is longer than the history.
    */

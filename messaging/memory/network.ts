@@ -19,9 +19,9 @@ import { SubjectTree } from './subject-tree.ts';
 export interface MemoryNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** This decides which messages and store operations are lost or delayed. Default: no faults. */
+  /** Decides which messages and store operations are lost or delayed. Default: no faults. */
   readonly faults?: NetworkFaults;
-  /** This logs the errors that message handlers throw. By default, they become uncaught exceptions. */
+  /** Logs the errors that message handlers throw. By default, they become uncaught exceptions. */
   readonly trace?: Trace;
   /** A larger message is refused, as by a server's `max_payload`. Default: 8 MiB. */
   readonly maxPayloadBytes?: number;

@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 export interface NatsSettings {
   /** Troupe logs in as this user, with the password in `pass`. Default: none. */
   readonly user?: string;
-  /** This is the password of `user`, and is required with it. */
+  /** The password, which is required with `user`. */
   readonly pass?: string;
   /** Troupe logs in with this token. Default: none. */
   readonly token?: string;

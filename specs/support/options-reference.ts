@@ -268,7 +268,7 @@ const COMMON = {
   cluster: "The cluster's buckets and subjects have this name.",
   clock: 'All times and timers come from this clock, so that a test can control them.',
   random: 'All random values come from this source, so that a test can repeat them.',
-  trace: 'This receives the log.',
+  trace: 'Receives the log.',
   machine: 'Each actor of the kind runs this xstate machine.',
   schema: "This gives the kind's names, and the codec of its objects.",
   limits: 'These replace the default limits. One that you omit keeps its default.',

@@ -99,30 +99,30 @@ export type PerformEffect<Own = KubeObject> = (
 /** `Own` is the type of the objects that the hooks receive. */
 export interface CommonDefinition<Own = KubeObject>
   extends Omit<RecordCodec, 'isModifiedInPlace' | 'heldVersion' | 'share' | 'largeInputs'> {
-  /** This gives the kind's names, and the codec of its objects. */
+  /** Gives the kind's names, and the codec of its objects. */
   readonly kind: Kind;
   readonly machine: AnyStateMachine;
-  /** This decodes an incoming event, and throws `BAD_REQUEST` or `INVALID` to reject it. */
+  /** Decodes an incoming event, and throws `BAD_REQUEST` or `INVALID` to reject it. */
   readonly decodeEvent: (value: unknown) => AnyEventObject;
   /**
    * Each function runs after a commit that has requested the action of its name. One is required for each action that
    * the machine does not implement.
    */
   readonly effects: Readonly<Record<string, PerformEffect>>;
-  /** This computes the object's status from the state at every commit. By default, no status is computed. */
+  /** Computes the object's status from the state at every commit. By default, no status is computed. */
   readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;
-  /** This computes the reply to an event for an object that does not exist. Default: the error `NOT_FOUND`. */
+  /** Computes the reply to an event for an object that does not exist. Default: the error `NOT_FOUND`. */
   readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   readonly limits?: Partial<ActorLimits>;
 }
 
 /** A built-in kind. */
 export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition<Own> {
-  /** This computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
+  /** Computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
   readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
   /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
   readonly isPlain?: boolean;
-  /** This throws to reject a step that cannot be stored or performed. Default: none. */
+  /** Throws to reject a step that cannot be stored or performed. Default: none. */
   readonly checkStep?: CheckStep;
 }
 

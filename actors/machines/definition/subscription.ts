@@ -32,11 +32,11 @@ export interface StreamSubscription<Event = AnyEventObject> {
   /** Only messages on this subject are read. It may have wildcards. Default: all of the stream's subjects. */
   readonly subject?: string;
   /**
-   * This returns the actor that gets a message. A plain ID is in the namespace `default`. If it returns no actor, the
+   * Returns the actor that gets a message. A plain ID is in the namespace `default`. If it returns no actor, the
    * message becomes a dead letter.
    */
   readonly actor: (message: StreamMessage) => ActorAddress | undefined;
-  /** This returns the event for a message, or `null` to skip it. By default, the data is parsed as JSON. */
+  /** Returns the event for a message, or `null` to skip it. By default, the data is parsed as JSON. */
   readonly event?: (message: StreamMessage) => Event | null;
 }
 

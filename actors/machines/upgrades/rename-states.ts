@@ -27,11 +27,11 @@ import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
 type StateMap<Context> = Readonly<Record<string, string | ((context: Context) => string)>>;
 
 interface Renaming<Context> {
-  /** This maps each former state to its new one, which is a path or a function of the context. */
+  /** Maps each former state to its new one, which is a path or a function of the context. */
   readonly up: StateMap<Context>;
-  /** This maps new states back, so that replicas of the previous version can run the actors during a deploy. */
+  /** Maps new states back, so that replicas of the previous version can run the actors during a deploy. */
   readonly down: StateMap<Context>;
-  /** This lists the optional fields of the context that the previous version does not know. Default: none. */
+  /** Lists the optional fields of the context that the previous version does not know. Default: none. */
   readonly added?: readonly string[];
   /** The states belong to the child machine with this name in `setup({ actors })`. Default: the kind's machine. */
   readonly actor?: string;

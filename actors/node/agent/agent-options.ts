@@ -32,19 +32,19 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly cluster: string;
   /** The agent registers its Node under this name. */
   readonly node: string;
-  /** This driver runs the containers. */
+  /** Runs the containers. */
   readonly runtime: Runtime;
-  /** This driver keeps the pods' directories and logs. */
+  /** Keeps the pods' directories and logs. */
   readonly files: Files;
-  /** This driver sets up the pods' volumes. */
+  /** Sets up the pods' volumes. */
   readonly volumes: Volumes;
-  /** This driver provisions and mounts persistent volumes. */
+  /** Provisions and mounts persistent volumes. */
   readonly storage: Storage;
-  /** This driver runs network probes against containers. */
+  /** Runs network probes against containers. */
   readonly prober: Prober;
-  /** This driver forwards NATS requests for a Service to its pods. By default, the node serves none. */
+  /** Forwards NATS requests for a Service to its pods. By default, the node serves none. */
   readonly requests?: PodRequests;
-  /** This driver measures the image filesystem. By default there is none, so unused images are never removed. */
+  /** Measures the image filesystem. By default there is none, so unused images are never removed. */
   readonly disk?: DiskUsage;
   /**
    * The removal of unused images starts and stops at these levels of disk usage. Default: 85 and 80 percent, as in
@@ -53,7 +53,7 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly imageThresholds?: ImageThresholds;
   /** The node has these resources. */
   readonly capacity: NodeCapacity;
-  /** This driver measures the computer's available resources. By default, the node is never under pressure. */
+  /** Measures the computer's available resources. By default, the node is never under pressure. */
   readonly levels?: ComputerLevels;
   /** The agent evicts pods when a resource falls below its threshold. Default: kubelet's `evictionHard`. */
   readonly evictionHard?: readonly Threshold[];
@@ -69,22 +69,22 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly taints?: readonly Taint[];
   /** The Node reports these fields in `status.nodeInfo`. Default: none. */
   readonly info?: Partial<NodeInfo>;
-  /** This distinguishes the computer from another with the same node name. Default: none. */
+  /** Distinguishes the computer from another with the same node name. Default: none. */
   readonly identity?: ComputerIdentity;
   readonly limits?: Partial<AgentLimits> & DeprecatedAgentLimits;
   /** The pod CIDR must avoid these CIDRs, because the computer already routes them. Default: none. */
   readonly avoidCidrs?: readonly string[];
-  /** This prepares the pod network. The agent awaits it at each start, before it accepts pods. Default: none. */
+  /** Prepares the pod network. The agent awaits it at each start, before it accepts pods. Default: none. */
   readonly onPodCIDR?: (cidr: string) => Promise<void> | void;
-  /** This driver manages the routes to the pods of other nodes. By default, no routes are managed. */
+  /** Manages the routes to the pods of other nodes. By default, no routes are managed. */
   readonly podRoutes?: PodRoutes;
-  /** This driver serves the health checks of load balancers. By default, they are not served. */
+  /** Serves the health checks of load balancers. By default, they are not served. */
   readonly health?: HealthServers;
-  /** This driver proxies the traffic of Services. By default, Services are not proxied. */
+  /** Proxies the traffic of Services. By default, Services are not proxied. */
   readonly packetRules?: PacketRules;
-  /** This driver relays pods' connections to the Kubernetes API. By default, pods reach only an exposed API. */
+  /** Relays pods' connections to the Kubernetes API. By default, pods reach only an exposed API. */
   readonly apiRelay?: ApiRelay;
-  /** This driver relays pods' connections to NATS. By default, pods get no NATS identity. */
+  /** Relays pods' connections to NATS. By default, pods get no NATS identity. */
   readonly natsRelay?: NatsRelay;
   /**
    * If true, the agent mounts ServiceAccount tokens. By default nothing is automounted, and projected tokens are
@@ -96,26 +96,26 @@ export interface AgentOptions extends DeprecatedAgentOptions {
    * offline reboot. Default: false.
    */
   readonly secretsOnDisk?: boolean;
-  /** This driver enforces NetworkPolicies. By default there is none, which suits a node that carries no packets. */
+  /** Enforces NetworkPolicies. By default there is none, which suits a node that carries no packets. */
   readonly firewall?: Firewall;
   /**
-   * This driver tracks the connections that a pod has not accepted yet. By default, termination does not wait for them.
+   * Tracks the connections that a pod has not accepted yet. By default, termination does not wait for them.
    */
   readonly pendingConnections?: PendingConnections;
-  /** This driver announces load balancer IPs. By default, they are not announced. */
+  /** Announces load balancer IPs. By default, they are not announced. */
   readonly announcedAddresses?: AnnouncedAddresses;
-  /** This receives the Kubernetes Events about pods. By default, they are dropped. */
+  /** Receives the Kubernetes Events about pods. By default, they are dropped. */
   readonly recordEvent?: RecordEvent;
   /** The pods' control groups are created under this one. Default: `/troupe`. */
   readonly cgroupRoot?: string;
   /**
-   * This driver enforces pod-level limits and removes leftover cgroups. By default, limits are recorded but not
+   * Enforces pod-level limits and removes leftover cgroups. By default, limits are recorded but not
    * enforced.
    */
   readonly cgroups?: Cgroups;
-  /** This measures the usage of the whole computer. Default: the sum of its containers. */
+  /** Measures the usage of the whole computer. Default: the sum of its containers. */
   readonly machineUse?: () => Promise<ComputerUse | undefined>;
-  /** This driver serves cluster DNS to pods. By default, pods use the computer's resolver. */
+  /** Serves cluster DNS to pods. By default, pods use the computer's resolver. */
   readonly names?: DnsSockets;
   /** Pods get these DNS resolver settings. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;

@@ -111,7 +111,7 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly owns?: readonly Owns[];
   /** An actor also reconciles when one of these other objects changes. Default: none. */
   readonly watches?: readonly Watch[];
-  /** This turns the objects that the actor owns and watches into an event for its machine. Default: none. */
+  /** Turns the objects that the actor owns and watches into an event for its machine. Default: none. */
   readonly observe?: Observe;
   /**
    * This cheap filter gets the stored record, before any upgrade. If it returns false, no reconcile message is sent.

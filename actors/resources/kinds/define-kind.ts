@@ -59,7 +59,7 @@ export interface KindOptions<M extends AnyStateMachine, Plural extends string = 
     readonly context: ContextFrom<M>;
   }) => Record<string, unknown> | undefined;
   readonly observe?: Observe<ContextFrom<M>>;
-  /** This computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
+  /** Computes the reply to an event from the previous record and the new context. Default: `{ accepted }`. */
   readonly reply?: NoInfer<
     (
       event: Unstamped<EventFromLogic<M>>,

@@ -35,11 +35,11 @@ export interface UserAdmission<Own> {
   /** The hooks run for these operations. UPDATE includes writes of subresources. Default: CREATE and UPDATE. */
   readonly operations?: readonly Operation[];
   /**
-   * This changes `request.object`, or returns a new object, before the schema is checked. It is not called for DELETE.
+   * Changes `request.object`, or returns a new object, before the schema is checked. It is not called for DELETE.
    * Default: none.
    */
   mutate?(request: UserAdmissionRequest<Own>): unknown;
-  /** This gets the final object after the schema has accepted it, and throws to deny the write. Default: none. */
+  /** Gets the final object after the schema has accepted it, and throws to deny the write. Default: none. */
   validate?(request: UserAdmissionRequest<Own>): void | Promise<void>;
 }
 

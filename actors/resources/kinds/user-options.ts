@@ -132,7 +132,7 @@ export interface UserKindOptions<
   Entry = unknown,
   PublicEntry = unknown,
 > extends InvocationOptions {
-  /** This is the name of the kind, such as `Booking`. */
+  /** The name of the kind, such as `Booking`. */
   readonly kind: string;
   /** Each actor of the kind runs this machine. */
   readonly machine: M;
@@ -210,12 +210,12 @@ export interface UserKindOptions<
    */
   readonly log?: Log<Entry>;
   /**
-   * This returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
+   * Returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
    * cannot read the log.
    */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /**
-   * This sets how long an actor remembers the `requestId` of a call and its reply, so that a repeat is not applied
+   * Sets how long an actor remembers the `requestId` of a call and its reply, so that a repeat is not applied
    * again. Default: two minutes.
    */
   readonly requestIds?: RequestIdOptions;

@@ -144,7 +144,7 @@ export interface CommonOptions<
    */
   readonly log?: Log<Entry>;
   /**
-   * This returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
+   * Returns what callers of `app.handler()` see of a log entry, or undefined to hide the entry. By default, they
    * cannot read the log.
    */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
@@ -173,7 +173,7 @@ export interface CommonOptions<
   /** A handler that throws runs again by this policy, as with `withRetry`. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
   /**
-   * This sets how long a repeat with the same `requestId` gets the first outcome, instead of running again.
+   * Sets how long a repeat with the same `requestId` gets the first outcome, instead of running again.
    * Default: two minutes.
    */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
@@ -183,7 +183,7 @@ export interface CommonOptions<
    */
   readonly deadLetterRetention?: number | string;
   /**
-   * This gets the state, and returns what callers of `app.handler()` see as the snapshot's context. By default they see
+   * Gets the state, and returns what callers of `app.handler()` see as the snapshot's context. By default they see
    * `{}`, so that the state stays private.
    */
   readonly publicState?: (state: NoInfer<State>) => Public;

@@ -8,7 +8,7 @@ import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/opt
 interface StateUpgrade<Former, Next> {
   /** This pure function gets the state of the earlier release, and returns that of this one. */
   readonly up: (state: Former) => Next;
-  /** This converts the state back, so that the earlier release can read it during a deploy and after a rollback. */
+  /** Converts the state back, so that the earlier release can read it during a deploy and after a rollback. */
   readonly down: (state: Next) => Former;
 }
 
