@@ -1,5 +1,5 @@
 // The backup file: a JSON header line, gzipped JSON lines (optionally AES-256-GCM), and a SHA-256 of both.
-// A backup with streams embeds that in frames. docs/operations/backup.md specifies the format.
+// A backup with streams embeds that in frames. docs/reference/backups.md specifies the format.
 import { createCipheriv, createDecipheriv, createHash, createHmac, randomBytes } from 'node:crypto';
 import { type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';

@@ -1,5 +1,5 @@
 // The body of a backup that holds streams: a series of frames, which are written and read one at a time. Each is
-// encrypted by itself, and bound to its file and offset. docs/operations/backup.md specifies the format.
+// encrypted by itself, and bound to its file and offset. docs/reference/backups.md specifies the format.
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 
