@@ -1,5 +1,5 @@
 // The limits that a gateway and a host's NATS API both apply: seats by priority level, queueing delay, open streams,
-// and turns for large transfers. See docs/operations/flow-control.md.
+// and turns for large transfers. See docs/reference/flow-control.md.
 
 import type { Clock } from '../../messaging/ports.ts';
 import { type Family, family, LabeledCounter } from '../../messaging/telemetry/metrics.ts';

@@ -45,7 +45,7 @@ const WRITERS: Record<string, string[]> = {
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
 const captures = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, found]) => found!);
-const section = read('docs/operations/retention.md')
+const section = read('docs/reference/retention.md')
   .split(/^## /m)
   .find((one) => one.startsWith('What Troupe stores'))!;
 const listed = captures(section, /^\| (.+) \| .+ \| \w.+ \|$/gm).flatMap((cell) =>
