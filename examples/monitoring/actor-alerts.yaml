@@ -1,5 +1,5 @@
 # Prometheus rules for actors: for the replicas of `serve`, and for a cluster's hosts and services.
-# Scrape every replica, and list this file under `rule_files`. docs/operations/monitoring.md explains the metrics.
+# Scrape every replica, and list this file under `rule_files`. docs/reference/metrics.md explains the metrics.
 groups:
   - name: troupe-actors
     rules:

@@ -223,7 +223,7 @@ function comparable({ user, requestObject, responseObject, annotations = {}, ...
   };
 }
 
-/** Changes kube-apiserver's events by the differences that docs/operations/audit.md lists. */
+/** Changes kube-apiserver's events by the differences that docs/reference/kubernetes-differences.md lists. */
 export function knownAuditDifferences(given: AuditTranscript): AuditTranscript {
   const events = JSON.parse(JSON.stringify(given)) as AuditTranscript;
   for (const event of events.secret!)

@@ -177,10 +177,10 @@ describe('through a gateway', () => {
     expect(await gateway.request('GET', path)).toMatchObject({ status, value: { message } });
   });
 
-  test('the monitoring guide lists exactly the metric families that are served', async () => {
+  test('the reference lists exactly the metric families that are served', async () => {
     const texts = await Promise.all(PATHS.map(async (path) => (await gateway.request('GET', path)).text));
     const served = [...texts.join('').matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
-    const guide = readFileSync('docs/operations/monitoring.md', 'utf8')
+    const guide = readFileSync('docs/reference/metrics.md', 'utf8')
       .split('\n')
       .filter((line) => line.startsWith('| `troupe_'));
     const listed = guide.flatMap((row) => row.split('|')[1]!.match(/troupe_\w+/g)!);
