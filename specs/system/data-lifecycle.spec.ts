@@ -1,6 +1,6 @@
 // No operation loses or revives what users stored. The last release fills a store with every sort of data, and ages it.
 // A seeded sequence of operations follows. After each, all data is compared with a model, and more is written.
-// CONTRIBUTING.md describes the variables.
+// specs/README.md describes the variables.
 import { execFileSync } from 'node:child_process';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { drawOperations, OPERATIONS } from '../support/data-lifecycle/operations.ts';

@@ -1,4 +1,4 @@
-// The types of the options of a user's kind. Their comments are the reference. CONTRIBUTING.md says how to add one.
+// The types of the options of a user's kind. Their comments are the reference. docs/extending.md says how to add one.
 
 import type * as t from 'io-ts';
 import type {
