@@ -1,15 +1,18 @@
 // Checks that relative links in the documentation point to existing files and headings, and that no page is orphaned.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
 const pathsUnder = (folder: string): string[] =>
   readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path));
 
-const PAGES = [...readdirSync(ROOT), ...['docs', 'actors', 'examples'].flatMap(pathsUnder)].filter((path) =>
-  path.endsWith('.md'),
-);
+const PAGES = [
+  ...readdirSync(ROOT),
+  'bench/README.md',
+  'specs/README.md',
+  ...['docs', 'actors', 'examples'].flatMap(pathsUnder),
+].filter((path) => path.endsWith('.md'));
 
 function proseOf(page: string): string {
   return readFileSync(join(ROOT, page), 'utf8').replace(/^ *```[\s\S]*?^ *```/gm, '');
@@ -59,4 +62,12 @@ test('the index lists every guide, operations page and reference page', () => {
   );
   expect(pages).toContain('docs/guides/nats.md');
   expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+});
+
+test('the list of decisions has every decision under its title', () => {
+  const list = proseOf('docs/decisions/README.md');
+  const decisions = PAGES.filter((page) => /^docs\/decisions\/\d/.test(page));
+  expect(decisions).toContain('docs/decisions/0095-presence.md');
+  const links = decisions.map((page) => `[${proseOf(page).match(/^# \d+: (.*)/)?.[1]}](${basename(page)})`);
+  expect(links.filter((link) => !list.includes(link))).toEqual([]);
 });
