@@ -29,8 +29,8 @@ if (!canRun)
     'The comparison with kube-apiserver is skipped: install micromamba, or set ETCD and KUBE_APISERVER.',
   );
 
-test('docs/reference/kubernetes-api.md lists exactly the known differences', () => {
-  const limits = readFileSync(join(__dirname, '../../docs/reference/kubernetes-api.md'), 'utf8');
+test('docs/reference/kubernetes-differences.md lists exactly the known differences', () => {
+  const limits = readFileSync(join(__dirname, '../../docs/reference/kubernetes-differences.md'), 'utf8');
   const [section = ''] = limits.split('## Responses that differ from kube-apiserver\n')[1]!.split('\n#');
   const items = section.split('\n- ').slice(1);
   expect(items.map((item) => item.replace(/\s+/g, ' ').trim())).toEqual(

@@ -1,5 +1,5 @@
-// The known differences from kube-apiserver. docs/reference/kubernetes-api.md has each `text` as a list item, and an
-// entry that matches nothing fails the spec.
+// The known differences from kube-apiserver. docs/reference/kubernetes-differences.md has each `text` as a list
+// item, and an entry that matches nothing fails the spec.
 import type { Difference } from './compare.ts';
 import type { Outcome } from './transcript.ts';
 
