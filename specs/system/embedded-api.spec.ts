@@ -34,7 +34,7 @@ test.each(['real', 'virtual'])(
 test('the programs of the embedding guide print what their comments say', async () => {
   const guide = await readFile(join(ROOT, 'docs/guides/embedding.md'), 'utf8');
   const programs = [...guide.matchAll(/```ts\n(import[\s\S]+?)```/g)].map(([, code]) => code!);
-  expect(programs).toHaveLength(9);
+  expect(programs).toHaveLength(10);
   const state = join(installed.directory, 'state');
   const mirror = await startMirror();
   try {
