@@ -9,15 +9,20 @@ import { join, resolve } from 'node:path';
 const ROOT = resolve(import.meta.dirname, '../..');
 /** By guide, the number of programs whose output it shows. */
 const PROGRAMS = {
-  machines: 4,
-  'actor-logs': 4,
-  'actor-messages': 4,
-  streams: 2,
-  explore: 3,
+  machines: 3,
+  '../reference/machines': 1,
+  'actor-logs': 2,
+  '../reference/actor-logs': 2,
+  'actor-messages': 3,
+  '../reference/actor-messages': 1,
+  streams: 1,
+  '../reference/streams': 1,
+  explore: 2,
+  '../reference/explore': 1,
   http: 0,
   'testing-actors': 0,
   handlers: 0,
-  presence: 0,
+  '../reference/presence': 0,
 };
 const SAVED_FILE = /as `(\S+)`:\n\n```\w+\n(.*?)^```/gms;
 const PROGRAM_AND_OUTPUT = /^npx tsc && node (\S+)\n```\n\n```text\n(.*?)```/gms;

@@ -28,8 +28,8 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
   ['docs/guides/handlers.md', ['refunded\npaid\n70\n'], 1],
   ['docs/guides/handlers.md', ['12 invoices'], 2],
-  ['docs/guides/handlers.md', ['shipped 1200'], 3],
-  ['docs/guides/presence.md', ['ada: hello\nbob: hi', 'ada has left']],
+  ['docs/reference/handlers.md', ['shipped 1200']],
+  ['docs/reference/presence.md', ['ada: hello\nbob: hi', 'ada has left']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
@@ -84,10 +84,10 @@ test('all programs compile', async () => {
     const programs = programsOf(document);
     expect(programs).toHaveLength(
       {
-        'docs/guides/embedding.md': 9,
+        'docs/guides/embedding.md': 10,
         'README.md': 2,
-        'docs/guides/presence.md': 2,
-        'docs/guides/handlers.md': 4,
+        'docs/reference/presence.md': 2,
+        'docs/guides/handlers.md': 3,
       }[document] ?? 1,
     );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);

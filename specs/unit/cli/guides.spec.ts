@@ -29,7 +29,7 @@ async function waitForPod(rig: Rig, command: string): Promise<void> {
   }
 }
 
-test.each(['pods', 'workloads', 'services', 'dns', 'scheduling', 'volumes', 'nodes'])(
+test.each(['pods', 'workloads', 'services', 'pod-network', 'scheduling', 'volumes', 'nodes'])(
   'every troupe command in %s.md succeeds',
   async (name) => {
     const guide = readFileSync(`docs/guides/${name}.md`, 'utf8');

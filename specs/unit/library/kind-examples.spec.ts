@@ -12,9 +12,9 @@ test('the guide shows the sandbox example', () => {
   );
 });
 
-test('the guide shows the sender of the fan-out example, which system/fan-out.spec.ts runs', () => {
+test('the reference shows the sender of the fan-out example, which system/fan-out.spec.ts runs', () => {
   const example = readFileSync('examples/kinds/fan-out.ts', 'utf8');
-  expect(readFileSync('docs/guides/actor-messages.md', 'utf8')).toContain(
+  expect(readFileSync('docs/reference/actor-messages.md', 'utf8')).toContain(
     example.slice(example.indexOf('export const Post')),
   );
 });
