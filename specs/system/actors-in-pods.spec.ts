@@ -30,7 +30,8 @@ const blocks = (file: string, language: string) =>
   [...readFileSync(file, 'utf8').matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'gms'))].map(
     ([, text]) => text!,
   );
-const manifest = (page: string, at: number) => parseAllDocuments(blocks(page, 'yaml')[at]!).map((one) => one.toJS());
+const manifest = (page: string, at: number) =>
+  parseAllDocuments(blocks(page, 'yaml')[at]!).map((one) => one.toJS());
 const kinds = (...plurals: string[]) => plurals.map((plural) => `${plural}.actors.troupe.dev`).join();
 
 const AGENCY = `
