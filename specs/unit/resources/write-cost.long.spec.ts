@@ -6,7 +6,9 @@ import { KINDS } from '../../../schemas/built-in-kinds.ts';
 
 test('the counted work of a write grows in proportion to its lists', async () => {
   const hook = resolve(import.meta.dirname, '../../support/typescript-hook.cjs');
-  const { stdout } = await promisify(execFile)(process.execPath, [hook, './write-work.ts']);
+  // V8 does not count the calls of a function that it has optimized.
+  const flags = ['--no-opt', '--no-maglev'];
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, hook, './write-work.ts']);
   const { writes, superlinear } = JSON.parse(stdout);
   expect(writes).toBeGreaterThan(KINDS.length);
   expect(superlinear).toEqual({
