@@ -5,7 +5,8 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { NO_RUN } from '../../../schemas/dead-letter.ts';
-import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ActorRecord, EventMessage, Runtime } from '../../runtime/index.ts';
 import { type FailedMessage, storeDeadLetter, storeUntilStopped } from '../failures/dead-letters.ts';
 import { failureMessage, letterOfFailure } from '../failures/failed-calls.ts';
 import { withdrawEntry } from '../failures/reviews.ts';
@@ -16,43 +17,73 @@ import { outboxOf } from '../record/stored-machine.ts';
 import { isLetter } from '../record/stored-outbox.ts';
 import { deletedError, failedRunOf, sentCallOf } from './failed-runs.ts';
 
-type Host = Parameters<typeof storeUntilStopped>[0];
+/** Longer than a lease, since the owner of an entry may have died. The removal then goes ahead without the entry. */
+const ENTRY_MS = 7_000;
+/** A list after the reply usually has the dead letters. */
+const LETTERS_MS = 1_000;
+
+type Host = Parameters<typeof storeUntilStopped>[0] & Pick<Runtime, 'nextId'>;
 
 /** The work that one request keeps, over all its attempts to remove the record. */
 export class PartlyApplied {
   private readonly host: Host;
-  private readonly requestId: string;
-  private readonly entries = new Map<string, FailedMessage>();
+  private readonly warn: (error: unknown) => void;
+  private entries: Promise<FailedMessage[]> | undefined;
+  private mayBeRemoved = false;
 
-  constructor(host: Host, requestId: string) {
+  constructor(host: Host, warn: (error: unknown) => void) {
     this.host = host;
-    this.requestId = requestId;
+    this.warn = warn;
   }
 
-  /** Precedes the removal. Each entry is stored once, so that a busy actor cannot overtake every attempt. */
-  async list(letters: readonly FailedMessage[]): Promise<void> {
-    const unlisted = letters.filter(({ id }) => !this.entries.has(id));
-    await Promise.all(
-      unlisted.map((letter) => {
-        const id = `${letter.id} before ${this.requestId}`;
-        const entry: FailedMessage = {
-          ...letter,
-          id,
-          run: NO_RUN,
-          review: 'PartlyApplied',
-          ...marksOf('listed'),
-        };
-        this.entries.set(letter.id, entry);
-        return storeDeadLetter(this.host, entry);
-      }),
-    );
+  /** Errors: those of `remove`; `UNAVAILABLE` if the host stops first. */
+  async keepAround(remove: () => Promise<void>, letters: readonly FailedMessage[]): Promise<void> {
+    // Only one attempt waits, or a busy actor could overtake them all.
+    if (letters.length > 0 && !this.entries) {
+      this.entries = Promise.all(letters.map((letter) => this.list(letter)));
+      await this.waitFor(this.entries, ENTRY_MS);
+      if (this.host.stopped.aborted) throw new TroupeError('UNAVAILABLE', 'the host has stopped');
+    }
+    this.mayBeRemoved = true;
+    try {
+      await remove();
+    } catch (error) {
+      this.mayBeRemoved = !hasCode(error, 'STALE_REVISION');
+      throw error;
+    }
+    if (this.entries) await this.waitFor(this.replaceWith(letters), LETTERS_MS);
   }
 
-  /** Replaces the entries with the dead letters of a removed record. It tries until the host stops. */
-  async replaceWith(letters: readonly FailedMessage[]): Promise<void> {
+  /** Withdraws the entries of a request that has certainly removed nothing. */
+  end(): void {
+    if (this.entries && !this.mayBeRemoved) void this.replaceWith([]);
+  }
+
+  private async list(letter: FailedMessage): Promise<FailedMessage> {
+    const id = `${letter.id} before ${this.host.nextId()}`;
+    const entry: FailedMessage = {
+      ...letter,
+      id,
+      run: NO_RUN,
+      review: 'PartlyApplied',
+      ...marksOf('listed'),
+    };
+    await storeDeadLetter(this.host, entry).catch(this.warn);
+    return entry;
+  }
+
+  /** It tries until the host stops, and never rejects. */
+  private async replaceWith(letters: readonly FailedMessage[]): Promise<void> {
     for (const letter of letters) await storeUntilStopped(this.host, letter);
     if (this.host.stopped.aborted) return;
-    for (const entry of this.entries.values()) await withdrawEntry(this.host, entry);
+    for (const entry of await this.entries!) await withdrawEntry(this.host, entry);
+  }
+
+  private waitFor(work: Promise<unknown>, withinMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.host.world.clock.after(withinMs, resolve);
+      void work.then(() => timer.cancel()).then(() => resolve());
+    });
   }
 }
 

@@ -32,7 +32,8 @@ export function committedCall(
 
 function senderOf(before: ActorRecord | undefined, after: ActorRecord): string | undefined {
   const { outcomes, deferred = [], applied } = after.actor;
-  const [waiting] = before?.actor.deferred ?? [];
+  // A deletion drops the deferred events, and recalls none.
+  const waiting = outboxOf(after)?.isDeleted ? undefined : before?.actor.deferred?.[0];
   if (waiting && waiting.id !== deferred[0]?.id && !runningCallOf(before)) return waiting.from;
   const { current } = outcomes ?? {};
   const delivery = current?.delivery ?? current?.others?.find(({ id }) => id === applied)?.delivery;

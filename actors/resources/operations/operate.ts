@@ -63,7 +63,10 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
   let checked: CheckedEdit = isChange ? await checkEdit(host, request, edit) : { warnings: [] };
   let lacksStatus = false;
   const { world, router, view } = host;
-  const work = new PartlyApplied({ world, router, stopped: view.stopped }, request.message.id);
+  const work = new PartlyApplied(
+    { world, router, stopped: view.stopped, nextId: () => host.nextId() },
+    (error) => warnOfLoss(host, id, error),
+  );
   const policy = { maxAttempts: host.limits.commitAttempts, retryIf: onCodes('STALE_REVISION') };
   try {
     return await retry(policy, undefined, async (attempt) => {
@@ -78,10 +81,9 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
       return update(host, request, entry, edit, checked);
     });
   } catch (error) {
-    // After one of these, the record may be gone.
-    if (!hasCode(error, 'TIMEOUT') && !hasCode(error, 'UNAVAILABLE')) void work.replaceWith([]);
     throw hasCode(error, 'STALE_REVISION') ? commitFailedError(keyOf(id), error) : error;
   } finally {
+    work.end();
     if (host.view.isSelective) await askOwner(host, request, OUTSIDE_WRITE).catch(() => {});
     // The owner completes the edit before it answers, so that a list after the reply shows it.
     if (lacksStatus)
@@ -216,35 +218,27 @@ async function remove(
   checkStored(kind, message, entry);
   const record = recordIn(entry);
   if (!isDryRun(message.options)) {
-    // A damaged record or a full store must not keep the actor from being deleted.
-    const warn = (error: unknown) =>
-      void host.world.trace.log('warn', 'failed to keep the work of a deleted actor', {
-        key: keyOf(id),
-        message: String(error),
-      });
     const mayHaveCalls =
       record && (outboxOf(record) || record.actor.deferred) && orElse(false, () => hasHandlers(record));
     const read = async () => partlyAppliedIn(id, await withInputs(host.bucket, keyOf(id), recordIn(entry)!));
-    const letters = (mayHaveCalls && (await read().catch(warn))) || [];
-    if (letters.length > 0) {
-      await work.list(letters).catch(warn);
-      if (host.view.stopped.aborted) throw new TroupeError('UNAVAILABLE', `${host.name} has stopped`);
-    }
-    const revision = await writer.remove();
-    if (record) {
+    const letters = (mayHaveCalls && (await read().catch((error) => warnOfLoss(host, id, error)))) || [];
+    await work.keepAround(async () => {
+      const revision = await writer.remove();
+      if (!record) return;
       host.facts.announce(id, kind.kind, { fact: 'deleted' }, { record, revision });
       void removePagesOf(host, id, record);
       void releaseReceivers(host, id, { record, revision });
-    }
-    // A graceful stop waits for the request, and a list after the reply has the dead letters.
-    const kept = work.replaceWith(letters).catch(warn);
-    if (letters.length > 0)
-      await new Promise<void>((resolve) => {
-        const timer = host.world.clock.after(OWNER_MS, resolve);
-        void kept.then(resolve).then(() => timer.cancel());
-      });
+    }, letters);
   }
   return { value, headers: resultHeaders({ result: 'configured', warnings: record ? skipped(record) : [] }) };
+}
+
+/** A damaged record or a full store must not keep the actor from being deleted. */
+function warnOfLoss({ world }: ResourceHost, id: ActorId, error: unknown): undefined {
+  world.trace.log('warn', 'failed to keep the work of a deleted actor', {
+    key: keyOf(id),
+    message: String(error),
+  });
 }
 
 /** A receiver keeps an entry for each sender until it gets an ack, which a removed actor no longer sends. */

@@ -72,4 +72,4 @@ export class Registry {
 /** A host that admits and serves the kinds of its registry. */
 export type ResourceHost = VerbHost &
   PipelineHost &
-  Pick<Runtime, 'facts' | 'acks' | 'peers'> & { readonly registry: Registry };
+  Pick<Runtime, 'facts' | 'acks' | 'peers' | 'nextId'> & { readonly registry: Registry };
