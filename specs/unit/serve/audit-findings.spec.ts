@@ -7,6 +7,8 @@ import { meteredService } from '../../support/growth/service.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
+afterEach(() => jest.restoreAllMocks());
+
 test('retry of a failed machine makes the scheduled run that was due meanwhile', async () => {
   const work = jest.fn(async () => {}).mockRejectedValueOnce(new Error('no tariff'));
   const Plan: any = defineKind({
@@ -441,11 +443,7 @@ test.each([
   await run(actor.send({ type: 'pay' }).then(() => actor.send({ type: 'pay' })));
   const routers = Object.getPrototypeOf(replicas[0].replica.source.router);
   const { ask } = routers;
-  using _slow = jest.spyOn(routers, 'ask').mockImplementation(async function (
-    this: unknown,
-    to: any,
-    ...rest: unknown[]
-  ) {
+  jest.spyOn(routers, 'ask').mockImplementation(async function (this: unknown, to: any, ...rest: unknown[]) {
     if (to.plural.startsWith('deadletters')) await clock.sleep(300);
     return ask.call(this, to, ...rest);
   });
