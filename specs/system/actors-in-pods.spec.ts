@@ -167,7 +167,7 @@ beforeAll(async () => {
     directory,
     process.execPath,
     ...new Set(String(execFileSync('ldd', [process.execPath])).match(/\/\S+/g)),
-  ];
+  ].map((path) => resolve(path));
   cluster = await startRealCluster({
     runtime: 'containerd',
     flags: ['--listen', (await readComputerInfo()).address],
