@@ -188,26 +188,18 @@ const NOISE_FACTOR = 2;
 /** On a slower processor all specs take longer, so the limit is at least this multiple of their mean. */
 const MEANS = 60;
 
-const specsOf = (files) => files.flatMap(({ path, specs = [] }) => specs.map((spec) => ({ ...spec, path })));
-
-/**
- * Lists the short specs that took too much CPU time. Only those that noise cannot explain are `tooSlow`. `alone` has the
- * files that also ran in a new process. A spec that was within the limit there had paid for its worker's earlier files.
- */
-export function slowSpecs(files, alone = []) {
-  const specs = specsOf(files);
+/** Lists the short specs that took too much CPU time. Only those that noise cannot explain count as `failed`. */
+export function slowSpecs(files) {
+  const specs = files.flatMap(({ path, specs = [] }) => specs.map((spec) => ({ ...spec, path })));
   const meanMs = specs.reduce((total, { cpuMs }) => total + cpuMs, 0) / specs.length;
   const limitMs = Math.max(NOISE_FACTOR * SHORT_SPEC_MS, MEANS * meanMs);
-  const quickAlone = specsOf(alone).filter(({ cpuMs }) => cpuMs <= limitMs);
-  const isTooSlow = ({ path, title, cpuMs }) =>
-    cpuMs > limitMs && !quickAlone.some((one) => one.path === path && one.title === title);
   const slow = specs.filter(({ cpuMs }) => cpuMs > SHORT_SPEC_MS);
   return {
-    lines: slow.map((spec) => {
-      const time = `${(spec.cpuMs / 1000).toFixed(1)} s of CPU time`;
-      return `${isTooSlow(spec) ? 'too slow' : 'slow'}: ${time} in ${spec.path}: ${spec.title}`;
-    }),
-    tooSlow: slow.filter(isTooSlow),
+    lines: slow.map(
+      ({ path, title, cpuMs }) =>
+        `${cpuMs > limitMs ? 'too slow' : 'slow'}: ${(cpuMs / 1000).toFixed(1)} s of CPU time in ${path}: ${title}`,
+    ),
+    failed: slow.filter(({ cpuMs }) => cpuMs > limitMs).length,
   };
 }
 

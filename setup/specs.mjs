@@ -76,14 +76,10 @@ export async function runChecks(root, args) {
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
   const specs = await quickSpecs(root, args);
+  const parts = [];
   // In a filtered run, a few specs would pay for warming up the whole product.
-  const files = args.length === 0 ? (specs.files ?? []) : [];
-  const suspects = new Set(slowSpecs(files).tooSlow.map(({ path }) => path));
-  const alone = suspects.size > 0 ? await quickSpecs(root, [...suspects]) : undefined;
-  const parts = alone?.failed > 0 ? [{ ...alone, passed: 0 }] : [];
-  const { lines, tooSlow } = slowSpecs(files, alone?.files);
+  const { lines, failed } = slowSpecs(args.length === 0 ? (specs.files ?? []) : []);
   for (const line of lines) print(line);
-  const failed = tooSlow.length;
   if (failed > 0)
     parts.push({ name: 'short specs', failed, why: `too slow, so add ${LONG_TAG} to their titles` });
   return report(parts, [specs], args);

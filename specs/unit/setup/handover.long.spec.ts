@@ -253,20 +253,17 @@ test('an unavailable newer nats-server counts as a failure, and the specs still 
   );
 });
 
-test('`npm test` fails for a slow short spec, unless it is near the limit, quick alone, or in a slow run', async () => {
-  const runWith = async (usualMs: number, slowMs: number, aloneMs = slowMs) => {
-    const [whole, alone] = [slowMs, aloneMs].map((cpuMs) => {
-      const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs }];
-      return jestStub({ ...PASSING, files: [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }] }, 0);
-    });
-    await write({ [JEST]: `if (process.argv.includes('a.spec.ts')) { ${alone} } else { ${whole} }` });
+test('`npm test` fails for a slow short spec, unless it is near the limit or the whole run is slow', async () => {
+  const runWith = async (usualMs: number, slowMs: number) => {
+    const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs: slowMs }];
+    const files = [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }];
+    await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
     const { status, stderr } = bootstrap('test');
     return [status, /^.*: big$/m.exec(stderr)?.[0]];
   };
   expect(await runWith(20, 900)).toEqual([0, undefined]);
   expect(await runWith(20, 1_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
   expect(await runWith(20, 2_500)).toEqual([1, 'too slow: 0.0 s of CPU time in a.spec.ts: big']);
-  expect(await runWith(20, 2_500, 300)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
   expect(await runWith(60, 2_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
 });
 

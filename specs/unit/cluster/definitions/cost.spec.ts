@@ -95,7 +95,7 @@ test('an expression that does not read a large value is not charged for it', () 
   expect(fits(4_000, () => expect(program.run({ self })).toBe(true))).toBe(true);
 });
 
-test('lists that are built by +, map and filter keep their order', () => {
+test('lists that are built by +, map and filter keep their order [long]', () => {
   const rule = 'self.a + self.b == self.both && self.both.filter(x, true).map(x, x) + self.a == self.more';
   const program = compile(rule, {});
   const numbers = fc.array(fc.nat(), { size: 'medium' });
