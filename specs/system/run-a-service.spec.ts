@@ -6,9 +6,10 @@ import { addressIn, registryUrl } from '../../lab/machines/plan.ts';
 import { buildImage, writeOciArchive } from '../../lab/registry/image.ts';
 import { type BareLab, startBareLab } from '../support/bare-lab.ts';
 import { type ChatTraffic, startChatTraffic } from '../support/chat-traffic.ts';
+import { addProgram } from '../support/image-programs.ts';
 import { until } from '../support/real-cluster.ts';
 import { step } from '../support/steps.ts';
-import { addProgram, pushTraefik } from '../support/traefik.ts';
+import { pushTraefik } from '../support/traefik.ts';
 
 const GUIDE = readFileSync('docs/guides/run-a-service.md', 'utf8');
 const RECOVERY_MS = 120_000;

@@ -1,7 +1,7 @@
 // Runs docs/guides/stream-workers.md with real containers. The packages come from this project's node_modules, and the
 // image has this process's Node.js. The same cluster also scales a Service from zero.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { connect, credsAuthenticator } from '@nats-io/transport-node';
@@ -9,6 +9,7 @@ import { statePaths } from '../../daemon/state-directory.ts';
 import { buildImage, pushImage } from '../../lab/registry/image.ts';
 import { APPLICATION_API } from '../../messaging/application-account.ts';
 import { findCondition } from '../../schemas/conditions.ts';
+import { addProgram } from '../support/image-programs.ts';
 import { stateOf } from '../support/jetstream-objects.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
@@ -23,9 +24,7 @@ let directory: string;
 
 async function pushNodeImage(): Promise<void> {
   const root = join(directory, 'image');
-  const libraries = (await run('ldd', [process.execPath])).stdout.match(/\/\S+/g) ?? [];
-  for (const library of libraries) cpSync(library, join(root, library), { dereference: true });
-  cpSync(process.execPath, join(root, 'usr/bin/node'), { dereference: true });
+  addProgram(root, 'node', process.execPath);
   await pushImage(
     cluster.mirror!,
     'library/node',
