@@ -8,6 +8,7 @@ import type { Context } from '../daemon/context.ts';
 import type { Output } from '../daemon/reporting.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
+import { NO_CREDENTIALS } from '../messaging/nats/wire.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { isTraceparent } from '../messaging/telemetry/tracer.ts';
@@ -160,7 +161,8 @@ async function standardInput(): Promise<Uint8Array> {
   return Buffer.concat(parts);
 }
 
-async function connect(context: Context, options: ConnectOptions, clock: Clock): Promise<Connection> {
+/** Exported for its spec. */
+export async function connect(context: Context, options: ConnectOptions, clock: Clock): Promise<Connection> {
   const random = systemRandom();
   const { cluster, server } = context;
   const { requestTimeoutMs } = options;
@@ -175,7 +177,8 @@ async function connect(context: Context, options: ConnectOptions, clock: Clock):
   }).catch((error: unknown) => {
     if (!hasCode(error, 'UNAUTHORIZED') || error.details.isUnverifiedServer) throw error;
     const text = `the NATS server at ${withoutSecrets(server)} does not accept these credentials`;
-    throw new TroupeError('UNAUTHORIZED', text, { cause: error });
+    const hint = error.details.isAnonymous ? `: ${NO_CREDENTIALS}` : '';
+    throw new TroupeError('UNAUTHORIZED', text + hint, { cause: error });
   });
   const { TRACEPARENT } = process.env;
   const traceparent = isTraceparent(TRACEPARENT) ? () => TRACEPARENT : undefined;

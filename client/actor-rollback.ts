@@ -9,12 +9,12 @@ export function definitionName(kind: Kind): string {
   return `${resourceOf(kind)}.${groupOf(kind)}`;
 }
 
-/** Adds to an earlier request for the same release. Resolves to the record versions that must disappear. */
+/** Adds to an earlier request for the same release. Resolves to its record version, and those that must disappear. */
 export async function requestRollback(
   client: Client,
   kind: Kind,
   { version, moves = {} }: Partial<Omit<Rollback, 'serial'>>,
-): Promise<number[]> {
+): Promise<{ version: number; newer: number[] }> {
   const name = definitionName(kind);
   const releases = releasesOf(await client.get(definitionKind.plural, name));
   const [latest, former = latest] = latestFirst(releases);
@@ -36,5 +36,5 @@ export async function requestRollback(
   await client.patch(definitionKind.plural, name, { metadata: { annotations } });
   const newest = Math.max(...releases.started.map((one) => one.version));
   const all = Array.from({ length: newest }, (_, at) => at + 1);
-  return all.filter((one) => one > request.version);
+  return { version: request.version, newer: all.filter((one) => one > request.version) };
 }

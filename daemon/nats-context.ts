@@ -1,5 +1,6 @@
 // Reads and writes the named contexts of the `nats` command, and reads its environment variables.
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { mergeSettings, type NatsSettings, pickSettings, readCaFile } from '../messaging/nats/settings.ts';
@@ -21,11 +22,11 @@ const UNSUPPORTED = ['nsc', 'socks_proxy', 'user_jwt', 'user_seed', 'windows_cer
 function pathOf(name: string, env: Env): string {
   if (name === '' || /\.\.|[/\\]/.test(name))
     throw new TroupeError('SETUP', `invalid NATS context name "${name}"`);
-  return resolve(
-    env.XDG_CONFIG_HOME || join(env.HOME ?? homedir(), '.config'),
-    'nats/context',
-    `${name}.json`,
-  );
+  return join(contextFolder(env), `${name}.json`);
+}
+
+function contextFolder(env: Env): string {
+  return resolve(env.XDG_CONFIG_HOME || join(env.HOME ?? homedir(), '.config'), 'nats/context');
 }
 
 async function readFields(path: string): Promise<Record<string, unknown> | undefined> {
@@ -121,6 +122,20 @@ export async function saveNatsContext(name: string, context: NatsContext, env: E
   };
   await writeDurably(path, `${JSON.stringify(fields, null, 2)}\n`);
   return path;
+}
+
+/** The paths of the contexts that Troupe wrote whose credentials were erased from the absolute `directory`. */
+export async function staleNatsContexts(directory: string, env: Env): Promise<string[]> {
+  const folder = contextFolder(env);
+  const stale: string[] = [];
+  for (const name of await readdir(folder)) {
+    if (!name.endsWith('.json')) continue;
+    const path = join(folder, name);
+    const { description, creds } = (await readFields(path).catch(() => undefined)) ?? {};
+    const isErased = typeof creds === 'string' && creds.startsWith(`${directory}/`) && !existsSync(creds);
+    if (isErased && DESCRIPTION.test(String(description))) stale.push(path);
+  }
+  return stale;
 }
 
 /** Resolves a path, because it may be saved for a process with a different working directory. */

@@ -2,7 +2,7 @@
 // built-in kinds, so they must not run together. Each side first adds its own field to the cluster record, with
 // compare-and-set, so at least one sees the other: the replicas stop, and the host waits until they have.
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { Subscription, World } from '../../messaging/ports.ts';
+import type { Bus, Subscription, World } from '../../messaging/ports.ts';
 import { whileProgressing } from '../../messaging/start-up.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -42,15 +42,18 @@ export function untilAdopted(view: View, cluster: string): Promise<void> {
   });
 }
 
+export async function isStandaloneRunning(bus: Bus, cluster: string): Promise<boolean> {
+  const reply = await bus.request(pingSubject(cluster), EMPTY, { timeoutMs: PING_MS }).catch((error) => {
+    if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+  });
+  return reply !== undefined;
+}
+
 /** Errors: `UNAVAILABLE` if a replica still answers after a minute. */
 export function untilStandaloneStopped({ world, cluster }: Process): Promise<void> {
   return whileProgressing(world, { waitingFor: 'the replicas of serve()' }, async () => {
-    const reply = await world.bus
-      .request(pingSubject(cluster), EMPTY, { timeoutMs: PING_MS })
-      .catch((error) => {
-        if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      });
-    if (reply) throw new TroupeError('UNAVAILABLE', 'a replica is still handing the store over');
+    if (await isStandaloneRunning(world.bus, cluster))
+      throw new TroupeError('UNAVAILABLE', 'a replica is still handing the store over');
   });
 }
 

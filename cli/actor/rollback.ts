@@ -52,13 +52,10 @@ export const rollback: CommandDefinition<RollbackFlags> = {
       return void session.print(`${name}: rollback cancelled`);
     }
     const version = recordVersion === undefined ? undefined : Number(recordVersion);
-    const versions = await requestRollback(client, kind, { version, moves });
+    const { version: target, newer } = await requestRollback(client, kind, { version, moves });
+    session.warn(`rolling back to record version ${target}`);
     let [least, changedAt] = [Infinity, 0];
-    for (
-      let left = await countIn(client, kind, versions);
-      left > 0;
-      left = await countIn(client, kind, versions)
-    ) {
+    for (let left = await countIn(client, kind, newer); left > 0; left = await countIn(client, kind, newer)) {
       if (left < least) {
         [least, changedAt] = [left, session.clock.monotonic()];
         session.warn(`${left} records are still in a newer version`);

@@ -70,6 +70,7 @@ export const command: CommandDefinition<BackupFlags> = {
     const key = encryptionKeyFile === undefined ? ownKey() : readKeyFile(encryptionKeyFile);
     const home = directory ?? (contextFile ? dirname(contextFile) : defaultStateDirectory(cluster, io.env));
     const keys = withKeys ? readBackupKeys(statePaths(home), cluster) : undefined;
+    let isReplaced = false;
     const options = {
       cluster,
       servers: { url: server, credentials },
@@ -77,10 +78,14 @@ export const command: CommandDefinition<BackupFlags> = {
       signer: readPlan(statePaths(home))?.natsSigner,
       keys,
       encryptionKey: key,
+      onReplaced: () => {
+        isReplaced = true;
+      },
     };
     const { backup, streams } = await withTransfer(session, 'listing the streams', (transfer) =>
       takeBackup(file!, { ...options, ...transfer }),
     );
+    if (isReplaced) session.warn(`replaced the earlier backup in ${file}`);
     const { records, revision } = backup;
     session.print(
       `saved ${records.length} records of cluster "${cluster}" at revision ${revision} to ${file}`,

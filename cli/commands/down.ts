@@ -7,6 +7,7 @@ import type { Command } from 'commander';
 import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { membershipPath } from '../../daemon/members/list.ts';
+import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import {
@@ -70,6 +71,11 @@ export const command: CommandDefinition<DownFlags> = {
     if (erased)
       for (const line of [`erased from ${directory}: ${erased}`, ...describeKeptData(paths, plan, location)])
         progress.log(line);
+    // They are not deleted, because they work again when a backup restores the keys and the port.
+    for (const path of erased ? await staleNatsContexts(directory, io.env).catch(() => []) : [])
+      progress.log(
+        `kept the NATS context ${path}, whose credentials are erased; delete it unless you restore the keys`,
+      );
     io.stdout.write(`cluster "${name}" is ${existed ? 'down' : 'not up'}\n`);
     return 0;
   },

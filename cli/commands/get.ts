@@ -164,7 +164,8 @@ function print(
   } else if (all.length === 0) {
     if (!named) warnNoResources(session, found, options);
   } else {
-    const hasSeveralKinds = found.filter(({ objects }) => objects.length > 0).length > 1;
+    // As in kubectl, an empty list counts, and a name that was not found does not.
+    const hasSeveralKinds = found.filter(({ objects }) => !named || objects.length > 0).length > 1;
     const tables = found
       .filter(({ objects }) => objects.length > 0)
       .map(({ kind, objects }) =>

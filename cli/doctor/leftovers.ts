@@ -9,7 +9,7 @@ import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts'
 import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
-import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { type ClusterPlan, nodeResourceNames, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { labChecks } from './lab-checks.ts';
 
@@ -25,6 +25,8 @@ export interface ComputerResources {
   /** Each table is named after its node's bridge, some with a suffix. */
   readonly tables: readonly string[];
   readonly cgroups: readonly string[];
+  /** Those of a running node or pod. Unlike its bridge and its directory, they are visible from other namespaces. */
+  readonly liveCgroups: readonly string[];
 }
 
 /** Only root can read the state of real nodes, so only root can tell whether their bridges and labs are leftovers. */
@@ -69,14 +71,15 @@ function directoryCheck(
   ].filter(Boolean);
   if (supervisorPid(directory) !== undefined)
     return ok('running', `cluster "${plan?.cluster}" in ${directory}`);
-  if (found.length === 0) return undefined;
+  const runsElsewhere = found.length === 1 && resources.liveCgroups.includes(bridge);
+  if (found.length === 0 || runsElsewhere) return undefined;
   const description = `${found.join(', ')} of ${directory}, which has no supervisor`;
   return warning('leftovers', description, `troupe down --directory ${shellWord(directory)}`);
 }
 
 /** Reports resources with a Troupe name whose state directory no longer exists. Skips bridges that pods still use. */
 function orphanChecks(
-  { bridges, tables, cgroups, inUse }: ComputerResources,
+  { bridges, tables, cgroups, liveCgroups, inUse }: ComputerResources,
   knownBridges: ReadonlySet<string>,
 ): Check[] {
   const orphaned = (names: readonly string[]) =>
@@ -86,7 +89,7 @@ function orphanChecks(
     ...orphaned(tables).map((name) =>
       warning('leftovers', `nftables table ${name}`, `nft delete table ${familyOf(name)} ${name}`),
     ),
-    ...orphaned(cgroups).map((name) =>
+    ...orphaned(cgroups.filter((name) => !liveCgroups.includes(name))).map((name) =>
       warning(
         'leftovers',
         `control groups ${name}`,
@@ -112,15 +115,28 @@ export async function findComputerResources(probe: ComputerProbe): Promise<Compu
     for (const name of await probe.list(join('/sys/fs/cgroup', tree)))
       if (TROUPE_NAME.test(name)) cgroups.add(name);
   }
+  const running = await processDirectories(probe);
+  const ofRunning = new Set(running.map((directory) => nodeResourceNames(directory).bridge));
+  const liveCgroups: string[] = [];
+  for (const name of cgroups)
+    if (ofRunning.has(name) || (await isPopulated(probe, name))) liveCgroups.push(name);
   return {
-    directories: [...new Set([...(await processDirectories(probe)), ...(await mountDirectories(probe))])],
+    directories: [...new Set([...running, ...(await mountDirectories(probe))])],
     inUse: [...links.matchAll(/ master (troupe[0-9a-f]{9}) /g)].map(([, name]) => name!),
     bridges: [...links.matchAll(/^\d+: (troupe[0-9a-f]{9})[:@]/gm)].map(([, name]) => name!),
     tables: [...tables.matchAll(/^table (?:ip|inet) (troupe[0-9a-f]{9}(?:-\w+)?)$/gm)].map(
       ([, name]) => name!,
     ),
     cgroups: [...cgroups],
+    liveCgroups,
   };
+}
+
+/** Unlike `cgroup.procs`, these files of cgroup v2 and v1 cover descendants and other PID namespaces. */
+async function isPopulated(probe: ComputerProbe, cgroup: string): Promise<boolean> {
+  const events = await probe.read(`/sys/fs/cgroup/${cgroup}/cgroup.events`);
+  if (events !== undefined) return /^populated 1$/m.test(events);
+  return Number(await probe.read(`/sys/fs/cgroup/pids/${cgroup}/pids.current`)) > 0;
 }
 
 /** Finds state directories in the command lines of Troupe, private nats-servers, containerd and its shims. */

@@ -25,11 +25,12 @@ export async function readJoinToken(
   if (token !== undefined && tokenFile !== undefined) {
     throw new UsageError('--token and --token-file cannot be used together', command);
   }
+  const isForMember = command === 'up';
   const file = token === '-' ? '-' : tokenFile;
-  if (file !== undefined) return parseJoinToken(await readText(file, io));
+  if (file !== undefined) return parseJoinToken(await readText(file, io), isForMember);
   const text = token ?? io.env.TROUPE_TOKEN;
   if (!text) throw new UsageError('a token is needed: --token-file FILE, --token - or TROUPE_TOKEN', command);
-  return parseJoinToken(text);
+  return parseJoinToken(text, isForMember);
 }
 
 async function readText(file: string, io: Io): Promise<string> {

@@ -18,6 +18,10 @@ import type { Session } from '../session.ts';
 import { profileFlag, type RunFlags } from './flags.ts';
 import { isRendered, renderingSources } from './render.ts';
 
+/** The fields with which a step names one of the user's kinds or releases. */
+const MODULE_FIELD = /\]\.(kind|release)$/;
+const MODULE_HINT = 'If your code defines it, pass the file that exports it with --module.';
+
 export interface Inputs {
   readonly objects: readonly KubeObject[];
   readonly scenario: Scenario;
@@ -74,7 +78,13 @@ export async function readInputs(
       if (!(error instanceof TroupeError)) return error;
       const { objectIndex: index, causes } = error.details;
       const source = typeof index === 'number' ? manifests[index - forked.length] : causes && document;
-      return localError(source ? locate(error, source) : error);
+      const located = source ? locate(error, source) : error;
+      const object = typeof index === 'number' ? objects[index] : undefined;
+      const needsModule = object
+        ? error.code === 'UNSUPPORTED' && !BUILT_IN.of(object)
+        : causes?.some(({ field }) => MODULE_FIELD.test(field));
+      const hint = needsModule ? `\n${MODULE_HINT}` : '';
+      return new TroupeError('SETUP', located.message + hint, { cause: located });
     };
     return { objects, scenario, warnings, explain };
   } catch (error) {

@@ -12,6 +12,9 @@ import type { ChartFlags } from './flags.ts';
 import { isChart, renderingSources } from './render.ts';
 
 const TIMEOUT_MS = 120_000;
+const SHALLOW_HINT =
+  'This is a shallow clone. Get earlier commits and tags with "git fetch --unshallow --tags", ' +
+  'or origin/BRANCH with "git fetch origin +BRANCH:refs/remotes/origin/BRANCH".';
 
 type RevisionIo = Pick<Io, 'env' | 'sources'>;
 type Side = Pick<InputOptions, 'paths' | 'sources'>;
@@ -107,9 +110,11 @@ export class Revisions implements AsyncDisposable {
     const [top, commit] = await Promise.all([
       git(['rev-parse', '--show-toplevel']),
       git(['rev-parse', '--verify', '--end-of-options', `${revision}^{commit}`]),
-    ]).catch((error: Error) =>
-      Promise.reject(new UsageError(`"${revision}" is neither a path nor a git revision: ${error.message}`)),
-    );
+    ]).catch(async (error: Error) => {
+      const isShallow = (await git(['rev-parse', '--is-shallow-repository']).catch(() => '')) === 'true';
+      const hint = isShallow ? `\n${SHALLOW_HINT}` : '';
+      throw new UsageError(`"${revision}" is neither a path nor a git revision: ${error.message}${hint}`);
+    });
     if (!this.#checkouts.has(`${top} ${commit}`)) {
       const root = await mkdtemp(join(tmpdir(), 'troupe-revision-'));
       this.#checkouts.set(`${top} ${commit}`, root);

@@ -21,27 +21,30 @@ export function encodeJoinToken(token: JoinToken): string {
 }
 
 /** Errors: `BAD_REQUEST`. The message never quotes the token. */
-export function parseJoinToken(text: string): JoinToken {
+export function parseJoinToken(text: string, isForMember = false): JoinToken {
   const trimmed = text.trim();
-  if (!trimmed.startsWith(PREFIX) || trimmed.length > MAX_TOKEN_LENGTH) throw malformedTokenError();
+  if (!trimmed.startsWith(PREFIX) || trimmed.length > MAX_TOKEN_LENGTH)
+    throw malformedTokenError(isForMember);
   let value: Partial<JoinToken> | undefined;
   try {
     value = JSON.parse(
       Buffer.from(trimmed.slice(PREFIX.length), 'base64url').toString(),
     ) as Partial<JoinToken>;
   } catch {
-    throw malformedTokenError();
+    throw malformedTokenError(isForMember);
   }
   const { cluster, servers, ca, id, creds } = value ?? {};
   const texts = [cluster, id, creds, ...(Array.isArray(servers) ? servers : [undefined])];
   const isValid = texts.every((one) => typeof one === 'string' && one !== '') && servers!.length > 0;
-  if (!isValid || (ca !== undefined && typeof ca !== 'string')) throw malformedTokenError();
+  if (!isValid || (ca !== undefined && typeof ca !== 'string')) throw malformedTokenError(isForMember);
   return { cluster: cluster!, servers: servers!, ca, id: id!, creds: creds! };
 }
 
-function malformedTokenError(): TroupeError {
+function malformedTokenError(isForMember: boolean): TroupeError {
   return new TroupeError(
     'BAD_REQUEST',
-    'this is not a token: expected the single line that troupe token create prints',
+    isForMember
+      ? 'this is not a token: expected the whole token that troupe member invite prints'
+      : 'this is not a token: expected the single line that troupe token create prints',
   );
 }

@@ -61,15 +61,21 @@ interface Header {
 }
 
 /** Replaces an earlier backup or an empty file, but no other file. Errors: `SETUP`. */
-export async function writeBackup(path: string, backup: Backup, key?: EncryptionKey): Promise<void> {
+export async function writeBackup(
+  path: string,
+  backup: Backup,
+  key?: EncryptionKey,
+  onReplaced?: () => void,
+): Promise<void> {
   if (!backup.streams?.length)
-    return replaceBackup(path, (file) => file.writeFile(encodeBackup(backup, key)));
-  await writeFramedBackup(path, key, async (append) => {
+    return replaceBackup(path, (file) => file.writeFile(encodeBackup(backup, key)), onReplaced);
+  const fill = async (append: Append): Promise<FramedContents> => {
     const streams: IndexedStream[] = [];
     for (const { chunks, ...stream } of backup.streams!)
       streams.push({ ...stream, segment: await append(chunks()) });
     return { backup, streams };
-  });
+  };
+  await writeFramedBackup(path, key, fill, onReplaced);
 }
 
 /** Like {@link writeBackup}, for streams that `fill` appends as it receives them. Errors: also those of `fill`. */
@@ -77,6 +83,7 @@ export async function writeFramedBackup(
   path: string,
   key: EncryptionKey | undefined,
   fill: (append: Append) => Promise<FramedContents>,
+  onReplaced?: () => void,
 ): Promise<FramedContents> {
   const id = randomBytes(ID_BYTES).toString('hex');
   const header = jsonLine({
@@ -85,13 +92,14 @@ export async function writeFramedBackup(
     encryption: key && { fingerprint: key.fingerprint },
   });
   let contents!: FramedContents;
-  await replaceBackup(path, async (file) => {
+  const write = async (file: FileHandle): Promise<void> => {
     const writer = new FrameWriter(file, header, key && frameKey(key, header));
     contents = await fill((chunks) => writer.append(chunks));
     const records = await writer.append([encodeBackup(contents.backup, undefined)]);
     const { tombstones } = contents.backup;
     await writer.finish({ records, streams: contents.streams, tombstones } satisfies Index);
-  });
+  };
+  await replaceBackup(path, write, onReplaced);
   return contents;
 }
 
@@ -99,12 +107,17 @@ export async function writeFramedBackup(
 const frameKey = (key: EncryptionKey, header: Buffer): Buffer =>
   createHmac('sha256', key.derive('backup')).update(header).digest();
 
-async function replaceBackup(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
+async function replaceBackup(
+  path: string,
+  write: (file: FileHandle) => Promise<void>,
+  onReplaced?: () => void,
+): Promise<void> {
   try {
     const existing = await stat(path).catch(() => undefined);
     const isEmpty = !existing || (existing.isFile() && existing.size === 0);
     if (!isEmpty && !(await isBackup(path))) throw new Error('it exists and is not a Troupe backup');
     await writeDurably(path, write);
+    if (!isEmpty) onReplaced?.();
   } catch (cause) {
     if (cause instanceof TroupeError) throw cause;
     throw new TroupeError('SETUP', `cannot write ${path}: ${reasonOf(cause)}`, { cause });

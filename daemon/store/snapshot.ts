@@ -3,7 +3,7 @@
 // One pass over a live bucket is not a snapshot: a value can be superseded and erased before the pass reaches it. The
 // write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
 // revision, it holds exactly the state at that round's last revision.
-import { belongsToCluster } from '../../actors/cluster/adoption.ts';
+import { belongsToCluster, isStandaloneRunning } from '../../actors/cluster/adoption.ts';
 import {
   decodeRecord,
   encodeRecord,
@@ -195,8 +195,12 @@ export async function refuseRunningHosts({ bus, cluster }: StoreAccess): Promise
     // A subscriber that does not reply may be a paused host.
     if (!hasCode(error, 'TIMEOUT')) throw error;
   }
+  // It only chooses the advice, so its failure must not hide the conflict.
+  const isReplica = await isStandaloneRunning(bus, cluster).catch(() => false);
   throw new TroupeError(
     'CONFLICT',
-    `a host of cluster "${cluster}" is running: run "troupe stop" on every machine`,
+    isReplica
+      ? `a replica of serve() is running for cluster "${cluster}": stop all replicas of your application first`
+      : `a host of cluster "${cluster}" is running: run "troupe stop" on every machine`,
   );
 }

@@ -22,11 +22,13 @@ export interface BackupOptions extends Transfer {
   readonly signer?: ClusterPlan['natsSigner'];
   readonly keys?: BackupKeys;
   readonly encryptionKey?: EncryptionKey;
+  /** Called when the complete file has replaced an earlier backup. */
+  readonly onReplaced?: () => void;
 }
 
 /** Errors: those of {@link takeVerifiedSnapshot} and {@link writeBackup}. */
 export async function takeBackup(path: string, options: BackupOptions): Promise<FramedContents> {
-  const { cluster, servers, withStreams, keys, encryptionKey, warn } = options;
+  const { cluster, servers, withStreams, keys, encryptionKey, warn, onReplaced } = options;
   const { creds } = servers.credentials;
   const store = creds && serverPaths(dirname(creds)).store;
   const takeRecords = async () => {
@@ -43,14 +45,19 @@ export async function takeBackup(path: string, options: BackupOptions): Promise<
   if (withStreams && streams.length > 0)
     return await withConnection(options, servers, async (access) => {
       using commits = new BackupCommits(access, streams);
-      return await writeFramedBackup(path, encryptionKey, (unlimited) => {
-        const append = leavingRoom(unlimited, dirname(path), store);
-        return saveStreams({ ...options, accounts, append, commits, takeRecords }, streams);
-      });
+      return await writeFramedBackup(
+        path,
+        encryptionKey,
+        (unlimited) => {
+          const append = leavingRoom(unlimited, dirname(path), store);
+          return saveStreams({ ...options, accounts, append, commits, takeRecords }, streams);
+        },
+        onReplaced,
+      );
     });
   if (streams.length > 0)
     warn(`the backup holds only objects, and lacks these streams: ${streamList(streams)}`);
   const backup = await takeRecords();
-  await writeBackup(path, backup, encryptionKey);
+  await writeBackup(path, backup, encryptionKey, onReplaced);
   return { backup, streams: [] };
 }

@@ -52,11 +52,10 @@ export async function openLink(options: NatsOptions, waitsLonger = false): Promi
     extendConnectTimeout(connection, options, outage, usualMs);
     return new Link(connection, { ...options, inboxPrefix: auth.inboxPrefix }, outage, servers.length);
   } catch (error) {
-    throw connectFailure(
-      error,
-      servers,
-      auth.tls?.handshakeFirst !== true && !transport.ignoreClusterUpdates,
-    );
+    throw connectFailure(error, servers, {
+      waitsForInfo: auth.tls?.handshakeFirst !== true && !transport.ignoreClusterUpdates,
+      isAnonymous: !(auth.authenticator || auth.token || auth.user || auth.tls?.cert || auth.tls?.certFile),
+    });
   }
 }
 

@@ -87,11 +87,14 @@ export function isSlowHandshake(error: unknown): boolean {
   return error instanceof errors.AuthorizationError && /authentication timeout/i.test(error.message);
 }
 
+export const NO_CREDENTIALS =
+  'none were given. Use --creds, --nkey, --context, or --user with TROUPE_PASSWORD';
+
 /** Converts a failed connection attempt to an error for the user. `waitsForInfo`: the server had to speak first. */
 export function connectFailure(
   error: unknown,
   servers: readonly string[],
-  waitsForInfo = false,
+  { waitsForInfo, isAnonymous }: { readonly waitsForInfo: boolean; readonly isAnonymous: boolean },
 ): TroupeError {
   const where = servers.map(withoutSecrets).join(', ');
   const limit = /maximum [a-z ]+ exceeded/i.exec(String(error))?.[0];
@@ -112,7 +115,12 @@ export function connectFailure(
   }
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError) {
     const text = `NATS at ${where} rejected the credentials: ${error.message}`;
-    return new TroupeError('UNAUTHORIZED', text);
+    if (!isAnonymous) return new TroupeError('UNAUTHORIZED', text);
+    return new TroupeError(
+      'UNAUTHORIZED',
+      `${text}; ${NO_CREDENTIALS}. In a program, set creds, nkey, token, or user and pass`,
+      { details: { isAnonymous } },
+    );
   }
   const reason = error instanceof Error ? error.message : String(error);
   if (CERTIFICATE.test(reason) || CERTIFICATE.test(String((error as { cause?: unknown }).cause ?? ''))) {

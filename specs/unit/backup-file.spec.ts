@@ -125,6 +125,28 @@ test('a restore writes keys only to a directory that has none', async () => {
   expect([fs.readFileSync(path, 'utf8'), fs.statSync(path).mode & 0o777]).toEqual(['first', 0o600]);
 });
 
+test.each([0, 1])('a backup says when it replaces an earlier one, with %d streams', async (count) => {
+  const path = file(`replaced-${count}`, '');
+  const backup = { ...saved, streams: [streamOf([])].slice(0, count) };
+  const onReplaced = jest.fn();
+  for (const calls of [0, 1]) {
+    await writeBackup(path, backup, undefined, onReplaced);
+    expect(onReplaced).toHaveBeenCalledTimes(calls);
+  }
+});
+
+test('a failed backup leaves the earlier one whole', async () => {
+  const path = join(root, 'earlier');
+  await writeBackup(path, saved);
+  const before = [fs.readFileSync(path), fs.readdirSync(root)];
+  const failing = writeFramedBackup(path, undefined, async (append) => {
+    await append([Buffer.alloc(5_000)]);
+    throw new Error('lost');
+  });
+  await expect(failing).rejects.toThrow('lost');
+  expect([fs.readFileSync(path), fs.readdirSync(root)]).toEqual(before);
+});
+
 test('a backup does not replace an unrelated file', async () => {
   const path = file('notes', 'mine');
   await expect(writeBackup(path, saved)).rejects.toThrow('exists and is not a Troupe backup');

@@ -3,6 +3,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
+import { saveNatsContext } from '../../../daemon/nats-context.ts';
 import { createStateDirectory } from '../../../daemon/state-directory.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
@@ -47,7 +48,13 @@ async function troupe(line: string, typed?: string): Promise<string> {
   const isTty = typed !== undefined;
   const output = { isTty, write: (text: string) => printed.push(text) };
   const stdin = { isTty, read: () => (typed ? [Buffer.from(typed)] : []) };
-  const io = { stdin, stdout: output, stderr: output, env: {}, signal: new AbortController().signal };
+  const io = {
+    stdin,
+    stdout: output,
+    stderr: output,
+    env: { HOME: directory },
+    signal: new AbortController().signal,
+  };
   const code = await run([...line.split(' '), '--directory', directory], {
     io,
     clock: systemClock(),
@@ -113,6 +120,21 @@ test.each(['up --supervise', 'up --runtime simulated', 'node join --runtime simu
     expect(files()).toEqual([VOLUME]);
   },
 );
+
+test('down names the NATS contexts whose credentials it erased', async () => {
+  writePlan();
+  write('nats/admin.creds', 'nats/my.creds', '.config/nats/context/broken.json');
+  const save = (name: string, creds: string) =>
+    saveNatsContext(name, { cluster: 'dev', server: 'nats://a', creds }, { HOME: directory });
+  const path = await save('own', join(directory, 'nats/admin.creds'));
+  await save('kept', join(directory, 'nats/my.creds'));
+  await save('other', `${directory}-2/nats/admin.creds`);
+  expect(await troupe('down --keep-data')).not.toContain('NATS context');
+  expect((await troupe('down')).match(/kept the NATS context [^,]+/g)).toEqual([
+    `kept the NATS context ${path}`,
+  ]);
+  expect(fs.existsSync(path)).toBe(true);
+});
 
 test('down keeps a kubeconfig that was copied to a joined node', async () => {
   writePlan({ joined: { role: 'node', name: 'n2' } });

@@ -1,5 +1,6 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
+import { bridgeName } from '../../../actors/node/drivers/network/cni.ts';
 import { computerChecks, nodeCheck } from '../../../cli/doctor/computer-checks.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
@@ -51,6 +52,27 @@ test('reports all nftables tables of a node whose directory was deleted, and no 
   expect((await leftoverChecks(probe, [])).map(({ cure }) => cure)).toEqual(
     tables.slice(0, 3).map((name) => `nft delete table ip ${name}`),
   );
+});
+
+test.each([
+  ['/sys/fs/cgroup/NAME/cgroup.events', 'populated 1\nfrozen 0\n', 'ok'],
+  ['/sys/fs/cgroup/NAME/cgroup.events', 'populated 0\nfrozen 1\n', 'warning'],
+  ['/sys/fs/cgroup/pids/NAME/pids.current', '3\n', 'ok'],
+  ['/sys/fs/cgroup/pids/NAME/pids.current', '0\n', 'warning'],
+  ['/proc/7/cmdline', 'containerd\0/hidden/node/containerd/config.toml', 'ok'],
+])('control groups of another namespace, where %s has %j: %s', async (file, text, verdict) => {
+  const name = bridgeName('/hidden/node/cni');
+  const folders: Record<string, string[]> = {
+    '/proc': ['7'],
+    '/sys/fs/cgroup': ['pids', name],
+    '/sys/fs/cgroup/pids': [name],
+  };
+  const probe = {
+    read: async (path: string) => (path === file.replace('NAME', name) ? text : undefined),
+    list: async (path: string) => folders[path] ?? [],
+    run: async () => ({ exitCode: 0, stdout: '', stderr: '' }),
+  } as unknown as ComputerProbe;
+  expect(await leftoverChecks(probe, [])).toMatchObject([{ verdict }]);
 });
 
 test('parses per-registry mirrors and a default mirror', () => {

@@ -148,7 +148,7 @@ describe('a rollback', () => {
       6,
     );
     await run(api.actor(second, 'w0').pause());
-    expect(await run(requestRollback(api, second.kind, {}))).toEqual([2]);
+    expect(await run(requestRollback(api, second.kind, {}))).toEqual({ version: 1, newer: [2] });
     expect(await version()).toBeUndefined();
     await run(api.actor(second, 'w0').resume());
     await sendAll(second, { type: 'count' });

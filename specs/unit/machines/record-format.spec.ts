@@ -47,7 +47,7 @@ test('a rollback has nothing to wait for, since every release that may run reads
       .length;
   // The command of 0.5.0 waits until no record has version 501.
   expect([await count(1), await count(501)]).toEqual([1, 0]);
-  expect(await host.run(requestRollback(host.api, Thing.kind, {}))).toEqual([]);
+  expect(await host.run(requestRollback(host.api, Thing.kind, {}))).toMatchObject({ newer: [] });
   await host.clock.advance(500);
   await send({ type: 'view' });
   expect([await copies(), inputs.length]).toEqual([1, 1]);

@@ -40,3 +40,12 @@ test.each([
 ] as const)('rejects the flags %j', async (flags, io, message) => {
   await expect(readJoinToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
 });
+
+test.each([{ token: text.slice(0, 30) }, { token: '-' }])(
+  'a truncated member token names its command: %j',
+  async (flags) => {
+    await expect(readJoinToken(flags, ioOf({ input: text.slice(4) }), 'up')).rejects.toThrow(
+      'troupe member invite',
+    );
+  },
+);
