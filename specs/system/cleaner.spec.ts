@@ -59,11 +59,14 @@ async function agedService(nats: any) {
     );
   };
   const expectCleaned = async () => {
+    // If a record was replaced after the fillers, its old value is history, which only further writes expire.
     const hasMoved = () =>
-      info().then(
-        ({ state }) => state.first_seq > filled || undefined,
-        () => undefined,
-      );
+      writeFillers(manager.jetstream(), 1, 20_000)
+        .then(info)
+        .then(
+          ({ state }) => state.first_seq > filled || undefined,
+          () => undefined,
+        );
     await until('the start of the stream has moved', hasMoved, WITHIN_MS).catch((error) => {
       throw new Error([error, ...logged].join('\n'));
     });
