@@ -1,4 +1,4 @@
-// Puts programs of this computer into the root directory of an image.
+// Puts programs of this computer into another root directory, such as that of an image.
 import { execFileSync } from 'node:child_process';
 import { cpSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';

@@ -8,9 +8,10 @@ import { findServer } from '../../messaging/nats-server/binary.ts';
 import { kubectl } from '../support/kubectl.ts';
 
 const PREPARE = String.raw`
-  mkdir -p package/DEBIAN package/usr/sbin repository empty checkout bin home/node_modules
+  mkdir -p package/DEBIAN package/usr/sbin repository empty checkout nodejs bin home/node_modules
   cp "$1" package/usr/sbin/nats-server
-  cp "$2" "$(command -v "$3")" bin
+  cp "$(command -v "$2")" bin
+  ln -s ../nodejs/bin/node bin
   printf 'Package: nats-server\nVersion: 1\nArchitecture: all\nMaintainer: spec\nDescription: spec\n' > control
   cp control package/DEBIAN
   dpkg-deb -Znone --build package repository/a.deb
@@ -22,9 +23,10 @@ const PREPARE = String.raw`
   ln -s ../../checkout home/node_modules/troupe
   chmod 755 . bin/troupe
   chown 65534 home`;
-/** The mounts exist only in the command's own namespace. */
+/** The mounts exist only in the command's own namespace. Some builds of Node.js need the libraries beside them. */
 const AS_USER = `
   mount --bind . "$1/checkout"
+  mount --bind "$(dirname "$3")/.." "$1/nodejs"
   for file in /usr/bin/nats-server /usr/sbin/nats-server /usr/local/*bin/nats-server; do
     if [ -f $file ]; then mount --bind /dev/null $file; fi
   done
@@ -34,7 +36,7 @@ const AS_USER = `
 
 let root: string;
 const attempt = (script: string) =>
-  runProgram('unshare', ['--mount', 'sh', '-ec', AS_USER, 'sh', root, script], '', 240_000);
+  runProgram('unshare', ['--mount', 'sh', '-ec', AS_USER, 'sh', root, script, process.execPath], '', 240_000);
 async function shell(script: string): Promise<string> {
   const { exitCode, stdout, stderr } = await attempt(script);
   if (exitCode !== 0) throw new Error(`"${script}" exited with ${exitCode}: ${stdout}${stderr}`);
@@ -44,7 +46,7 @@ const cached = () => readdirSync(join(root, 'home/.cache/troupe'));
 
 beforeAll(() => {
   root = mkdtempSync(join(tmpdir(), 'troupe-user-'));
-  execFileSync('sh', ['-ec', PREPARE, 'sh', findServer(process.env), process.execPath, kubectl], {
+  execFileSync('sh', ['-ec', PREPARE, 'sh', findServer(process.env), kubectl], {
     cwd: root,
   });
 });

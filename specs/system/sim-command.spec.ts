@@ -1,15 +1,6 @@
 // `troupe sim` from the installed package, without root or other programs: the guide, exit codes, modules and reports.
 import { execFile } from 'node:child_process';
-import {
-  chmodSync,
-  chownSync,
-  copyFileSync,
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentTrace, startCluster, startNatsServer, systemClock, systemRandom } from 'troupe';
@@ -17,6 +8,7 @@ import { parse } from 'yaml';
 import type { Report } from '../../lab/reports/report.ts';
 import { parseScenario } from '../../lab/scenarios/parse.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
+import { addProgram } from '../support/image-programs.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
 
 const NOBODY_UID = 65_534;
@@ -34,7 +26,7 @@ beforeAll(async () => {
   chmodSync(dirname(installed.directory), 0o755);
   chmodSync(installed.directory, 0o777);
   // Node.js may be installed in root's home directory.
-  copyFileSync(process.execPath, at('node'));
+  addProgram(installed.directory, 'node', process.execPath);
   cpSync(at('node_modules/troupe/examples/simulation'), installed.directory, { recursive: true });
   write('short.yaml', `${HEADER}  faults: [{type: pod-kill}]`);
 }, INSTALL_TIMEOUT_MS);
@@ -43,7 +35,7 @@ afterAll(() => installed?.remove());
 function troupe(line: string): Promise<{ code: unknown; stdout: string; stderr: string }> {
   const options = { cwd: installed.directory, uid: NOBODY_UID, gid: NOBODY_UID, env: { PATH: '' } };
   return new Promise((done) => {
-    execFile(at('node'), [installed.bin, ...line.split(' ')], options, (error, stdout, stderr) =>
+    execFile(at('usr/bin/node'), [installed.bin, ...line.split(' ')], options, (error, stdout, stderr) =>
       done({ code: error ? error.code : 0, stdout, stderr }),
     );
   });
