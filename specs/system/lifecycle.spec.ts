@@ -1,10 +1,12 @@
 // Starting, stopping and erasing clusters in directories that also hold the user's files.
+
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { addProgram } from '../support/image-programs.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
@@ -137,12 +139,14 @@ test('a simulated cluster runs without root and without /proc', async () => {
   const home = fs.mkdtempSync('/tmp/troupe-home-');
   fs.chownSync(home, 65534, 65534);
   // The checkout and node may be in a directory that only root can read.
-  const script = `home=$1 node=$2; shift 2; mkdir -p $home/app; touch $home/node
-    mount --rbind . $home/app; mount --bind "$node" $home/node; mount -t tmpfs none /proc; cd $home/app
+  addProgram(home, 'node', process.execPath);
+  const script = `home=$1; shift; mkdir -p $home/app
+    mount --rbind . $home/app; mount -t tmpfs none /proc; cd $home/app
     exec setpriv --reuid 65534 --regid 65534 --clear-groups \
-      env -i HOME=$home PATH="$PATH" NATS_SERVER="$NATS_SERVER" $home/node dist/bin/main.js "$@"`;
+      env -i HOME=$home PATH="$PATH" NATS_SERVER="$NATS_SERVER" LD_LIBRARY_PATH=$home/usr/lib \
+      $home/usr/bin/node dist/bin/main.js "$@"`;
   const asUser = async (line: string) => {
-    const args = ['--mount', 'sh', '-ec', script, 'sh', home, process.execPath, ...line.split(' ')];
+    const args = ['--mount', 'sh', '-ec', script, 'sh', home, ...line.split(' ')];
     const { stdout, stderr } = await runProgram('unshare', args, '', 90_000);
     return stdout + stderr;
   };
