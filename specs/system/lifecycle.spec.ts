@@ -1,5 +1,4 @@
 // Starting, stopping and erasing clusters in directories that also hold the user's files.
-
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
