@@ -21,6 +21,7 @@ test('a renewal that has timed out gives the servers more time', async () => {
     createServer(async (socket) => {
       socket.on('error', () => {});
       await sleep(GREETING_MS);
+      if (socket.destroyed) return;
       pipeline(socket, connect(Number(new URL(server.url).port), '127.0.0.1'), socket, () => {});
     }).listen(0, '127.0.0.1'),
   );
