@@ -214,6 +214,8 @@ export class FaultProxy {
     response.writeHead(statusCode, headers).flushHeaders();
     if (statusCode === 403) this.#noteDenial(answer);
     if (isWatch) this.#relayEvents(target, version, answer, response).catch(() => response.destroy());
+    // A write outlives its client, and newer versions of Node.js throw if a pipeline's destination is destroyed.
+    else if (response.destroyed) answer.on('error', () => {}).resume();
     else pipeline(answer, response, () => {});
   }
 
