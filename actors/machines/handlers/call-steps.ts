@@ -1,6 +1,6 @@
 // A shortcut for the two steps of a usual call, its start and its result, which needs no xstate system. Pure.
 // It exists because the same steps in xstate lower the rate of handlers by far more than a tenth.
-// docs/reference/performance.md has the measurement.
+// docs/extending.md has the measurement.
 //
 // The machine of `defineHandlers` defines what a step does. The shortcut applies the functions of the machine's actions
 // (call-actions.ts), and leaves to the machine whatever it does not know: a result with another field, a message to
