@@ -164,8 +164,7 @@ function print(
   } else if (all.length === 0) {
     if (!named) warnNoResources(session, found, options);
   } else {
-    // As in kubectl, an empty list counts, and a name that was not found does not.
-    const hasSeveralKinds = found.filter(({ objects }) => !named || objects.length > 0).length > 1;
+    const hasSeveralKinds = found.filter(({ objects }) => objects.length > 0).length > 1;
     const tables = found
       .filter(({ objects }) => objects.length > 0)
       .map(({ kind, objects }) =>

@@ -144,15 +144,12 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
   }
 }
 
-/** Reports each server and bucket, the resulting durability, and its warnings. Exported for its spec. */
-export function durabilityChecks(durability: Durability): Check[] {
+/** Reports each server and bucket, the resulting durability, and its warnings. */
+function durabilityChecks(durability: Durability): Check[] {
   return [
     ...durability.servers.map((server) => ok('nats', serverLine(server))),
     ...durability.buckets.map(({ name, replicas, storage }) =>
-      ok(
-        'bucket',
-        `${name}: ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}, ${STORAGE_LABELS[storage]}`,
-      ),
+      ok('bucket', `${name}: ${replicas} ${replicas === 1 ? 'copy' : 'copies'}, ${STORAGE_LABELS[storage]}`),
     ),
     ok('durability', durabilityLine(durability)),
     ...durability.warnings.map((text) => warning('durability', text, durability.cures?.[text] ?? '')),

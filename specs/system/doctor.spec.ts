@@ -39,9 +39,9 @@ test('finds nothing missing, and reports a running cluster, a world-readable con
       ),
     ]);
     expect(checksNamed(healthy.checks, 'bucket').map(({ found }) => found)).toEqual([
-      'troupe_spec: 1 replica, on disk',
-      'troupe_spec_leases: 1 replica, in memory',
-      'troupe_spec_events: 1 replica, in memory',
+      'troupe_spec: 1 copy, on disk',
+      'troupe_spec_leases: 1 copy, in memory',
+      'troupe_spec_events: 1 copy, in memory',
     ]);
     expect(checksNamed(healthy.checks, 'durability').map(({ found }) => found)).toContain(
       'Each write is stored on one server only: losing its disk loses the cluster.',

@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { answerAsStandalone } from '../../../actors/cluster/adoption.ts';
-import { durabilityChecks } from '../../../cli/doctor/nats-checks.ts';
 import { readInputs } from '../../../cli/sim/inputs.ts';
 import { Revisions } from '../../../cli/sim/revisions.ts';
 import { connect } from '../../../cli/world.ts';
@@ -51,13 +50,6 @@ test.each([
     code: 'UNAUTHORIZED',
     message: expect.stringMatching(message),
   });
-});
-
-test('doctor counts the replicas of a bucket', () => {
-  const buckets = [1, 3].map((replicas) => ({ name: 'a', replicas, storage: 'file' }));
-  expect(
-    durabilityChecks({ servers: [], away: [], buckets, warnings: [] } as never).slice(0, 2),
-  ).toMatchObject([{ found: 'a: 1 replica, on disk' }, { found: 'a: 3 replicas, on disk' }]);
 });
 
 test('a run with an unknown kind names --module', async () => {

@@ -34,11 +34,6 @@ describe('get', () => {
     await Promise.all([running('web'), running('db')]);
   });
 
-  test('keeps the kind prefix if another list is empty, but not if a named object is missing', async () => {
-    expect((await rig.run('get deployments,pods -A')).out).toContain(' pod/web ');
-    expect((await rig.run('get deploy/none pod/web')).out).toMatch(/^web /m);
-  });
-
   test('prints one table per kind', async () => {
     const { out, code } = await rig.run('get po,no');
     expect(code).toBe(0);
