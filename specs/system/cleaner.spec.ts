@@ -60,13 +60,15 @@ async function agedService(nats: any) {
   };
   const expectCleaned = async () => {
     // If a record was replaced after the fillers, its old value is history, which only further writes expire.
-    const hasMoved = () =>
-      writeFillers(manager.jetstream(), 1, 20_000)
-        .then(info)
-        .then(
-          ({ state }) => state.first_seq > filled || undefined,
-          () => undefined,
-        );
+    // These are too few to age the store again. One can fail during an election.
+    let writesLeft = 120;
+    const hasMoved = async () => {
+      if (writesLeft-- > 0) await writeFillers(manager.jetstream(), 1, 20_000).catch(() => {});
+      return info().then(
+        ({ state }) => state.first_seq > filled || undefined,
+        () => undefined,
+      );
+    };
     await until('the start of the stream has moved', hasMoved, WITHIN_MS).catch((error) => {
       throw new Error([error, ...logged].join('\n'));
     });
