@@ -71,7 +71,7 @@ export const command: CommandDefinition<DownFlags> = {
     if (erased)
       for (const line of [`erased from ${directory}: ${erased}`, ...describeKeptData(paths, plan, location)])
         progress.log(line);
-    // They are not deleted, because they work again when a backup restores the keys and the port.
+    // The contexts are kept, because they work again when a backup restores the keys and the port.
     for (const path of erased ? await staleNatsContexts(directory, io.env).catch(() => []) : [])
       progress.log(
         `kept the NATS context ${path}, whose credentials are erased; delete it unless you restore the keys`,

@@ -25,7 +25,7 @@ export interface ComputerResources {
   /** Each table is named after its node's bridge, some with a suffix. */
   readonly tables: readonly string[];
   readonly cgroups: readonly string[];
-  /** Those of a running node or pod. Unlike its bridge and its directory, they are visible from other namespaces. */
+  /** The control groups of running nodes and pods. A node in another namespace shows nothing else. */
   readonly liveCgroups: readonly string[];
 }
 
@@ -71,8 +71,8 @@ function directoryCheck(
   ].filter(Boolean);
   if (supervisorPid(directory) !== undefined)
     return ok('running', `cluster "${plan?.cluster}" in ${directory}`);
-  const runsElsewhere = found.length === 1 && resources.liveCgroups.includes(bridge);
-  if (found.length === 0 || runsElsewhere) return undefined;
+  if (found.length === 0) return undefined;
+  if (found.length === 1 && resources.liveCgroups.includes(bridge)) return liveCgroupCheck(bridge);
   const description = `${found.join(', ')} of ${directory}, which has no supervisor`;
   return warning('leftovers', description, `troupe down --directory ${shellWord(directory)}`);
 }
@@ -89,6 +89,7 @@ function orphanChecks(
     ...orphaned(tables).map((name) =>
       warning('leftovers', `nftables table ${name}`, `nft delete table ${familyOf(name)} ${name}`),
     ),
+    ...orphaned(liveCgroups).map(liveCgroupCheck),
     ...orphaned(cgroups.filter((name) => !liveCgroups.includes(name))).map((name) =>
       warning(
         'leftovers',
@@ -97,6 +98,10 @@ function orphanChecks(
       ),
     ),
   ];
+}
+
+function liveCgroupCheck(name: string): Check {
+  return ok('leftovers', `control groups ${name} are in use, perhaps by a node in another namespace`);
 }
 
 function familyOf(table: string): string {

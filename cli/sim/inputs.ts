@@ -82,7 +82,7 @@ export async function readInputs(
       const object = typeof index === 'number' ? objects[index] : undefined;
       const needsModule = object
         ? error.code === 'UNSUPPORTED' && !BUILT_IN.of(object)
-        : causes?.some(({ field }) => MODULE_FIELD.test(field));
+        : error.details.isUnknownKind || causes?.some(({ field }) => MODULE_FIELD.test(field));
       const hint = needsModule ? `\n${MODULE_HINT}` : '';
       return new TroupeError('SETUP', located.message + hint, { cause: located });
     };

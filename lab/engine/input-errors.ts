@@ -9,9 +9,9 @@ import type { LabWorld } from './world.ts';
 import { nodesByZone } from './zones.ts';
 
 /** `field` is a path in the scenario file. */
-export function invalidField(field: string, message: string): TroupeError {
+export function invalidField(field: string, message: string, details: object = {}): TroupeError {
   const causes = [{ reason: 'FieldValueInvalid' as const, field, message }];
-  return new TroupeError('INVALID', `${field}: ${message}`, { details: { causes } });
+  return new TroupeError('INVALID', `${field}: ${message}`, { details: { ...details, causes } });
 }
 
 /** Errors: `INVALID`. */
@@ -21,7 +21,7 @@ export function checkReferences(scenario: Scenario, world: LabWorld, kinds: Kind
   const later = appliedObjects(scenario.steps);
   const checkKind = (field: string, word: string): string => {
     const found = kinds.find(word) ?? later.find(({ kind }) => kind.toLowerCase() === word.toLowerCase());
-    if (!found) throw invalidField(field, `the cluster has no kind "${word}"`);
+    if (!found) throw invalidField(field, `the cluster has no kind "${word}"`, { isUnknownKind: true });
     return found.kind;
   };
   const checkObject = (field: string, kind: string, path: string): void => {

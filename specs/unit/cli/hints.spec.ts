@@ -61,21 +61,20 @@ test('a run with an unknown kind names --module', async () => {
   });
 });
 
-test('a step with an unknown release names --module', async () => {
+test.each([
+  ['type: deploy, release: v2', /the releases are.* --module/s],
+  ['type: host-crash, target: {kind: Cart}', /has no kind "Cart".* --module/s],
+])('the step {%s} names --module', async (step, message) => {
   const files: Record<string, string> = {
     app: 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}',
-    deploy:
-      'apiVersion: lab.troupe.dev/v1\nkind: Scenario\nmetadata: {name: a}\n' +
-      'spec: {faults: [{type: deploy, release: v2}]}',
+    deploy: `apiVersion: lab.troupe.dev/v1\nkind: Scenario\nmetadata: {name: a}\nspec: {faults: [{${step}}]}`,
   };
   const session: any = {
     globals: {},
     io: { sources: async (name: string) => [{ name, text: files[name] }] },
   };
   const { objects, scenario, explain } = await readInputs(session, { filename: ['app'], scenario: 'deploy' });
-  expect(String(await runSeed({ objects, scenario, seed: 1 }).catch(explain))).toMatch(
-    /the releases are.* --module/s,
-  );
+  expect(String(await runSeed({ objects, scenario, seed: 1 }).catch(explain))).toMatch(message);
 });
 
 test('a revision that a shallow clone lacks is explained', async () => {

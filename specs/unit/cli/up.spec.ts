@@ -72,7 +72,7 @@ test.each([
     list: async (path: string) => folders[path] ?? [],
     run: async () => ({ exitCode: 0, stdout: '', stderr: '' }),
   } as unknown as ComputerProbe;
-  expect(await leftoverChecks(probe, [])).toMatchObject([{ verdict }]);
+  expect(await leftoverChecks(probe, [])).toMatchObject([{ verdict, found: expect.stringContaining(name) }]);
 });
 
 test('parses per-registry mirrors and a default mirror', () => {
