@@ -11,6 +11,7 @@ import {
   omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
 import { readUploadStatus } from '../../daemon/store/repository/scheduled-uploads.ts';
+import { timestamp } from '../../schemas/time.ts';
 
 /** Allows for a backup in progress, and for the wait after a start. */
 const GRACE_MS = 600_000;
@@ -33,7 +34,7 @@ async function checkUploads(series: BackupSeries, log: string, now: number): Pro
     return warning(name, problem, `run "restic check" with the variables of ${series.repositoryConfig}`);
   const fix = `the cluster must be running; see ${log} for errors`;
   if (!uploaded) return warning(name, 'none yet', fix);
-  const found = `the latest is ${uploaded.path}`;
+  const found = `the latest in the repository was taken at ${timestamp(uploaded.takenAt)}`;
   const isOverdue = now > uploaded.takenAt + series.intervalMs + GRACE_MS;
   return isOverdue ? warning(name, `overdue: ${found}`, fix) : ok(name, found);
 }

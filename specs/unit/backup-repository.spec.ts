@@ -127,6 +127,8 @@ test('a failed upload is reported and retried each minute, and a successful one 
   expect(await runFor100s(true)).toEqual([[name, name], expect.stringContaining('connection refused')]);
   expect(await runFor100s(false)).toEqual([[name], expect.stringContaining('"ok"')]);
   expect(await runFor100s(false)).toEqual([[], expect.stringContaining('"ok"')]);
-  expect(JSON.stringify((await backupChecks(root, 7_200_000))[1])).toContain('overdue');
+  expect((await backupChecks(root, 7_200_000))[1]!.found).toBe(
+    'overdue: the latest in the repository was taken at 1970-01-01T00:00:00Z',
+  );
   expect(scheduleWarnings(backups)).toEqual([expect.stringMatching(/not uploaded: .* it does not exist/)]);
 });
