@@ -61,7 +61,7 @@ export interface NatsServerOptions {
   readonly name?: string;
   /** Clients log in with these credentials. By default they are generated, and reused after a restart. */
   readonly credentials?: Password;
-  /** With password authentication, this is the user of the system account. Default: none. */
+  /** The user of the system account, for password authentication. Default: none. */
   readonly system?: Password;
   /** The server joins this JetStream cluster. By default, it runs alone. */
   readonly cluster?: ClusterSettings;

@@ -115,7 +115,7 @@ export interface NatsTestConfig<Subtype extends NatsFaultSubtype = never> {
 /** `Subtype` has the subtypes of faults that `skip` may name, such as `'deploy'`. */
 export interface NatsTestOptions<Subtype extends NatsFaultSubtype = never> extends NatsTestConfig<Subtype> {
   /**
-   * This is the program with its arguments, and is required. The test replaces `{nats}`, `{http}`, `{dir}`, `{port}`
+   * The program with its arguments. It is required. The test replaces `{nats}`, `{http}`, `{dir}`, `{port}`
    * and `{run-name}` in it.
    */
   readonly command: readonly string[];
