@@ -52,8 +52,10 @@ export const rollback: CommandDefinition<RollbackFlags> = {
       return void session.print(`${name}: rollback cancelled`);
     }
     const version = recordVersion === undefined ? undefined : Number(recordVersion);
-    const { version: target, newer } = await requestRollback(client, kind, { version, moves });
-    session.warn(`rolling back to record version ${target}`);
+    const { version: target, newer, unknownStates } = await requestRollback(client, kind, { version, moves });
+    for (const state of unknownStates)
+      session.warn(`Warning: no recent release of ${kind.kind} has the state "${state}": check --move`);
+    if (newer.length > 0) session.warn(`rolling back to record version ${target}`);
     let [least, changedAt] = [Infinity, 0];
     for (let left = await countIn(client, kind, newer); left > 0; left = await countIn(client, kind, newer)) {
       if (left < least) {

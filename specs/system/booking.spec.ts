@@ -134,6 +134,12 @@ test('a rollback is refused until it is prepared, and then keeps the payments an
     );
     const stdout = 'bookings.example.dev is ready for the earlier release\n';
     expect(await cluster.troupe('actor', 'rollback', 'bookings')).toMatchObject({ code: 0, stdout });
+    expect(await cluster.troupe('actor', 'rollback', 'bookings', '--move', 'hled=held')).toMatchObject({
+      code: 0,
+      stderr:
+        'Warning: no recent release of Booking has the state "hled": check --move\n' +
+        'rolling back to record version 1\n',
+    });
     await roll(1);
   });
   expect(repeated).toBeGreaterThan(0);

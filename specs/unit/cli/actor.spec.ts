@@ -167,8 +167,7 @@ test('rollback records its moves in the definition, and can be cancelled', async
       'troupe.dev/rollback'
     ];
   const out = 'doors.actors.troupe.dev is ready for the earlier release\n';
-  const err = 'rolling back to record version 1\n';
-  expect(await run('rollback doors --move jammed=closed')).toEqual({ code: 0, out, err });
+  expect(await run('rollback doors --move jammed=closed')).toEqual({ code: 0, out, err: '' });
   expect(JSON.parse(await request())).toEqual({ serial: 1, version: 1, moves: { jammed: 'closed' } });
   expect((await run('rollback doors --move jammed')).err).toContain('expected FROM=TO');
   expect((await run('rollback pods')).err).toContain('pod is not a kind from defineKind');

@@ -148,7 +148,11 @@ describe('a rollback', () => {
       6,
     );
     await run(api.actor(second, 'w0').pause());
-    expect(await run(requestRollback(api, second.kind, {}))).toEqual({ version: 1, newer: [2] });
+    expect(await run(requestRollback(api, second.kind, {}))).toEqual({
+      version: 1,
+      newer: [2],
+      unknownStates: [],
+    });
     expect(await version()).toBeUndefined();
     await run(api.actor(second, 'w0').resume());
     await sendAll(second, { type: 'count' });
@@ -174,7 +178,12 @@ describe('a rollback', () => {
     await expect(serve('s3', [first])).rejects.toThrow(
       `to roll back, run \`${COMMAND} --move refunding=STATE\``,
     );
-    await run(requestRollback(api, second.kind, { moves: { refunding: 'expired' } }));
+    for (const [moves, unknownStates] of [
+      [{ refundng: 'expired' }, ['refundng']],
+      [{ refunding: 'expird' }, ['expird']],
+      [{ refunding: 'expired' }, []],
+    ] as const)
+      expect(await run(requestRollback(api, second.kind, { moves }))).toMatchObject({ unknownStates });
     await serve('s3', [first]);
     await sendAll(first, { type: 'count' });
     expect(await statuses()).toEqual(IDS.map(() => ({ phase: 'expired', context: { n: 1 } })));
