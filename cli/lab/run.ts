@@ -7,11 +7,17 @@ import { createLab } from '../../lab/machines/creation.ts';
 import { readLab, requireRoot, startLab } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
-import { checkHealthy, cleanupOf, runOnMachines } from '../../lab/machines/scenario/machine-run.ts';
+import {
+  checkHealthy,
+  cleanupOf,
+  onFailedPull,
+  runOnMachines,
+} from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
 import { singleRunReport } from '../../lab/reports/build.ts';
 import { UsageError } from '../errors.ts';
+import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
 import { firstSeed, type RunFlags } from '../sim/flags.ts';
 import { type Inputs, readInputs } from '../sim/inputs.ts';
@@ -81,7 +87,15 @@ async function runInLab(
   await using _kinds =
     definitions.length > 0 ? await library().hostKinds({ definitions, contextFile }) : undefined;
   let step = progress.step('waiting for the manifests to settle');
+  const stopPullWarnings = onFailedPull(world, (image) =>
+    progress.log(
+      `Warning: cannot pull ${printableLine(image)}. Push it to the lab's registry: ` +
+        'see docs/guides/lab.md#use-your-own-images',
+    ),
+  );
   const onPhase = (phase: 'faults' | 'recovery'): void => {
+    // From here on, a fault can be the cause.
+    stopPullWarnings();
     step.done();
     step = progress.step(
       phase === 'faults' ? `injecting faults for ${timeLabel(scenario.durationMs)}` : 'waiting for recovery',

@@ -25,7 +25,17 @@ function commandLine(manifest: string, spec: ScenarioSpec): string[] {
   const file = join(work, 'scenario.json');
   const header = { apiVersion: 'lab.troupe.dev/v1', kind: 'Scenario', metadata: { name: 'temporary' } };
   writeFileSync(file, JSON.stringify({ ...header, spec: { cluster: { nodes: 1, hosts: 1 }, ...spec } }));
-  return ['lab', 'run', '-f', join(EXAMPLES, manifest), '--scenario', file, '--image', 'nginx', ...labFlags];
+  return [
+    'lab',
+    'run',
+    '-f',
+    resolve(EXAMPLES, manifest),
+    '--scenario',
+    file,
+    '--image',
+    'nginx',
+    ...labFlags,
+  ];
 }
 
 test("a user's kind and invariants pass, and the lab is removed", async () => {
@@ -35,6 +45,21 @@ test("a user's kind and invariants pass, and the lab is removed", async () => {
   expect(result).toMatchObject({ code: 0 });
   const { passingExample } = JSON.parse(result.stdout) as Report;
   expect(passingExample!.steps).toMatchObject([{ type: 'send', hitCounts: { 'Payment default/first': 1 } }]);
+  expect(await leftovers()).toEqual([]);
+});
+
+test('an image that was not pushed is named while the run waits', async () => {
+  const file = join(work, 'pod.json');
+  const spec = { containers: [{ name: 'main', image: 'shop/storefront:2' }] };
+  writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'shop' }, spec }));
+  const runner = spawn(process.execPath, [programPath(), ...commandLine(file, { setupTimeout: '90s' })]);
+  let progress = '';
+  runner.stderr.setEncoding('utf8').on('data', (text: string) => {
+    progress += text;
+    if (progress.includes('cannot pull') && !runner.killed) runner.kill('SIGINT');
+  });
+  await once(runner.stderr, 'close');
+  expect(progress).toContain("cannot pull shop/storefront:2. Push it to the lab's registry");
   expect(await leftovers()).toEqual([]);
 });
 

@@ -1,6 +1,7 @@
 // Runs a scenario on a lab that is up, and afterwards deletes the objects that the run created.
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 import { pathOf } from '../../engine/objects.ts';
 import type { RunResult } from '../../engine/result.ts';
 import { type RunOptions, runScenario } from '../../engine/run.ts';
@@ -10,6 +11,8 @@ import { appliedObjects } from '../../scenarios/scenario.ts';
 import { machineStates } from '../lab.ts';
 import type { LabPlan } from '../plan.ts';
 import type { MachineWorld } from './machine-world.ts';
+
+const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff'];
 
 /**
  * Fails if a machine already has a fault, such as a partition (`cuts`) or network delay (`slow`). It would distort the
@@ -38,6 +41,20 @@ export async function runOnMachines(world: MachineWorld, options: RunOptions): P
     if (labels) await client.patch('nodes', name, { metadata: { labels } });
   }
   return redacted(await runScenario(world, options), [...secrets]);
+}
+
+/** Reports each image that a pod fails to pull once, until the returned function is called. */
+export function onFailedPull({ objects }: MachineWorld, report: (image: string) => void): () => void {
+  const reported = new Set<string>();
+  return objects.onChange(({ object }) => {
+    if (object.kind !== 'Pod') return;
+    const { initContainerStatuses = [], containerStatuses = [] } = (object as Pod).status ?? {};
+    for (const { image, state } of [...initContainerStatuses, ...containerStatuses]) {
+      if (!image || reported.has(image) || !PULL_FAILURES.includes(state?.waiting?.reason ?? '')) continue;
+      reported.add(image);
+      report(image);
+    }
+  });
 }
 
 /** Call it before the run. Returns a function that deletes the run's objects, except those that already exist. */
