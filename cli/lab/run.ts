@@ -89,7 +89,7 @@ async function runInLab(
   let step = progress.step('waiting for the manifests to settle');
   const stopPullWarnings = onFailedPull(world, (image) =>
     progress.log(
-      `Warning: cannot pull ${printableLine(image)}. Push it to the lab's registry: ` +
+      `Warning: cannot pull ${printableLine(image)}. Push it after "troupe lab up": ` +
         'see docs/guides/lab.md#use-your-own-images',
     ),
   );
