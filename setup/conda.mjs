@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const KUBERNETES = 'kubernetes-server=1.34';
+const KUBERNETES_NODE = 'kubernetes-node=1.34';
 const PACKAGES = {
   helm: 'kubernetes-helm=4',
   traefik: 'traefik=3',
@@ -14,12 +15,15 @@ const PACKAGES = {
   // Debian's build cannot serve S3.
   rclone: 'rclone=1',
   etcd: 'etcd=3',
+  coredns: 'coredns=1',
   'node-20': 'nodejs=20',
   'node-22': 'nodejs=22',
   'node-26': 'nodejs=26',
   'kube-apiserver': KUBERNETES,
   'kube-scheduler': KUBERNETES,
   'kube-controller-manager': KUBERNETES,
+  kubelet: KUBERNETES_NODE,
+  'kube-proxy': KUBERNETES_NODE,
 };
 const TIMEOUT_MS = 600_000;
 
