@@ -1,6 +1,9 @@
 // The state machine of one probe for one run of a container: schedules the probe and applies the success and failure
 // thresholds. It performs no I/O, and only reports when the overall result changes. Effects: `ask` runs the probe,
 // `turn` reports a new overall result, and `recordFailure` records an Event. The final state is `over`.
+//
+// A new container often misses its first probe by a moment. Extra probes then follow at growing intervals, until one
+// succeeds or the first period ends. Their failures are ignored, so they cannot cause a restart.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { eventOf, ownEffect } from '../../../resources/index.ts';
@@ -28,13 +31,22 @@ export interface ProbeContext {
   readonly isInFlight: boolean;
   /** The period elapsed before the result arrived. */
   readonly isLate: boolean;
+  /** The wait before the next extra probe, or undefined if no more may run. */
+  readonly extraMs?: number;
+  /** The latest probe is an extra one. */
+  readonly isExtra?: boolean;
 }
 
 export type ProbeEvent =
   | { type: 'probe.answered'; ok: boolean; output: string }
   /** The result is unknown, because the probe itself could not run. */
   | { type: 'probe.failed'; output: string }
+  | { type: 'probe.repeat' }
   | { type: 'effect.failed'; message: string };
+
+/** These give 11 extra probes in the default period. */
+export const FIRST_EXTRA_MS = 100;
+const EXTRA_GROWTH = 1.4;
 
 interface ThresholdResult {
   readonly consecutive: number;
@@ -43,9 +55,10 @@ interface ThresholdResult {
 
 /** Applies one more result to the thresholds. Pure. */
 export function applyThresholds(
-  { settings, last, consecutive, verdict }: ProbeContext,
+  { settings, last, consecutive, verdict, isExtra }: ProbeContext,
   ok: boolean,
 ): ThresholdResult {
+  if (isExtra && !ok) return { consecutive, verdict };
   const next = ok === last ? consecutive + 1 : 1;
   const enough = next >= (ok ? settings.successes : settings.failures);
   return { consecutive: next, verdict: enough ? ok : verdict };
@@ -73,14 +86,23 @@ export const probeMachine = setup({
     ask: effect(),
     recordFailure: effect() as (arg: unknown, params: { output: string; isUnknown: boolean }) => void,
     turn: effect() as (arg: unknown, params: { ok: boolean }) => void,
-    setInFlight: assign({ isInFlight: true, isLate: false }),
+    setInFlight: assign({ isInFlight: true, isLate: false, isExtra: false }),
+    setExtraInFlight: assign(({ context: { extraMs = 0 } }) => ({
+      isInFlight: true,
+      isExtra: true,
+      extraMs: Math.round(extraMs * EXTRA_GROWTH),
+    })),
+    endExtras: assign({ extraMs: undefined }),
     clearInFlight: assign({ isInFlight: false }),
     setLate: assign({ isLate: true }),
     applyResult: enqueueActions(({ context, event, enqueue }) => {
       const { ok, output } = eventOf(event, 'probe.answered');
       const { consecutive, verdict } = applyThresholds(context, ok);
       enqueue.assign({ last: ok, consecutive, verdict, isInFlight: false });
-      if (!ok) enqueue(ownEffect({ type: 'recordFailure', params: { output, isUnknown: false } }));
+      if (!ok && !context.isExtra)
+        enqueue(ownEffect({ type: 'recordFailure', params: { output, isUnknown: false } }));
+      if (!ok && context.extraMs !== undefined && !isFinalResult(context, verdict))
+        enqueue.raise({ type: 'probe.repeat' }, { id: 'probe.repeat', delay: context.extraMs });
       if (verdict !== undefined && verdict !== context.verdict) {
         enqueue(ownEffect({ type: 'turn', params: { ok: verdict } }));
       }
@@ -93,6 +115,7 @@ export const probeMachine = setup({
   guards: {
     isInFlight: ({ context }) => context.isInFlight,
     isLate: ({ context }) => context.isLate,
+    allowsExtra: ({ context }) => context.extraMs !== undefined,
     isLast: ({ context, event }) =>
       isFinalResult(context, applyThresholds(context, eventOf(event, 'probe.answered').ok).verdict),
   },
@@ -111,11 +134,12 @@ export const probeMachine = setup({
       entry: ['setInFlight', 'ask'],
       after: {
         period: [
-          { guard: 'isInFlight', actions: 'setLate' },
-          { target: 'probing', reenter: true },
+          { guard: 'isInFlight', actions: ['setLate', 'endExtras'] },
+          { target: 'probing', reenter: true, actions: 'endExtras' },
         ],
       },
       on: {
+        'probe.repeat': { guard: 'allowsExtra', actions: ['setExtraInFlight', 'ask'] },
         'probe.answered': [
           { guard: 'isLast', target: 'over', actions: 'applyResult' },
           { guard: 'isLate', target: 'probing', reenter: true, actions: 'applyResult' },

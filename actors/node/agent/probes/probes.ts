@@ -10,7 +10,7 @@ import type { Effect } from '../../../machines/index.ts';
 import { Cell } from '../cell.ts';
 import { probeStepper } from '../scope.ts';
 import { timeLeftMs } from '../time-left.ts';
-import type { ProbeContext, ProbeName } from './machine.ts';
+import { FIRST_EXTRA_MS, type ProbeContext, type ProbeName } from './machine.ts';
 import { type ProbeTarget, runProbe } from './run-probe.ts';
 
 /** The run of a container to probe. */
@@ -36,6 +36,8 @@ export class Probes {
   private readonly options: ProbesOptions;
   private id = '';
   private readonly cells = new Map<ProbeName, Cell<ProbeContext>>();
+  /** When the first startup probe of this run was due, in epoch milliseconds. */
+  private firstStartupAt = 0;
 
   constructor(options: ProbesOptions) {
     this.options = options;
@@ -76,21 +78,30 @@ export class Probes {
     const periodMs = (probe.periodSeconds || 10) * 1_000;
     const initialMs = timeLeftMs((probe.initialDelaySeconds ?? 0) * 1_000, run.startedAt, clock.now());
     const spreadMs = run.isAdopted ? hashOf(`${run.id}/${name}`) % periodMs : 0;
+    const delayMs = Math.max(initialMs, spreadMs, name === 'liveness' ? this.startupLeadMs(clock.now()) : 0);
+    if (name === 'startup') this.firstStartupAt = clock.now() + delayMs;
     const settings = {
       name,
-      delayMs: Math.max(initialMs, spreadMs),
+      delayMs,
       periodMs,
       successes: probe.successThreshold || 1,
       failures: probe.failureThreshold || 3,
     };
+    const verdict = { startup: undefined, liveness: true, readiness: run.ready }[name];
     const cell = new Cell<ProbeContext>({
       stepper: probeStepper,
-      context: { settings, verdict: { startup: undefined, liveness: true, readiness: run.ready }[name] },
+      context: { settings, verdict, extraMs: verdict || run.isAdopted ? undefined : FIRST_EXTRA_MS },
       clock: { after: (ms, run) => (this.isSteady(name) ? backgroundOf(clock) : clock).after(ms, run) },
       trace,
       perform: (effect) => this.perform(effect, name, probe, target),
     });
     this.cells.set(name, cell);
+  }
+
+  /** The time that an extra startup probe has gained. The liveness probe waits for it, or it could fail sooner. */
+  private startupLeadMs(now: number): number {
+    const startup = this.cells.get('startup')?.state.context;
+    return startup?.isExtra ? timeLeftMs(startup.settings.periodMs, this.firstStartupAt, now) : 0;
   }
 
   /** Whether further successes would change nothing, and a failure would be noticed soon enough for background work. */

@@ -46,7 +46,7 @@ test('a readiness probe controls the Ready condition and never restarts the cont
   const readinessProbe = { httpGet, initialDelaySeconds: 2, periodSeconds: 5, failureThreshold: 2 };
   const fixture = await runWithProbes({ readinessProbe }, () => ({ status }));
   await fixture.clock.advance(13_000);
-  expect(seconds(fixture.probeCalls)).toEqual([2, 7, 12]);
+  expect(seconds(fixture.probeCalls).filter(Number.isInteger)).toEqual([2, 7, 12]);
   expect(fixture.main()).toMatchObject({ ready: false, started: true, state: { running: {} } });
   expect([fixture.ready(), fixture.host.lastReportOf('web').status.phase]).toEqual(['False', 'Running']);
   expect(fixture.eventMessages('Unhealthy')[0]).toBe(
@@ -62,6 +62,66 @@ test('a readiness probe controls the Ready condition and never restarts the cont
   expect(fixture.main()).toMatchObject({ ready: false, restartCount: 0 });
   await fixture.agent.stop({ leavePods: true });
   expect(fixture.clock.armed).toBe(0);
+});
+
+describe('extra probes', () => {
+  test.each([
+    ['readinessProbe', 0],
+    ['readinessProbe', 5],
+    ['startupProbe', 0],
+  ])('find a server that misses its first %s, at %i s, by 0.2 s', async (name, initialDelaySeconds) => {
+    const fixture = await runWithProbes({ [name]: { httpGet, initialDelaySeconds } }, ({ second }) =>
+      second < initialDelaySeconds + 0.2 ? undefined : {},
+    );
+    await fixture.clock.advance(initialDelaySeconds * 1_000 + 400);
+    expect(fixture.ready()).toBe('True');
+    await fixture.clock.advance(9_000);
+    expect(seconds(fixture.probeCalls)).toEqual([0, 0.1, 0.24].map((after) => initialDelaySeconds + after));
+    await fixture.agent.stop({ leavePods: true });
+  });
+
+  test('end with the first period, and their failures cause neither an Event nor a restart', async () => {
+    const fixture = await runWithProbes({ startupProbe: { httpGet } }, () => undefined);
+    await fixture.clock.advance(19_900);
+    expect(seconds(fixture.probeCalls).slice(12)).toEqual([10]);
+    expect([fixture.eventMessages('Unhealthy').length, fixture.main().restartCount]).toEqual([2, 0]);
+    await fixture.clock.advance(1_000);
+    expect(fixture.main().restartCount).toBe(1);
+    await fixture.agent.stop({ leavePods: true });
+    expect(fixture.clock.armed).toBe(0);
+  });
+
+  test('do not count if they fail after the period has ended', async () => {
+    const startupProbe = { httpGet, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 2 };
+    const fixture = await runWithProbes({ startupProbe }, ({ second }) =>
+      second < 3 ? { status: 503, takesMs: 1_500 } : {},
+    );
+    await fixture.clock.advance(5_000);
+    expect(seconds(fixture.probeCalls)).toEqual([0, 1.6, 3.1]);
+    expect(fixture.main()).toMatchObject({ ready: true, restartCount: 0 });
+    await fixture.agent.stop({ leavePods: true });
+  });
+
+  test('do not start the liveness probe sooner', async () => {
+    const livenessProbe = { tcpSocket: { port: 81 }, failureThreshold: 1 };
+    const fixture = await runWithProbes({ startupProbe: { httpGet }, livenessProbe }, ({ port, second }) =>
+      second < (port === 80 ? 0.2 : 9) ? undefined : {},
+    );
+    await fixture.clock.advance(15_000);
+    expect(seconds(fixture.probeCalls.filter(({ port }) => port === 81))).toEqual([10]);
+    expect(fixture.main()).toMatchObject({ ready: true, restartCount: 0 });
+    await fixture.agent.stop({ leavePods: true });
+  });
+
+  test('give only the first success of a higher threshold', async () => {
+    const readinessProbe = { httpGet, successThreshold: 2 };
+    const fixture = await runWithProbes({ readinessProbe }, ({ second }) => (second < 0.2 ? undefined : {}));
+    await fixture.clock.advance(9_000);
+    expect(fixture.ready()).toBe('False');
+    await fixture.clock.advance(2_000);
+    expect(fixture.ready()).toBe('True');
+    await fixture.agent.stop({ leavePods: true });
+  });
 });
 
 test('repeated probe successes send no further status reports', async () => {
@@ -83,13 +143,13 @@ test('runs no other probe until the startup probe has succeeded', async () => {
     ({ way, second }) => (way === 'http' && second < 9 ? undefined : {}),
   );
   await fixture.clock.advance(8_000);
-  expect(fixture.probeCalls.map(({ port }) => port)).toEqual([80, 80, 80]);
+  expect(new Set(fixture.probeCalls.splice(0).map(({ port }) => port))).toEqual(new Set([80]));
   expect(fixture.main()).toMatchObject({ started: false, ready: false });
   expect(fixture.eventMessages('Unhealthy')[0]).toMatch(
     /^Startup probe failed: Get "http:\/\/10\.244\.1\.\d+:80\/startup": dial tcp 10\.244\.1\.\d+:80: connect: connection refused$/,
   );
   await fixture.clock.advance(6_000);
-  expect(fixture.probeCalls.slice(3).map(({ port, second }) => `${port}@${second}`)).toEqual([
+  expect(fixture.probeCalls.map(({ port, second }) => `${port}@${second}`)).toEqual([
     '80@9',
     '81@9',
     '82@9',
