@@ -4,6 +4,7 @@ import type { ActorId } from '../messaging/identity.ts';
 import type { ByteStream, StreamVerb } from '../messaging/stream/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { containerNamesOf } from './inputs.ts';
+import { takeLogWindow } from './log-windows.ts';
 import { callApi, type Requester } from './request.ts';
 import { combineSignals } from './signals.ts';
 import { openApiStream } from './streams.ts';
@@ -48,12 +49,19 @@ export class PodStreams {
     signal: AbortSignal | undefined,
   ): Promise<ByteStream> {
     const combined = combineSignals(this.#requester.signal, signal);
+    const window = verb === 'logs' ? takeLogWindow(this.#requester.bus) : undefined;
+    const release = () => {
+      combined.release();
+      window?.release();
+    };
     try {
-      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal);
-      stream.signal.addEventListener('abort', combined.release);
+      const limits = window && { windowBytes: window.windowBytes };
+      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal, limits);
+      if (stream.signal.aborted) release();
+      else stream.signal.addEventListener('abort', release);
       return stream;
     } catch (error) {
-      combined.release();
+      release();
       throw error;
     }
   }

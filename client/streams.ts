@@ -4,7 +4,13 @@
 import { encode } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { type RetryPolicy, retry } from '../messaging/retry.ts';
-import { type ByteStream, openStream, STREAM_CHANNELS, type StreamVerb } from '../messaging/stream/index.ts';
+import {
+  type ByteStream,
+  openStream,
+  STREAM_CHANNELS,
+  type StreamLimits,
+  type StreamVerb,
+} from '../messaging/stream/index.ts';
 import { hasCode, type TroupeError } from '../schemas/errors.ts';
 import { clientBackoffMs, type Requester, requestHeaders } from './request.ts';
 
@@ -15,6 +21,7 @@ export async function openApiStream(
   id: ActorId,
   body: object,
   signal: AbortSignal,
+  limits?: Partial<StreamLimits>,
 ): Promise<ByteStream> {
   const { bus, clock, random, subjects, requestTimeoutMs } = requester;
   const { up, down } = STREAM_CHANNELS[verb];
@@ -36,6 +43,7 @@ export async function openApiStream(
       incoming: down,
       outgoing: up,
       peer: id.plural === 'nodes' ? 'the node' : 'the node of the pod',
+      limits,
       signal,
     });
   return retry(policy, signal, open);

@@ -29,7 +29,10 @@ export interface AgentLimits {
   readonly tombstones: number;
   /** Bytes per read of a log. */
   readonly logChunkBytes: number;
-  /** Maximum open log streams. Further requests fail with TOO_MANY_REQUESTS. */
+  /**
+   * Maximum open log streams. Further requests fail with TOO_MANY_REQUESTS. The default lets two collectors follow 110
+   * pods of nine containers.
+   */
   readonly logStreams: number;
   /** Maximum open exec, attach and port-forward streams. */
   readonly execStreams: number;
@@ -135,7 +138,7 @@ export const AGENT_LIMITS: AgentLimits = {
   reconnectGraceMs: 2_000,
   tombstones: 10_000,
   logChunkBytes: 128 * 1024,
-  logStreams: 64,
+  logStreams: 2_048,
   execStreams: 64,
   attachStreams: 64,
   portForwardStreams: 512,

@@ -2,6 +2,7 @@
 // order. The position is a part number and an offset. A part's file name can change during a read, and is then looked
 // up again.
 
+import type { Semaphore } from '../../../../messaging/semaphore.ts';
 import type { Files } from '../../ports/computer.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { PodWorker } from '../pod/worker.ts';
@@ -17,6 +18,8 @@ export interface LogSink {
 
 export interface LogReaderOptions {
   readonly files: Files;
+  /** Shared by all readers of the node. */
+  readonly reads: Semaphore;
   readonly limits: AgentLimits;
   readonly rotations: LogRotationState;
   readonly source: LogSource;
@@ -115,12 +118,12 @@ export class LogReader {
 
   /** Reads the next chunk of the current part. Retries if a rotation renamed files during the read. */
   private async readChunk(): Promise<Uint8Array> {
-    const { files, limits, source } = this.options;
+    const { files, reads, limits, source } = this.options;
     for (;;) {
       if (this.generation !== this.generationNow()) await this.refreshParts();
       const { generation } = this;
       const path = partPath(source.path, this.parts, this.part);
-      const chunk = await files.readRange(path, this.offset, limits.logChunkBytes);
+      const chunk = await reads.run(() => files.readRange(path, this.offset, limits.logChunkBytes));
       if (generation === this.generationNow()) return chunk;
     }
   }
@@ -130,14 +133,14 @@ export class LogReader {
   }
 
   private async tailStart(lines: number): Promise<{ part: number; offset: number }> {
-    const { files, source } = this.options;
+    const { files, reads, source } = this.options;
     const { numbers, newest } = this.parts;
     let remaining = lines;
     for (const part of numbers.toReversed()) {
       const path = partPath(source.path, this.parts, part);
       const sizeBytes = (await files.sizeBytes(path)) ?? 0;
       const start = await tailStart(sizeBytes, remaining, (offset, maxBytes) =>
-        files.readRange(path, offset, maxBytes),
+        reads.run(() => files.readRange(path, offset, maxBytes)),
       );
       if (start.lines >= remaining) return { part, offset: start.offset };
       remaining -= start.lines;

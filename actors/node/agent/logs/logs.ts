@@ -2,6 +2,7 @@
 // container exits. Files are read no faster than the client consumes them.
 import { decode } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
+import { Semaphore } from '../../../../messaging/semaphore.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
@@ -16,7 +17,11 @@ import { LogReader } from './log-reader.ts';
 import type { LogRotationState } from './log-rotation.ts';
 import { resolveLogSource } from './log-source.ts';
 
+/** Half of Node.js' threads for file I/O, so that the files of starting pods do not wait behind hundreds of logs. */
+const PARALLEL_READS = 2;
+
 export class LogStreams {
+  private readonly reads = new Semaphore(PARALLEL_READS);
   private readonly node: NodeScope;
   private readonly podWorkers: PodWorkers;
   private readonly acceptor: StreamAcceptor;
@@ -42,7 +47,8 @@ export class LogStreams {
     const format = parseLogFormat(request, this.node.clock.now());
     const sender = { send: (bytes: Uint8Array) => stream.write('log', bytes) };
     const { files, limits } = this.node;
-    const reader = new LogReader({ files, limits, rotations: this.rotation, source, format, sender });
+    const { reads, rotation: rotations } = this;
+    const reader = new LogReader({ files, reads, limits, rotations, source, format, sender });
     stream.accept();
     await reader.seekTail(request.tailLines);
     if (request.follow) await reader.follow(worker, stream.signal);

@@ -193,6 +193,18 @@ test('a slow client buffers only one window and does not block other clients', a
   await fixture.agent.stop({ leavePods: true });
 });
 
+test('serves a log while two collectors follow 110 pods of three containers', async () => {
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(1_000);
+  const follow = () => fixture.host.open('logs', { ...WEB, follow: true });
+  await fixture.clock.until(Promise.all(Array.from({ length: 2 * 110 * 3 }, follow)));
+  expect(await fixture.clock.until(logs(fixture, {}))).toBe('one\n');
+  await agent.stop({ leavePods: true });
+});
+
 test('refuses a log stream over the limit, and accepts one after another closes', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
   const agent = await fixture.start({ limits: { logStreams: 1 } });
