@@ -22,7 +22,7 @@ export const CORRECTED = [
     reason: 'The handler has applied a call before it throws, which was listed nowhere.',
   })),
   {
-    name: '0.7.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
+    name: '0.8.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
   {

@@ -129,3 +129,35 @@ test("format 7: onRefused of running calls, and the cleaner's copy of a log", as
   const { entries } = await app.actor(Note, 'old').readLog({ after: 0, limit: 1_000 });
   expect(entries.map(({ value }) => Number(value))).toEqual(range(100));
 });
+
+test('the fields of 0.8: an entry for review, and the calls of failed work', async () => {
+  await using nats = await startNats();
+  await unpack(nats, '0.8.0');
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: { booked: [] as string[] },
+    queries: { count: ({ state }) => state.booked.length },
+    mutations: { debit: ({ state }) => state.booked.push('debit'), refund() {}, close() {} },
+  });
+  const Job = defineHandlers({
+    kind: 'Job',
+    state: { ended: [] as string[] },
+    deadLetterRetention: 3e12,
+    handlers: {
+      async pay({ state, id, key, call }) {
+        await call(Wallet, id).debit();
+        state.ended.push(key);
+      },
+      async delegate() {},
+      async forget() {},
+    },
+  });
+  const { keys } = JSON.parse(readFileSync(join(nats.directory, 'store/expected.json'), 'utf8'));
+  await using app = await serve({ nats: nats.url, kinds: [Wallet, Job], logger });
+  expect(await app.actor(Job, 'answered').retry()).toMatchObject({ skipped: 1 });
+  for (const id of ['left', 'deleted', 'keyed']) {
+    await app.actor(Job, id).retry();
+    const job = await app.actor(Job, id).until(({ status }) => status?.state.ended.length === 1, WAIT);
+    expect([job.status?.state.ended, await Wallet.of(app, id).count()]).toEqual([[keys[id]], 1]);
+  }
+});
