@@ -138,10 +138,11 @@ export class Session {
     return (await this.connection()).client;
   }
 
-  async connection(): Promise<Connection> {
+  /** The first call decides the cluster. `directory` is as for {@link context}. */
+  async connection(directory?: string): Promise<Connection> {
     if (!this.#connection) {
       const requestTimeoutMs = this.#requestTimeoutMs();
-      this.#context = await this.context();
+      this.#context = await this.context(directory);
       this.#connection = this.#world.connect(this.#context, {
         requestTimeoutMs,
         onWarning: (warning) => this.warn(`Warning: ${warning}`),

@@ -39,6 +39,7 @@ import type { CommandDefinition } from '../command.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
+import { restoreNamespace } from '../namespace-restore/command.ts';
 import type { Session } from '../session.ts';
 import { openBackup } from '../up/backup-source.ts';
 import { type LostNodes, offerToRemoveNodes } from '../up/lost-nodes.ts';
@@ -69,6 +70,7 @@ export const command: CommandDefinition<RestoreFlags> = {
       .option('--dry-run', 'only verify the file')
       .option('-y, --yes', 'do not ask: confirm on a member, and keep the old Nodes on a new machine'),
   run: async (session, [wanted], flags) => {
+    if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
     const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams, yes } = flags;
     if (replaceStreams && withStreams === false)
       throw new UsageError('--replace-streams cannot be used with --no-streams', 'restore');

@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { isConditionTrue } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
+import type { ObjectMeta } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import {
@@ -23,6 +24,8 @@ import { scheduledPodsOf } from './lost-claims.ts';
 import { CLAIMS, find, ignoring, isVolumeOf, pathOf, VOLUMES, waitFor } from './objects.ts';
 import { CHOSEN_SOURCE, type ClaimRestore, referenceTo } from './plan.ts';
 
+/** The field manager that creates a deleted claim again. */
+const CREATOR = 'troupe-volume-restore';
 const RELEASED = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
 
 /** Resolves when each claim waits for its new volume. Each step covers all claims, since a pod can use several. */
@@ -55,8 +58,11 @@ async function prepareSource(session: Session, { claim, source }: ClaimRestore):
 /** Restores a deleted or `Pending` claim. Resolves to false if the claim has a volume, or gets one meanwhile. */
 async function restoreUnbound(session: Session, restore: ClaimRestore): Promise<boolean> {
   const { claim, source } = restore;
-  if (!claim.metadata.uid && (await createClaim(session, restore))) return true;
+  const isCreated = !claim.metadata.uid && (await createClaim(session, restore));
   const { metadata, spec, status } = await read(session, claim);
+  if (metadata.managedFields?.some(({ manager }) => manager === CREATOR))
+    await releaseFields(session, metadata);
+  if (isCreated) return true;
   if (status?.phase !== 'Pending') return false;
   const { [RESTORE_FROM]: requested, [REPLACED_VOLUME]: replaced = '' } = metadata.annotations ?? {};
   await reserveVolume(session, restore);
@@ -80,7 +86,22 @@ async function createClaim(session: Session, { claim, source }: ClaimRestore): P
     metadata: { ...claim.metadata, annotations },
     spec: { ...claim.spec, dataSource },
   };
-  return (await client.create(object).catch(ignoring('ALREADY_EXISTS'))) !== undefined;
+  return (
+    (await client.create(object, { fieldManager: CREATOR }).catch(ignoring('ALREADY_EXISTS'))) !== undefined
+  );
+}
+
+/**
+ * A server-side apply, such as Helm's, cannot change a field that another manager owns. One field keeps its owner,
+ * because all fields of an object without managers belong to `troupe`.
+ */
+async function releaseFields(
+  session: Session,
+  { namespace, name, uid, managedFields: entries = [] }: ObjectMeta,
+): Promise<void> {
+  const fieldsV1 = { 'f:spec': { 'f:dataSource': {} } };
+  const managedFields = entries.map((entry) => (entry.manager === CREATOR ? { ...entry, fieldsV1 } : entry));
+  await (await session.client()).patch(CLAIMS, `${namespace}/${name}`, { metadata: { uid, managedFields } });
 }
 
 /** The volume is retained, because it can have newer data than its replacement. */

@@ -96,6 +96,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/volumes/choice.ts',
     'cli/volumes/plan.ts',
   ],
+  '`specs/unit/volume/namespace-restore.long.spec.ts` runs it.': ['cli/namespace-restore/'],
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',
     'cli/demo/real.ts',

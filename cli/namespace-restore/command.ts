@@ -1,0 +1,80 @@
+// `troupe restore BACKUP --namespace NAME`: restores one namespace into the running cluster, and says what it leaves out.
+import { defaultStateDirectory } from '../../daemon/context.ts';
+import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
+import { isStandalone } from '../../daemon/store/snapshot.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { labelErrors } from '../../schemas/names.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { openBackup } from '../up/backup-source.ts';
+import { removeOldLookups } from '../volumes/import-snapshot.ts';
+import { refusal } from '../volumes/objects.ts';
+import { NamespaceRestore, type Outcome } from './restore.ts';
+import { SavedNamespace } from './saved-namespace.ts';
+
+export interface NamespaceFlags {
+  readonly directory?: string;
+  readonly encryptionKeyFile?: string;
+  readonly repositoryConfig?: string;
+  readonly replaceStreams?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export async function restoreNamespace(
+  session: Session,
+  wanted: string,
+  flags: NamespaceFlags,
+): Promise<void> {
+  const { namespace = '' } = session.globals;
+  const { dryRun = false } = flags;
+  if (labelErrors(namespace).length > 0)
+    throw new UsageError(`--namespace: "${namespace}" is not the name of a namespace`, 'restore');
+  if (flags.replaceStreams)
+    throw new UsageError(
+      '--replace-streams cannot be used with --namespace, which restores no stream',
+      'restore',
+    );
+  const { client } = await session.connection(flags.directory);
+  const backup = await readNamespace(session, wanted, flags);
+  const kinds = await client.kinds.refresh();
+  if (!dryRun) await removeOldLookups(session);
+  const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run();
+  session.print('Left out:');
+  for (const { plural, count, reason } of backup.omissions)
+    session.print(`  ${plural.replaceAll('_', '.')} (${count}): ${reason}`);
+  session.print('  the messages of streams and buckets');
+  session.print('  objects without a namespace, such as ClusterRoles and CustomResourceDefinitions');
+  const created = `${outcome.created} ${dryRun ? 'to create' : 'created'}`;
+  session.print(`Objects of namespace "${namespace}": ${created}, ${outcome.existing} existing`);
+  checkComplete(namespace, outcome);
+}
+
+async function readNamespace(
+  session: Session,
+  wanted: string,
+  { directory, encryptionKeyFile, repositoryConfig }: NamespaceFlags,
+): Promise<SavedNamespace> {
+  const paths = statePaths(directory ?? defaultStateDirectory(session.cluster, session.io.env));
+  const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
+  await using source = await openBackup(session, wanted, { repositoryConfig, key, paths });
+  const { name, backup } = source;
+  if (isStandalone(backup))
+    throw refusal(`${name} has only actors, which a restore with --namespace leaves out`);
+  if (backup.cluster !== session.cluster)
+    throw refusal(`${name} is a backup of cluster "${backup.cluster}", not "${session.cluster}"`);
+  return new SavedNamespace(backup, session.namespace);
+}
+
+function checkComplete(namespace: string, { failed, waiting }: Outcome): void {
+  const problems: string[] = [];
+  if (failed.size > 0) problems.push(`${failed.size} of its objects failed.`);
+  if (waiting.length > 0)
+    problems.push(
+      `These claims have no data, so their pods wait: ${waiting.join(', ')}.`,
+      `See "troupe volume snapshots -n ${namespace}". To start one empty, delete it and its pods, and apply its manifest.`,
+    );
+  if (problems.length === 0) return;
+  const next = 'Once the cause is fixed, run the command again';
+  throw new TroupeError('SETUP', `namespace "${namespace}" is incomplete. ${problems.join(' ')} ${next}`);
+}

@@ -1,0 +1,118 @@
+// Selects the objects of one namespace from a backup, and orders them for a restore. Pure.
+import { recordOf } from '../../daemon/store/publications.ts';
+import type { Snapshot, StoredRecord } from '../../daemon/store/snapshot.ts';
+import { isCustomPlural, toToken } from '../../messaging/identity.ts';
+import { HOSTED } from '../../schemas/custom/definition.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import { BUILT_IN } from '../../schemas/kind-table.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { controllerOf } from '../../schemas/owner.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { ROOT_CA } from '../../schemas/service-account.ts';
+import { CLAIMS, refusal } from '../volumes/objects.ts';
+
+/** The kinds that run pods, and their revisions. Each precedes its controller, which would otherwise replace it. */
+export const WORKLOADS: readonly string[] = [
+  ...['controllerrevisions', 'pods', 'replicasets', 'replicationcontrollers', 'jobs'],
+  ...['deployments', 'statefulsets', 'daemonsets', 'cronjobs'],
+];
+
+/**
+ * Secrets precede claims, since one may open the snapshots' repository. An operator finds its Secrets, claims and
+ * workloads before it sees its custom resource. Quotas come last, since a namespace can exceed one that was lowered.
+ */
+const ORDER = [
+  ...['namespaces', 'serviceaccounts', 'secrets', 'configmaps', CLAIMS, 'other'],
+  ...WORKLOADS,
+  ...['custom', 'resourcequotas'],
+];
+
+const ACTORS = 'only a restore of the whole cluster brings back actors and their work';
+const CONTROLLED = 'controllers create new ones';
+const OMITTED_KINDS: Readonly<Record<string, string>> = {
+  deadletters: ACTORS,
+  bulkoperations: ACTORS,
+  volumesnapshots: 'each would take a new snapshot',
+};
+
+export interface SavedObject {
+  /** As in the keys of the store. */
+  readonly plural: string;
+  readonly object: KubeObject;
+}
+
+export interface Omission {
+  readonly plural: string;
+  readonly count: number;
+  readonly reason: string;
+}
+
+export class SavedNamespace {
+  /** In the order of their creation, starting with the Namespace. */
+  readonly objects: SavedObject[] = [];
+  readonly omissions: Omission[] = [];
+  readonly #records: ReadonlyMap<string, StoredRecord>;
+
+  /** Errors: `SETUP` if the backup lacks the namespace, or a part of it. */
+  constructor({ records }: Snapshot, name: string) {
+    this.#records = new Map(records.map((record) => [record.key, record]));
+    const object = this.find('namespaces', name);
+    if (!object) throw refusal(`the backup has no namespace "${name}": choose one from before its deletion`);
+    if (object.metadata.deletionTimestamp)
+      throw refusal(`namespace "${name}" was being deleted during the backup: choose an earlier one`);
+    this.objects.push({ plural: 'namespaces', object });
+    const own = records.filter(({ key }) => key.split('.')[1] === toToken(name));
+    for (const [plural, stored] of groupBy(own, ({ key }) => key.split('.')[0]!)) this.#add(plural, stored);
+    const keyOf = (one: SavedObject) => `${one.plural} ${one.object.metadata.name}`;
+    this.objects.sort((a, b) => rankOf(a.plural) - rankOf(b.plural) || (keyOf(a) < keyOf(b) ? -1 : 1));
+  }
+
+  /** Any object of the backup. */
+  find<T extends KubeObject>(plural: string, name = '', namespace = ''): T | undefined {
+    const stored = this.#records.get(`${plural}.${toToken(namespace)}.${toToken(name)}`);
+    return stored && (objectIn(stored) as T);
+  }
+
+  #add(plural: string, records: readonly StoredRecord[]): void {
+    const ofKind = this.#isActorKind(plural) ? ACTORS : OMITTED_KINDS[plural];
+    if (ofKind) {
+      this.omissions.push({ plural, count: records.length, reason: ofKind });
+      return;
+    }
+    if (!isCustomPlural(plural) && !BUILT_IN.find(plural)) return;
+    const all = records.map((stored) => ({ plural, object: objectIn(stored) }));
+    for (const [reason, group] of groupBy(all, reasonToOmit)) {
+      if (reason) this.omissions.push({ plural, count: group.length, reason });
+      else for (const one of group) this.objects.push(one);
+    }
+  }
+
+  #isActorKind(plural: string): boolean {
+    if (!isCustomPlural(plural)) return false;
+    const definition = this.find('customresourcedefinitions', plural.replaceAll('_', '.'));
+    return !definition || Boolean(definition.metadata.annotations?.[HOSTED]);
+  }
+}
+
+function objectIn(stored: StoredRecord): KubeObject {
+  const record = recordOf(stored);
+  if (!record) throw refusal(`the record ${stored.key} of the backup is damaged`);
+  return record.object;
+}
+
+function rankOf(plural: string): number {
+  if (isCustomPlural(plural)) return ORDER.indexOf('custom');
+  return ORDER.indexOf(ORDER.includes(plural) ? plural : 'other');
+}
+
+function reasonToOmit({ plural, object }: SavedObject): string | undefined {
+  const { name, deletionTimestamp } = object.metadata;
+  const controller = controllerOf(object)?.kind;
+  if (controller === 'Pod' || controller === 'CronJob') return CONTROLLED;
+  if (controller && ['pods', 'endpoints', 'endpointslices'].includes(plural)) return CONTROLLED;
+  if (plural === 'configmaps' && name === ROOT_CA) return `the cluster creates ${ROOT_CA}`;
+  // A deleted claim stays while a pod uses it, and its StatefulSet would create an empty one.
+  if (deletionTimestamp && plural !== CLAIMS) return 'being deleted during the backup';
+  const phase = plural === 'pods' && (object as Pod).status?.phase;
+  return phase === 'Succeeded' || phase === 'Failed' ? 'finished' : undefined;
+}
