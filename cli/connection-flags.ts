@@ -2,7 +2,6 @@
 import { type Command, Option } from 'commander';
 import type { ContextChoice } from '../daemon/context.ts';
 import { shellWord } from '../daemon/printed-command.ts';
-import { UsageError } from './errors.ts';
 
 const FLAGS = [
   ['--context <name>', 'use this context of the nats command'],
@@ -16,9 +15,6 @@ const FLAGS = [
   ['--js-api-prefix <subject>', 'prefix of an imported JetStream API'],
   ['--inbox-prefix <subject>', 'prefix of NATS reply subjects'],
 ] as const;
-
-/** These commands connect only through a context file or a join token, if at all. */
-const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'init', 'lab', 'stop', 'systemd-unit', 'token'];
 
 export function declareConnectionFlags(program: Command): void {
   for (const [flag, help] of FLAGS) program.option(flag, help);
@@ -41,10 +37,4 @@ export function printedConnectionFlags(globals: ContextChoice): string {
       return value ? ` ${option.long}` : '';
     })
     .join('');
-}
-
-/** Errors: a UsageError if the command would ignore a flag. */
-export function checkConnectionFlags(command: string, globals: ContextChoice): void {
-  const flag = LOCAL_COMMANDS.includes(command) && givenConnectionFlag(globals);
-  if (flag) throw new UsageError(`${flag} does not apply to "troupe ${command}"`, command);
 }

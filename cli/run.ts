@@ -5,11 +5,13 @@ import { Command, CommanderError, Help, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { optionsOf, readCommandLine, verbsOf } from './command-line.ts';
-import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
+import { declareConnectionFlags } from './connection-flags.ts';
 import { AlreadyReportedError, errorText, UsageError, unreachableText, withOneLine } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
+import { checkSharedFlags } from './shared-flags/check.ts';
+import { unusedFlagsSection, unusedSharedFlags } from './shared-flags/help.ts';
 import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
 
@@ -107,6 +109,7 @@ async function declareProgram(
       sortOptions: true,
       helpWidth: 110,
       subcommandTerm: (sub) => sub.name(),
+      visibleGlobalOptions: usedGlobalOptions,
       formatHelp: helpWithCommandsFirst,
     })
     .addHelpText(
@@ -130,11 +133,11 @@ async function declareProgram(
     });
     const execute = async (args: string[], parsed = command): Promise<void> => {
       const globals = program.opts<GlobalOptions>();
-      checkConnectionFlags(row.name, globals);
+      const options = { ...parsed.opts(), ...command.opts() };
+      const warnings = await checkSharedFlags(row.name, { args, options, globals, env: world.io.env });
       const session = new Session(world, globals);
-      outcome.code = await runInSession(session, () =>
-        definition.run(session, args, { ...parsed.opts(), ...command.opts() }),
-      );
+      for (const warning of warnings) session.warn(`Warning: ${warning}`);
+      outcome.code = await runInSession(session, () => definition.run(session, args, options));
     };
     command.action(() => execute(command.args));
     // A subcommand has its own help, and runs as the first argument of its parent.
@@ -147,10 +150,16 @@ async function declareProgram(
 function helpWithCommandsFirst(command: Command, helper: Help): string {
   const sections = Help.prototype.formatHelp.call(helper, command, helper).trimEnd().split('\n\n');
   const isOptions = (section: string) => Number(/^[\w -]*Options:\n/.test(section));
-  return `${sections.sort((a, b) => isOptions(a) - isOptions(b)).join('\n\n')}\n`;
+  sections.sort((a, b) => isOptions(a) - isOptions(b));
+  return `${[...sections, ...unusedFlagsSection(command)].join('\n\n')}\n`;
 }
 
-/** Declares the options that every command accepts, before or after its name. */
+function usedGlobalOptions(this: Help, command: Command): Option[] {
+  const unused = unusedSharedFlags(command);
+  return Help.prototype.visibleGlobalOptions.call(this, command).filter((one) => !unused.includes(one));
+}
+
+/** Declares the shared flags, which can stand before or after a command's name. */
 function addGlobals(program: Command): void {
   program
     .addOption(new Option('--cluster <name>', 'name of the cluster (TROUPE_CLUSTER; default "dev")'))

@@ -182,6 +182,7 @@ class Deletion {
     const { all, selector } = this.#options;
     let failed = 0;
     let matched = 0;
+    for (const { kind } of selections) this.#checkScope(kind);
     for (const { kind, names } of selections) {
       if (names.length > 0 && (all || selector)) {
         throw new UsageError('name cannot be provided when a selector is specified');
@@ -206,6 +207,14 @@ class Deletion {
     }
     if (matched === 0) this.#session.warn('No resources found');
     return failed;
+  }
+
+  /** With `--all`, the namespace is the only limit that the user has given. */
+  #checkScope({ namespaced, plural }: Kind): void {
+    if (namespaced || !this.#session.globals.namespace) return;
+    const problem = `--namespace does not apply to ${plural}, which are cluster-scoped`;
+    if (this.#options.all) throw new UsageError(`${problem}. Nothing was changed`, 'delete');
+    this.#session.warn(`Warning: ${problem}. It is ignored`);
   }
 
   #targetsByName(kind: Kind, names: readonly string[]): Target[] {

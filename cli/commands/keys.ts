@@ -12,7 +12,6 @@ import { statePaths } from '../../daemon/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { listKeys } from '../access/list-keys.ts';
 import type { CommandDefinition } from '../command.ts';
-import { givenConnectionFlag } from '../connection-flags.ts';
 import { AlreadyReportedError, serverErrorText, UsageError } from '../errors.ts';
 import { asAdministrator, locationFlags } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
@@ -59,7 +58,7 @@ export const command: CommandDefinition<KeysFlags> = {
       throw new UsageError(`unknown action "${action}": use list, rotate or retire`, 'keys', {
         verb: action,
       });
-    const problem = usageProblem(session, action, names, flags);
+    const problem = usageProblem(action, names, flags);
     if (problem) throw new UsageError(problem, 'keys');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextDirectory = globals.contextFile && dirname(globals.contextFile);
@@ -79,17 +78,10 @@ export const command: CommandDefinition<KeysFlags> = {
   },
 };
 
-function usageProblem(
-  { globals }: Session,
-  action: string,
-  names: string[],
-  flags: KeysFlags,
-): string | undefined {
+function usageProblem(action: string, names: string[], flags: KeysFlags): string | undefined {
   const stray = Object.keys(flags).find((key) => key !== 'directory' && key !== FLAGS[action]);
   if (stray)
     return `--${stray.replace(/[A-Z]/g, '-$&').toLowerCase()} does not apply to "troupe keys ${action}"`;
-  const remote = givenConnectionFlag(globals) ?? (globals.server && '--server') ?? (globals.user && '--user');
-  if (remote) return `${remote} does not apply here: use --context-file or --directory`;
   if (action === 'list') return names.length > 0 ? `unexpected arguments: ${names.join(' ')}` : undefined;
   const known = [...CLUSTER_KEYS, 'all', 'encryption'];
   if (names.length === 0) return `${action} needs the name of a key: ${known.join(', ')}`;

@@ -9,7 +9,6 @@ import { timestamp } from '../../schemas/time.ts';
 import { adminKubeconfig } from '../access/admin-kubeconfig.ts';
 import { type CreateFlags, createCredential } from '../access/create.ts';
 import type { CommandDefinition } from '../command.ts';
-import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
@@ -66,7 +65,7 @@ export const command: CommandDefinition<KubeconfigFlags> = {
       throw new UsageError(`unknown action "${action}": use create, list or revoke`, 'kubeconfig', {
         verb: action,
       });
-    const problem = usageProblem(session, action, name, flags);
+    const problem = usageProblem(action, name, flags);
     if (problem) throw new UsageError(problem, 'kubeconfig');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextDirectory = globals.contextFile && dirname(globals.contextFile);
@@ -83,12 +82,7 @@ export const command: CommandDefinition<KubeconfigFlags> = {
   },
 };
 
-function usageProblem(
-  { globals }: Session,
-  action: string,
-  name: string | undefined,
-  flags: KubeconfigFlags,
-): string | undefined {
+function usageProblem(action: string, name: string | undefined, flags: KubeconfigFlags): string | undefined {
   const needsName = action === 'create' || action === 'revoke';
   if (needsName !== (name !== undefined))
     return needsName ? `${action} needs a name` : `unexpected arguments: ${name}`;
@@ -96,9 +90,7 @@ function usageProblem(
   const stray = Object.keys(flags)
     .map((key) => key.replace(/[A-Z]/g, '-$&').toLowerCase())
     .find((flag) => flag !== 'directory' && !FLAGS[action]!.includes(flag));
-  if (stray) return `--${stray} does not apply to "${`troupe kubeconfig ${action}`.trim()}"`;
-  const remote = givenConnectionFlag(globals) ?? (globals.server && '--server') ?? (globals.user && '--user');
-  return action && remote ? `${remote} does not apply here: use --context-file or --directory` : undefined;
+  return stray && `--${stray} does not apply to "${`troupe kubeconfig ${action}`.trim()}"`;
 }
 
 async function list(session: Session, credentials: UserCredentials, flags: KubeconfigFlags): Promise<void> {

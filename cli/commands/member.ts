@@ -7,7 +7,6 @@ import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import type { LocalMember } from '../members/context.ts';
 import { type InviteFlags, invite } from '../members/invite.ts';
@@ -74,13 +73,6 @@ export const command: CommandDefinition<MemberFlags> = {
 };
 
 function localMember({ io, globals, clock }: Session, flags: MemberFlags): LocalMember {
-  const connection = globals.server
-    ? '--server'
-    : globals.contextFile
-      ? '--context-file'
-      : givenConnectionFlag(globals);
-  if (connection)
-    throw new UsageError(`${connection} does not apply: this command runs on a member`, 'member');
   const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   const paths = statePaths(flags.directory ?? defaultStateDirectory(cluster, io.env));
   const plan = readPlan(paths);

@@ -5,6 +5,7 @@ import { BUILT_IN, exactPlural } from '../../schemas/kinds.ts';
 import { type CommandLine, optionsOf, readCommandLine, verbsOf } from '../command-line.ts';
 import { kindsFor, resolveKindName } from '../resources.ts';
 import { type CliWorld, Session } from '../session.ts';
+import { unusedSharedFlags } from '../shared-flags/help.ts';
 
 type Candidate = readonly [word: string, description?: string];
 
@@ -30,10 +31,12 @@ export async function complete(program: Command, words: readonly string[], world
 async function candidatesFor(session: Session, line: CommandLine, typed: string): Promise<Candidate[]> {
   const { command, operands, pending } = line;
   if (pending) return pending.long === '--namespace' ? namesOf(session, 'namespaces') : [];
-  if (typed.startsWith('-'))
-    return optionsOf(command).flatMap(({ long, description }) =>
-      long ? [[long, description] as const] : [],
-    );
+  if (typed.startsWith('-')) {
+    const unused = unusedSharedFlags(command);
+    return optionsOf(command)
+      .filter((option) => !unused.includes(option))
+      .flatMap(({ long, description }) => (long ? [[long, description] as const] : []));
+  }
   const verbs = verbsOf(command);
   if (!command.parent && operands.join() === 'help') return verbs;
   if (verbs.length > 0 && operands.length === 0) return verbs;

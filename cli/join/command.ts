@@ -55,6 +55,8 @@ export async function runJoinCommand(
   parseSettings(flags, role, parseRuntime(flags, role));
   const token = hasJoinToken(flags, io) ? await readJoinToken(flags, io, role) : undefined;
   const cluster = token?.cluster ?? session.globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
+  if ((session.globals.cluster ?? cluster) !== cluster)
+    session.warn(`Warning: --cluster does not apply with a token of cluster "${cluster}". It is ignored`);
   const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
   const previous = readPlan(statePaths(directory));
   const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);

@@ -69,7 +69,7 @@ export interface LabLocation {
   readonly directory: string;
 }
 
-export function locateLab({ io }: Session, flags: LabFlags): LabLocation {
+export function locateLab({ io }: { readonly io: Pick<Session['io'], 'env'> }, flags: LabFlags): LabLocation {
   const name = flags.name ?? DEFAULT_NAME;
   if (!LAB_NAME.test(name)) {
     throw new UsageError(

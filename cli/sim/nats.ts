@@ -85,11 +85,6 @@ export function declareNats(sim: Command): void {
 /** Resolves to the exit code. */
 export async function runNats(session: Session, command: string[], flags: NatsFlags): Promise<number> {
   if (command.length === 0) throw new UsageError("the program's command is required after --", 'sim nats');
-  const [global] = Object.entries(session.globals).find(([, value]) => value !== undefined) ?? [];
-  if (global) {
-    const flag = `--${global.replace(/[A-Z]/g, '-$&').toLowerCase()}`;
-    throw new UsageError(`${flag} does not apply, because each run starts its own nats-server`, 'sim nats');
-  }
   await prepareOutput(flags);
   const { io, clock } = session;
   const progress = new Progress(io.stderr, clock).step('reading the configuration');

@@ -33,7 +33,7 @@ function checkWithoutRunning(name: string, [action]: string[], flags: any): void
   if (name === 'up' && flags.listen) parseListenFlag(flags.listen);
 }
 
-/** Resolves to the usage error, if any. `home` is an empty directory. */
+/** Resolves to the usage error or the warning about a flag, if any. `home` is an empty directory. */
 export async function usageErrorOf(words: readonly string[], home: string): Promise<string | undefined> {
   let printed = '';
   const rows = COMMANDS.map((row): CommandRow => {
@@ -63,5 +63,5 @@ export async function usageErrorOf(words: readonly string[], home: string): Prom
     files: absent,
   };
   const world = { io, clock: systemClock(), version: '0', connect: absent } as unknown as CliWorld;
-  return (await run(words, world, rows)) === 0 ? undefined : printed;
+  return (await run(words, world, rows)) === 0 && !printed.includes('It is ignored') ? undefined : printed;
 }

@@ -176,7 +176,7 @@ describe('help', () => {
     expect({ code, err }).toEqual({ code: 0, err: '' });
     expect(out).toContain(`Usage: troupe ${name} `);
     expect(out).toContain('Examples:\n');
-    expect(out).toContain('--namespace <name>');
+    expect(out).toContain('--server <url>');
     expect((await rig.run(`help ${name}`)).out).toBe(out);
   });
 });

@@ -1,0 +1,184 @@
+// Every command and action with every shared flag: the flag is used, refused or warned about.
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command, Option } from 'commander';
+import type { CommandRow } from '../../../cli/command.ts';
+import { ACTIONS } from '../../../cli/command-line.ts';
+import { run } from '../../../cli/run.ts';
+import type { CliWorld } from '../../../cli/session.ts';
+import { FLAG_USES, rowName, type SharedFlag } from '../../../cli/shared-flags/uses.ts';
+import { COMMANDS } from '../../../cli/table.ts';
+import { saveContext } from '../../../daemon/context.ts';
+import { serverPaths } from '../../../daemon/nats-server/index.ts';
+import { type ClusterPlan, statePaths, writePlan } from '../../../daemon/state-directory.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { Rig } from './rig.ts';
+
+const home = mkdtempSync(join(tmpdir(), 'troupe-flags-'));
+afterAll(() => rmSync(home, { recursive: true }));
+
+beforeAll(async () => {
+  for (const cluster of ['dev', 'stopped', 'lab']) {
+    const paths = statePaths(join(home, 'troupe', cluster));
+    mkdirSync(paths.nats, { recursive: true });
+    writePlan(paths, { cluster, node: 'n1', bridge: 'b', privateServer: true } as ClusterPlan);
+    writeFileSync(serverPaths(paths.nats).remembered, JSON.stringify({ port: 4301, host: '127.0.0.1' }));
+    if (cluster !== 'stopped') await saveContext(paths.context, { cluster, server: 'nats://127.0.0.1:4301' });
+  }
+  await saveContext(join(home, 'copy.json'), { cluster: 'dev', server: 'nats://127.0.0.1:4301' });
+  await saveContext(join(home, 'neighbour.json'), { cluster: 'prod', server: 'nats://127.0.0.1:4301' });
+  await saveContext(join(home, 'other.json'), { cluster: 'dev', server: 'nats://127.0.0.1:4302' });
+});
+
+/** Uses the real parser and checks, and only records whether the command would act. `~` is the state's home. */
+async function attempt(line: string, env: Record<string, string> = {}) {
+  let hasActed = false;
+  let text = '';
+  const act = async () => {
+    hasActed = true;
+  };
+  const rows = COMMANDS.filter(({ name }) => line.split(' ').includes(name)).map(
+    (row): CommandRow => ({
+      ...row,
+      load: async () => ({ command: { ...(await row.load()).command, run: act } }),
+    }),
+  );
+  const output = { isTty: false, write: (chunk: string) => (text += chunk) };
+  const io = {
+    stdout: output,
+    stderr: output,
+    env: { XDG_STATE_HOME: home, ...env },
+    signal: new AbortController().signal,
+  };
+  const code = await run(
+    line.replaceAll('~', home).split(' '),
+    { io, clock: systemClock() } as unknown as CliWorld,
+    rows,
+  );
+  if (!hasActed) return { outcome: code === 0 ? 'help' : 'refused', text };
+  return { outcome: text === '' ? 'accepted' : 'warned', text };
+}
+
+const flagsUnder = (heading: string, help: string): string[] =>
+  new RegExp(`^${heading}.*:\n(.+\n)+`, 'm').exec(help)?.[0].match(/(?<=^ {2}(-\w, )?)--[\w-]+/gm) ?? [];
+
+/** Each form of a command, with its required arguments. */
+async function formsOf({ name, load }: CommandRow): Promise<string[]> {
+  const command = new Command(name);
+  (await load()).command.declare(command);
+  const operands = (one: Command) =>
+    one.registeredArguments.filter(({ required }) => required).map(() => 'x');
+  const actions = { ...ACTIONS, image: ['import', 'remove'], volume: ['snapshots', 'restore'] }[name] ?? [];
+  return [
+    operands(command),
+    ...actions.map((action) => [action, ...operands(command).slice(1)]),
+    ...command.commands.map((verb) => [verb.name(), ...operands(verb)]),
+  ].map((words) => [name, ...words].join(' '));
+}
+
+/** The values name something other than the default cluster. */
+const OTHER_TARGETS: Record<string, string> = {
+  '--cluster': 'other',
+  '--server': 'nats://ann:hunter2@127.0.0.1:4302',
+  '--context': 'other',
+  '--context-file': '~/other.json',
+  '--js-domain': 'other',
+  '--js-api-prefix': 'other',
+  '--namespace': 'shop',
+};
+const DESTRUCTIVE =
+  /\b(stop|down|restore|delete|erase|drain|remove|reset|revoke|rotate|retire|rollback|kill)\b/;
+/** With these arguments, the command uses every flag that it can. */
+const WIDEST: Record<string, string> = {
+  up: ' --server x',
+  'restore x': ' -n shop',
+  facts: ' pod/web',
+  'sim run': ' --from-cluster',
+};
+
+test.each(COMMANDS)('$name uses, refuses or warns about each shared flag', async (row) => {
+  const shared = flagsUnder('Options', (await attempt('--help')).text).filter((flag) => flag !== '--help');
+  expect(shared).toHaveLength(16);
+  const accepted = new Set<string>();
+  const forms = await formsOf(row);
+  for (const form of forms) {
+    const { uses } = FLAG_USES[rowName(row.name, form.split(' ')[1])]!;
+    const listed = flagsUnder('Global Options', (await attempt(`${form} --help`)).text);
+    for (const flag of shared) {
+      const value = flag === '--tlsfirst' ? '' : ` ${OTHER_TARGETS[flag] ?? '5'}`;
+      const line = `${form}${WIDEST[form] ?? ''} ${flag}${value}`;
+      const { outcome, text } = await attempt(line);
+      if (uses.includes(new Option(flag).attributeName() as SharedFlag)) {
+        expect([line, outcome, listed.includes(flag)]).toEqual([line, 'accepted', true]);
+        accepted.add(flag);
+        continue;
+      }
+      expect([line, text]).toEqual([line, expect.stringContaining(`${flag} does not apply`)]);
+      expect(text).not.toContain('hunter2');
+      if (DESTRUCTIVE.test(form) && flag in OTHER_TARGETS) expect([line, outcome]).toEqual([line, 'refused']);
+      if (flag === '--request-timeout' && !form.startsWith('sim nats'))
+        expect([line, outcome]).toEqual([line, 'warned']);
+    }
+  }
+  const { text: help } = await attempt(`${row.name} --help`);
+  expect(flagsUnder('Global Options', help).sort()).toEqual([...accepted].sort());
+  expect([...accepted, ...flagsUnder('Not used', help)].sort()).toEqual(shared.sort());
+  const declared = Object.keys(FLAG_USES).filter((name) => name.startsWith(`${row.name} `));
+  expect(declared.filter((name) => !forms.some((form) => form.startsWith(name)))).toEqual([]);
+});
+
+test.each([
+  ['-n shop down', 'refused'],
+  ['down -n default', 'refused'],
+  ['down --server localhost:4301', 'accepted'],
+  ['down --server tls://ann:secret@127.0.0.1:4301', 'accepted'],
+  ['down --context-file ~/copy.json', 'accepted'],
+  ['down --context-file ~/neighbour.json', 'refused'],
+  ['down --context-file ~/troupe/stopped/context.json', 'refused'],
+  ['down --cluster stopped --context-file ~/troupe/stopped/context.json', 'accepted'],
+  ['down --cluster stopped --server nats://127.0.0.1:4301', 'accepted'],
+  ['down --cluster dev --directory ~/troupe/dev', 'accepted'],
+  ['down --cluster prod --directory ~/troupe/dev', 'refused'],
+  ['down --cluster absent --server nats://127.0.0.1:4302', 'warned'],
+  ['restore x --cluster prod --directory ~/troupe/dev', 'refused'],
+  ['restore x --cluster prod --directory ~/new', 'accepted'],
+  ['restore x --js-domain other', 'refused'],
+  ['restore x --js-domain other --server x', 'accepted'],
+  ['restore x --creds x', 'warned'],
+  ['keys rotate all --cluster prod --context-file ~/copy.json', 'refused'],
+  ['keys list --cluster prod --context-file ~/copy.json', 'warned'],
+  ['token delete x --context-file ~/other.json --server 127.0.0.1:4302', 'accepted'],
+  ['lab down --cluster lab', 'accepted'],
+  ['delete pods --all -A -n shop', 'refused'],
+  ['actor erase orders --all -A -n shop', 'refused'],
+  ['get pods -A -n shop', 'warned'],
+  ['backup x -n shop', 'warned'],
+  ['backup verify x --server x', 'warned'],
+  ['facts pods -n shop', 'warned'],
+  ['up --user ann', 'warned'],
+  ['sim run --server x', 'warned'],
+  ['host --name h --directory ~/troupe/dev --context-file ~/copy.json', 'accepted'],
+  ['node --name n --directory ~/troupe/dev --context-file ~/copy.json --server x', 'accepted'],
+])('%s is %s', async (line, outcome) => {
+  const text = outcome === 'accepted' ? '' : expect.stringContaining('does not apply');
+  expect(await attempt(line)).toEqual({ outcome, text });
+});
+
+test('a variable is not checked', async () => {
+  const env = { TROUPE_SERVER: 'nats://127.0.0.1:4302', TROUPE_CLUSTER: 'prod', NATS_CONTEXT: 'other' };
+  expect(await attempt('down --directory ~/troupe/dev', env)).toEqual({ outcome: 'accepted', text: '' });
+});
+
+test('a namespace does not let a command erase what is outside it', async () => {
+  const rig = await Rig.start();
+  try {
+    expect((await rig.run('down -n shop --yes', { env: { XDG_STATE_HOME: home } })).code).toBe(1);
+    expect(existsSync(join(home, 'troupe/dev/context.json'))).toBe(true);
+    const err = expect.stringContaining('nodes, which are cluster-scoped');
+    expect(await rig.run('delete nodes --all -n shop')).toEqual({ code: 1, out: '', err });
+    expect(await rig.run('delete node n1 -n shop --wait=false')).toMatchObject({ code: 0, err });
+  } finally {
+    await rig.stop();
+  }
+});
