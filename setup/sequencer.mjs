@@ -13,6 +13,7 @@ const FIRST = [
   'data-lifecycle',
   'call-contract',
   'bad-week',
+  'node-bad-day',
   'advice',
   'lab-volumes',
   'run-a-service',

@@ -34,6 +34,7 @@ export function troupe(
   args: readonly string[],
   onStart: (kill: (signal: NodeJS.Signals) => void) => void = () => {},
   more: Readonly<Record<string, string>> = {},
+  launcher: readonly string[] = [],
 ): Promise<CommandResult> {
   if (!existsSync(MAIN)) throw new Error(`${MAIN} is missing: npm run build`);
   return new Promise((resolve) => {
@@ -46,7 +47,8 @@ export function troupe(
       TMPDIR: '/tmp',
       ...more,
     };
-    const child = spawn(process.execPath, [MAIN, ...args], { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const [program, ...rest] = [...launcher, process.execPath, MAIN, ...args];
+    const child = spawn(program!, rest, { env, stdio: ['ignore', 'pipe', 'pipe'] });
     let stdout = '';
     let stderr = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -87,6 +89,10 @@ export interface RealClusterOptions {
   readonly flags?: readonly string[];
   /** Extra environment variables for `up`. */
   readonly env?: Readonly<Record<string, string>>;
+  /** A command that runs `up` and `down`, such as `nsenter` with its arguments. */
+  readonly launcher?: readonly string[];
+  /** Replaces the default registry mirror, and is stopped with the cluster. */
+  readonly mirror?: Awaited<ReturnType<typeof startMirror>>;
   /** Default `spec`. */
   readonly cluster?: string;
 }
@@ -94,14 +100,14 @@ export interface RealClusterOptions {
 export async function startRealCluster(options: RealClusterOptions): Promise<RealCluster> {
   const directory = await mkdtemp('/tmp/troupe-spec-');
   await options.prepare?.(directory);
-  const mirror = options.runtime === 'containerd' ? await startMirror() : undefined;
+  const mirror = options.runtime === 'containerd' ? (options.mirror ?? (await startMirror())) : undefined;
   const { cluster = 'spec' } = options;
   const flags = ['--detach', '--directory', directory, '--cluster', cluster, '--node', 'n1'];
   flags.push('--runtime', options.runtime, ...(options.flags ?? []));
   if (mirror) flags.push('--registry-mirror', mirror.url);
-  const up = () => troupe(['up', ...flags], () => {}, options.env);
+  const up = () => troupe(['up', ...flags], () => {}, options.env, options.launcher);
   const remove = async () => {
-    const { code, stderr } = await troupe(['down', '--directory', directory]);
+    const { code, stderr } = await troupe(['down', '--directory', directory], () => {}, {}, options.launcher);
     await mirror?.stop();
     const left = await leftovers(directory);
     await rm(directory, { recursive: true, force: true });
