@@ -16,6 +16,8 @@ import { CONTENTS, find, isVolumeOf, VOLUMES } from '../volumes/objects.ts';
 import { CHOSEN_SOURCE } from '../volumes/plan.ts';
 import type { SavedNamespace } from './saved-namespace.ts';
 
+/** The annotation with the UID of the first claim whose data a restored claim continues. Its snapshots have it too. */
+const ORIGINAL_CLAIM = 'troupe.dev/original-claim';
 const PLACEHOLDER = 'missing-snapshot-';
 
 export interface ClaimData {
@@ -56,10 +58,14 @@ export async function findClaimData(
     const prepare = () => client.patch(VOLUMES, name, { spec: { claimRef } });
     return { note: `with its retained volume ${name}`, patch: { spec: { volumeName: name } }, prepare };
   }
-  const missing = (note: string): ClaimData => ({ note, isMissing: true, patch: from(PLACEHOLDER + uid) });
+  const missing = (note: string): ClaimData => ({
+    note,
+    isMissing: true,
+    patch: from(PLACEHOLDER + uid, claim),
+  });
   const catalog = await readCatalog(session, claim);
   const warning = successorWarning(catalog, claim);
-  if (warning) session.warn(`Warning: ${warning}`);
+  if (warning && !isSnapshotOf(catalog.snapshots[0]!, claim)) session.warn(`Warning: ${warning}`);
   if (catalog.gaps[0]) return missing(`${catalog.gaps[0]} may have its last snapshot`);
   const snapshot = lastSnapshot(catalog.snapshots, claim, volumes, backup);
   const { volumeName, dataSource, storageClassName } = claim.spec ?? {};
@@ -70,15 +76,25 @@ export async function findClaimData(
   const name = awaited ?? objectNameOf(snapshot);
   return {
     note: `from snapshot ${shortId(snapshot.id)} of ${timestamp(snapshot.takenAt)}`,
-    patch: from(name),
+    patch: from(name, claim),
     prepare: () => importSnapshot(session, { namespace, name }, snapshot),
   };
 }
 
-function from(snapshot: string): object {
+const originalOf = ({ metadata }: VolumeClaim) => metadata.annotations?.[ORIGINAL_CLAIM] ?? metadata.uid;
+
+/** Includes the snapshots of the claims that this cluster has restored from it. */
+function isSnapshotOf({ claim: taken, manifest, isOwn }: CatalogEntry, claim: VolumeClaim): boolean {
+  return (
+    taken?.uid === claim.metadata.uid ||
+    (isOwn && manifest?.metadata.annotations?.[ORIGINAL_CLAIM] === originalOf(claim))
+  );
+}
+
+function from(snapshot: string, claim: VolumeClaim): object {
   const dataSource = { apiGroup: SNAPSHOT_GROUP, kind: 'VolumeSnapshot', name: snapshot };
   return {
-    metadata: { annotations: { [REPLACED_VOLUME]: '' } },
+    metadata: { annotations: { [REPLACED_VOLUME]: '', [ORIGINAL_CLAIM]: originalOf(claim) } },
     spec: { volumeName: null, dataSourceRef: null, dataSource },
   };
 }
@@ -107,7 +123,7 @@ function lastSnapshot(
   backup: SavedNamespace,
 ): CatalogEntry | undefined {
   const { metadata, spec } = claim;
-  const newest = snapshots.find((one) => one.claim?.uid === metadata.uid);
+  const newest = snapshots.find((one) => isSnapshotOf(one, claim));
   const replaced = volumes
     .filter((one) => one.spec?.claimRef?.uid === RELEASED_FOR_RESTORE && isVolumeOf(one, claim))
     .sort((left, right) => createdAt(right) - createdAt(left));

@@ -1,17 +1,22 @@
 // A bad week for three members that run Traefik, a web server and PostgreSQL, under traffic: the machine with the
 // database and the site's address loses power, is removed and replaced, the volume is restored, and all are upgraded.
-// Then a migration goes wrong, the namespace is deleted, and every machine is erased. Each of these needs only the first
-// step: -t 'through Traefik|recovery:' runs all three.
+// Then a migration goes wrong, the shop's namespace is deleted, so is that of a chart, and every machine is erased.
+// Each of these needs only the first step: -t 'through Traefik|recovery:' runs all four.
+
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { namesIn } from '../../daemon/state-files.ts';
 import { killMachine } from '../../lab/machines/lab.ts';
 import { addressIn, labPaths, registryUrl, uplinkAddress } from '../../lab/machines/plan.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { timestamp } from '../../schemas/time.ts';
+import { condaProgram } from '../support/conda-programs.ts';
 import { type SpecLab, startLab } from '../support/lab.ts';
 import { postgresPrograms } from '../support/postgres.ts';
 import { MAIN, troupe as runTroupe, until } from '../support/real-cluster.ts';
@@ -22,6 +27,7 @@ import { pushTraefik } from '../support/traefik.ts';
 
 jest.setTimeout(600_000);
 
+const HELM = condaProgram('helm');
 const MEMBERS = ['n1', 'n2', 'n3'];
 const FAILOVER_MS = 15_000;
 const RECOVERY_MS = 90_000;
@@ -124,6 +130,20 @@ async function install(): Promise<void> {
   await troupe(`apply -n shop -f ${home}/shop.yaml`);
 }
 
+async function takeSnapshot(namespace: string, claim: string): Promise<void> {
+  await lab.client.create({
+    apiVersion: 'snapshot.storage.k8s.io/v1',
+    kind: 'VolumeSnapshot',
+    metadata: { namespace, name: 'monday' },
+    spec: { volumeSnapshotClassName: 'offsite', source: { persistentVolumeClaimName: claim } },
+  });
+  await until(
+    'the snapshot is ready',
+    async () => (await read('volumesnapshots', `${namespace}/monday`)).status?.readyToUse || undefined,
+    RECOVERY_MS,
+  );
+}
+
 /** Resolves to the orders that the database has now, once a scheduled snapshot has them too. */
 async function scheduledSnapshot(): Promise<number[]> {
   const orders = (await sql('SELECT id FROM orders')).split('\n').map(Number);
@@ -188,6 +208,7 @@ afterAll(async () => {
 
 step('the shop takes orders through Traefik', async () => {
   await restic(s3.repository('volumes'), ['init'], S3_KEYS);
+  await s3.onBackups('init');
   const secrets = Object.entries({ ...PASSWORD, ...S3_KEYS }).map(
     (pair) => `--from-literal ${pair.join('=')}`,
   );
@@ -215,17 +236,7 @@ step('the shop takes orders through Traefik', async () => {
 
 step('a snapshot fails no request', async () => {
   beforeSnapshot = [...acknowledged];
-  await lab.client.create({
-    apiVersion: 'snapshot.storage.k8s.io/v1',
-    kind: 'VolumeSnapshot',
-    metadata: { namespace: 'shop', name: 'monday' },
-    spec: { volumeSnapshotClassName: 'offsite', source: { persistentVolumeClaimName: 'data-db-0' } },
-  });
-  await until(
-    'the snapshot is ready',
-    async () => (await read('volumesnapshots', 'shop/monday')).status?.readyToUse || undefined,
-    RECOVERY_MS,
-  );
+  await takeSnapshot('shop', 'data-db-0');
   await untilOrdersSucceed();
   expect([await failedPages(), failedOrders]).toEqual([[], []]);
 });
@@ -332,12 +343,51 @@ step('recovery: the namespace is deleted and installed again', async () => {
   expect([await missingOrders([...orders, ...acknowledged.slice(since)]), emptyStarts()]).toEqual([[], 2]);
 });
 
+step('recovery: a chart comes back with its generated password, while the shop takes orders', async () => {
+  const runs = join(home, 'billing-runs');
+  mkdirSync(runs);
+  chmodSync(runs, 0o777);
+  const env = { HOME: home, KUBECONFIG: join(home, 'helm.yaml') };
+  const kubeconfig = await lab.onMember(survivor, 'kubeconfig create helm --clusterrole cluster-admin -A');
+  writeFileSync(env.KUBECONFIG, kubeconfig, { mode: 0o600 });
+  const release = 'billing specs/support/billing-chart -n billing --create-namespace --wait --wait-for-jobs';
+  const values = `--set programs=${postgresPrograms()},runs=${runs}`;
+  const helm = (verb: string) =>
+    promisify(execFile)(HELM, `${verb} ${release} ${values}`.split(' '), { env });
+  const psql = 'exec db-0 -n billing -- psql -h 127.0.0.1 -U billing -d postgres -Atc'.split(' ');
+  const query = (statement: string) =>
+    until(
+      statement,
+      async () => (await lab.troupe(...psql, statement)).stdout.trim() || undefined,
+      RECOVERY_MS,
+    );
+  writeFileSync(join(home, 'key'), randomBytes(32).toString('base64'), { mode: 0o600 });
+  const source = `--repository-config ${s3.writeConfig(join(home, 'backup.env'))} --encryption-key-file ${home}/key`;
+
+  await helm('install');
+  await lab.onMember(survivor, `backup ${home}/nightly ${source}`);
+  expect(await query('CREATE TABLE invoices AS SELECT generate_series(1, 1000)')).toBe('SELECT 1000');
+  await takeSnapshot('billing', 'data');
+  await troupe('create secret generic later -n shop --from-literal key=only-copy');
+  await troupe('delete namespace billing --timeout 3m');
+  const since = acknowledged.length;
+  failedOrders.length = 0;
+
+  expect(await lab.onMember(survivor, `restore latest -n billing ${source}`)).toContain('secret/db created');
+  expect((await helm('upgrade')).stdout).toContain('REVISION: 2');
+  expect(await query('SELECT count(*) FROM invoices')).toBe('1000');
+  expect(readdirSync(runs).map((name) => name.split('-')[0])).toEqual(['initdb', 'seed']);
+  await untilOrdersSucceed();
+  expect([await missingOrders(acknowledged.slice(since)), failedOrders]).toEqual([[], []]);
+  expect((await read('secrets', 'shop/later')).data).toEqual({ key: btoa('only-copy') });
+  await troupe('delete namespace billing --timeout 3m');
+});
+
 step('recovery: every machine is erased, and one file of credentials brings the shop back', async () => {
   const { plan } = lab;
   const directoryOf = labPaths(plan.directory).machine;
   const config = s3.writeConfig(join(home, 'backup.env'));
   const upWithBackups = `${UP} --backup-interval 6h --backup-keys --backup-repository-config ${config}`;
-  await s3.onBackups('init');
   await lab.onMember(survivor, 'stop --keep-containers');
   await lab.onMember(survivor, upWithBackups);
   const log = join(directoryOf(survivor), 'up.log');
