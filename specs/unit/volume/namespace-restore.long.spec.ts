@@ -366,6 +366,9 @@ test('the objects that earlier releases have stored are created', async () => {
     .trim()
     .split('\n');
   const shop = await new Shop().install();
+  await shop.apply(
+    '{ apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: { name: p4 }, value: 4 }',
+  );
   const base = shop.backup.records.filter(({ key }) => /^(clusters|namespaces)\./.test(key));
   for (const line of lines) {
     const { key, record } = JSON.parse(line.replaceAll('"namespace":"default"', '"namespace":"shop"'));
