@@ -1,4 +1,4 @@
-// `troupe restore BACKUP --namespace NAME`: restores one namespace into the running cluster, and says what it leaves out.
+// `troupe restore BACKUP -n NAME`: restores one namespace into the running cluster, and says what it leaves out.
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
@@ -72,7 +72,8 @@ function checkComplete(namespace: string, { failed, waiting }: Outcome): void {
   if (waiting.length > 0)
     problems.push(
       `These claims have no data, so their pods wait: ${waiting.join(', ')}.`,
-      `See "troupe volume snapshots -n ${namespace}". To start one empty, delete it and its pods, and apply its manifest.`,
+      `See "troupe volume snapshots -n ${namespace}".`,
+      'To start one empty, delete it and its pods, and apply its manifest.',
     );
   if (problems.length === 0) return;
   const next = 'Once the cause is fixed, run the command again';
