@@ -48,10 +48,9 @@ describe.each(selectSides(Object.keys(sides)))('snapshots: %s', (name) => {
     expect(await provision(LOCAL_PATH, restore)).toEqual(copy);
     expect(await side.read(`${copy.source.local!.path}/file`)).toBe('saved');
     await expect(provision(LOCAL_PATH, { ...restore, name: 'pvc-3' })).rejects.toThrow('has no snapshot');
-    expect(['pvc-2', 'pvc-3'].map((one) => storage.isMissing!(join(file, '../..', one)))).toEqual([
-      false,
-      true,
-    ]);
+    const exists = (path: string) => storage.exists?.(path) ?? !storage.isMissing!(path);
+    expect(await exists(join(file, '../../pvc-2'))).toBe(true);
+    expect(await exists(join(file, '../../pvc-3'))).toBe(false);
   }, 120_000);
 
   test('lists a repository, refuses an uncertain choice, and reports damage until it is repaired', async () => {

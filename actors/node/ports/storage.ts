@@ -118,6 +118,8 @@ export interface Storage {
   checkRepository?(request: CheckRepository): Promise<string | undefined>;
   /** True if the computer lacks this directory of a local-path volume. Default: false. */
   isMissing?(path: string): boolean;
+  /** Takes the place of `isMissing` in an adapter whose paths can hang. */
+  exists?(path: string): Promise<boolean>;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: NodeVolume): string | undefined;
   /** True if the volume must be attached through a VolumeAttachment. Default: false. */

@@ -80,7 +80,7 @@ export interface Volumes {
   bind(source: string, subPath: string, target: string): Promise<string>;
   /**
    * Checks that a host path has the given type, and creates it for the `OrCreate` types. Throws a {@link VolumeProblem}
-   * otherwise.
+   * otherwise, and for any type if the path's file system does not respond.
    */
   checkHostPath(path: string, type: HostPathType): Promise<void>;
   /** Maps kubelet's paths to the node's own directories. Absent if host paths are used as they are. */

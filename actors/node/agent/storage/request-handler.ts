@@ -80,13 +80,19 @@ export class StorageRequestHandler {
       }
       case 'measure': {
         const { name, localPath } = readMeasure(body);
-        return localPath && driver.isMissing?.(localPath)
-          ? Promise.resolve({ isMissing: true })
-          : storage.measure(name);
+        return this.measure(name, localPath);
       }
       default:
         return undefined;
     }
+  }
+
+  private async measure(name: string, localPath: string | undefined): Promise<object> {
+    const { storage } = this.node;
+    const { driver } = storage;
+    const isMissing =
+      localPath && (driver.exists ? !(await driver.exists(localPath)) : driver.isMissing?.(localPath));
+    return isMissing ? { isMissing } : storage.measure(name);
   }
 
   /** Operations are idempotent, so a caller that still wants the result gets it from another run. */

@@ -11,7 +11,7 @@ import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
 import { volumeUseOf } from '../storage/claims.ts';
-import { isProjectedVolume, podFolder, volumeFolderOf } from './sources.ts';
+import { isAttached, isProjectedVolume, podFolder, volumeFolderOf } from './sources.ts';
 
 const PROPAGATION = {
   None: 'private',
@@ -33,6 +33,8 @@ export async function volumeMounts(volumes: Volumes, context: MountContext): Pro
     const { path } = volume.hostPath ?? {};
     const hostPath = path && (volumes.hostPaths?.resolve(path) ?? path);
     const source = hostPath ?? volumes.absolute(volumeFolderOf(pod.metadata.uid!, volume));
+    // A share can hang after the pod has started, and the runtime would block on it.
+    if (path || isAttached(volume)) await volumes.checkHostPath(path ?? source, '');
     mounts.push({
       containerPath: absolutePath(mount.mountPath),
       hostPath: await resolveHostPath(volumes, context, { mount, volume, source, index }),

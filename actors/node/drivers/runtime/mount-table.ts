@@ -5,6 +5,8 @@
 export interface MountEntry {
   readonly id: string;
   readonly parentId: string;
+  /** `major:minor`, which is the same for all mounts of one file system. */
+  readonly device: string;
   readonly point: string;
   /** Whether mounts and unmounts below it propagate to its peers. */
   readonly isShared: boolean;
@@ -24,6 +26,7 @@ export function parseMounts(mountinfo: string): MountEntry[] {
     return {
       id: fields[0]!,
       parentId: fields[1]!,
+      device: fields[2]!,
       point: unescaped(fields[4]!),
       isShared: fields.slice(6, separator).some((tag) => tag.startsWith('shared:')),
       type,

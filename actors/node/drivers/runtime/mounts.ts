@@ -1,6 +1,7 @@
 // Lists, creates and removes mounts on this computer. Runs mount(8) and umount(8) without a shell, and takes the state
 // only from the kernel's mount table. Functions that take a path ignore hidden mounts, which no path leads to.
-import { readFile, realpath, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
+import { realpath, whenRefused } from '../files/user-paths.ts';
 import { isWithin, type MountEntry, parseMounts, visibleMounts } from './mount-table.ts';
 import { runProgram } from './programs.ts';
 
@@ -56,13 +57,14 @@ export async function unmount(point: string): Promise<void> {
 
 /**
  * Lazily unmounts everything at or below the directory, deepest first, so a busy mount is released with its last user.
+ * It runs no helper such as umount.nfs, which could wait for a server.
  * Unmounting reveals the mounts that were hidden, so it repeats until none is left. Throws if a mount remains.
  */
 export async function unmountAll(directory: string): Promise<void> {
   let mounts = await entriesBelow(directory);
   while (mounts.length > 0) {
     for (const { point } of mounts.toReversed())
-      await runProgram('umount', ['--lazy', '--no-canonicalize', point]);
+      await runProgram('umount', ['--lazy', '--internal-only', '--no-canonicalize', point]);
     const tried = mounts;
     mounts = await entriesBelow(directory);
     const left = mounts.find((mount) =>
@@ -74,12 +76,6 @@ export async function unmountAll(directory: string): Promise<void> {
 
 /** Throws if anything is mounted at or below the path, because deleting it would delete the mounted data. */
 export async function checkUnmounted(path: string): Promise<void> {
-  const [point] = await mountsBelow(await realpath(path).catch(() => path));
+  const [point] = await mountsBelow(await realpath(path).catch(whenRefused(path)));
   if (point !== undefined) throw new Error(`cannot delete ${path}: ${point} is still mounted`);
-}
-
-/** Deletes a file or a directory tree that contains no mount. */
-export async function removeUnmounted(path: string): Promise<void> {
-  await checkUnmounted(path);
-  await rm(path, { recursive: true, force: true });
 }

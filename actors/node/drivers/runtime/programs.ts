@@ -1,36 +1,55 @@
 // Runs a program to completion, with an argument list and without a shell.
-import { execFile } from 'node:child_process';
+import { type ChildProcess, execFile } from 'node:child_process';
 import { systemPath } from './processes.ts';
 
 export interface ProgramResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
+  /** Set after a timeout or an abort. A killed program can stay for as long as a file system blocks it. */
+  readonly exited?: Promise<unknown>;
 }
 
 const RUN_TIMEOUT_MS = 30_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+const NOT_FOUND = 127;
+const KILLED = 137;
 
-/** Never rejects. The exit code is 127 if the program is not found, and 137 if it was killed. */
+/** Never rejects. The exit code is 127 if the program is not found, and 137 if it was killed or could not start. */
 export function runProgram(
   program: string,
   args: readonly string[],
   input?: string,
   timeoutMs = RUN_TIMEOUT_MS,
+  signal?: AbortSignal,
 ): Promise<ProgramResult> {
-  return new Promise((resolve) => {
+  return new Promise<ProgramResult>((resolve) => {
     const env = { ...process.env, PATH: systemPath(), LC_ALL: 'C' };
-    const bounds = {
-      timeout: timeoutMs,
-      killSignal: 'SIGKILL',
-      maxBuffer: MAX_OUTPUT_BYTES,
-    } as const;
+    const bounds = { killSignal: 'SIGKILL', maxBuffer: MAX_OUTPUT_BYTES } as const;
+    const finish = (result: ProgramResult) => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', giveUp);
+      resolve(result);
+    };
     const child = execFile(program, [...args], { env, ...bounds }, (error, stdout, stderr) => {
-      const code = error?.code;
-      const exitCode = error === null ? 0 : typeof code === 'number' ? code : code === 'ENOENT' ? 127 : 137;
-      resolve({ exitCode, stdout, stderr: code === 'ENOENT' ? `${program}: not found` : stderr });
+      const code = error === null ? 0 : (error.code ?? KILLED);
+      if (typeof code === 'number') finish({ exitCode: code, stdout, stderr });
+      else if (code === 'ENOENT') finish({ exitCode: NOT_FOUND, stdout, stderr: `${program}: not found` });
+      else finish({ exitCode: KILLED, stdout, stderr: stderr || `${program}: ${code}` });
     });
+    const giveUp = () =>
+      finish({ exitCode: KILLED, stdout: '', stderr: `${program} timed out`, exited: abandon(child) });
+    const timer = setTimeout(giveUp, timeoutMs);
+    signal?.addEventListener('abort', giveUp);
     child.stdin?.on('error', () => {});
     child.stdin?.end(input ?? '');
-  });
+  }).catch((error: Error) => ({ exitCode: KILLED, stdout: '', stderr: `${program}: ${error.message}` }));
+}
+
+/** Kills the child, and lets this process exit before it. Resolves when the child has exited. */
+export function abandon(child: ChildProcess): Promise<unknown> {
+  child.kill('SIGKILL');
+  for (const stream of child.stdio) stream?.destroy();
+  child.unref();
+  return new Promise((resolve) => child.once('close', resolve));
 }

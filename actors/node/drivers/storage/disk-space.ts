@@ -1,12 +1,12 @@
 // Reserves disk space for images. Each image reserves its full size, and allocates it immediately if the file system
 // supports fallocate. Space that is reserved but not allocated is counted, so that no other image gets it. This happens
 // without fallocate, and after fstrim or mkfs discards blocks on a loop device.
-import { readdirSync, statfsSync, statSync, truncateSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { VolumeStats } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runOnPath } from '../files/shares.ts';
+import { type FileSystem, stat, whenRefused, withFileSystem } from '../files/user-paths.ts';
 
 /** The unit of the block count in `stat`. */
 const BLOCK_BYTES = 512;
@@ -14,29 +14,46 @@ const OWNER_WRITE_BIT = 0o200;
 /** Allows for file systems that must write the blocks they allocate. */
 const ALLOCATE_TIMEOUT_MS = 600_000;
 
+/** The last reservation in each folder. They take turns, so that two cannot count the same free space. */
+const reservations = new Map<string, Promise<unknown>>();
+
 /** Extends the file to this size if it is smaller. Errors: VolumeProblem if the disk lacks the space. */
-export function reserveDiskSpace(path: string, sizeBytes: number): void {
-  // Synchronous, so that concurrent reservations cannot count the same free space.
-  const { bavail, bsize } = statfsSync(dirname(path));
-  const others = readdirSync(dirname(path)).filter((name) => name !== basename(path));
-  const reserved = others.map((name) => unallocatedBytes(join(dirname(path), name)));
-  const freeBytes = reserved.reduce((left, bytes) => left - bytes, bavail * bsize);
-  const found = statSync(path);
+export function reserveDiskSpace(path: string, sizeBytes: number): Promise<void> {
+  const folder = dirname(path);
+  const run = () => withFileSystem(path, (files) => reserve(files, path, sizeBytes));
+  const done = (reservations.get(folder) ?? Promise.resolve()).then(run, run);
+  reservations.set(folder, done);
+  return done.finally(() => reservations.get(folder) === done && reservations.delete(folder));
+}
+
+async function reserve(files: FileSystem, path: string, sizeBytes: number): Promise<void> {
+  const folder = dirname(path);
+  const statOf = (name: string) => files.call('stat', join(folder, name));
+  let reservedBytes = 0;
+  for (const name of await files.call('readdir', folder)) {
+    if (name === basename(path)) continue;
+    // A new image can have got its final name since the listing.
+    const other = statOf(name).catch(() => statOf(basename(name, '.new')));
+    reservedBytes += await other.then(unallocatedBytes, whenRefused(0));
+  }
+  // Read last, so that blocks which another image allocates meanwhile never count as free.
+  const { bavail, bsize } = await files.call('statfs', folder);
+  const freeBytes = bavail * bsize - reservedBytes;
+  const found = await files.call('stat', path);
   const neededBytes = Math.max(found.size, sizeBytes) - allocatedBytes(found);
   if (freeBytes < neededBytes) {
     throw new VolumeProblem(
       `the disk has ${Math.max(0, freeBytes)} bytes free, but ${neededBytes} were requested`,
     );
   }
-  if (found.size < sizeBytes) truncateSync(path, sizeBytes);
+  if (found.size < sizeBytes) await files.call('truncate', path, sizeBytes);
 }
 
 const allocatedBytes = ({ blocks }: { blocks: number }) => blocks * BLOCK_BYTES;
 
 /** Returns the space that an image has reserved but not allocated. It is 0 for a read-only image such as a snapshot. */
-function unallocatedBytes(path: string): number {
-  const found = statSync(path, { throwIfNoEntry: false });
-  if (!found?.isFile() || (found.mode & OWNER_WRITE_BIT) === 0) return 0;
+function unallocatedBytes(found: Stats): number {
+  if (!found.isFile() || (found.mode & OWNER_WRITE_BIT) === 0) return 0;
   return Math.max(0, found.size - allocatedBytes(found));
 }
 
@@ -45,16 +62,16 @@ export async function allocateDiskSpace(path: string): Promise<void> {
   const { size, blocks } = await stat(path);
   if (allocatedBytes({ blocks }) >= size) return;
   const args = ['--length', String(size), path];
-  const { exitCode, stderr } = await runProgram('fallocate', args, undefined, ALLOCATE_TIMEOUT_MS);
+  const { exitCode, stderr } = await runOnPath(path, 'fallocate', args, ALLOCATE_TIMEOUT_MS);
   if (exitCode === 0 || /not supported/i.test(stderr)) return;
   throw new VolumeProblem(`the disk cannot allocate the requested ${size} bytes: ${stderr.trim()}`);
 }
 
 /** Reallocates discarded blocks if the disk still has space. The image stays usable either way. */
 export async function reallocateDiskSpace(path: string): Promise<void> {
-  if (unallocatedBytes(path) === 0) return;
+  if (unallocatedBytes(await stat(path)) === 0) return;
   try {
-    reserveDiskSpace(path, 0);
+    await reserveDiskSpace(path, 0);
     await allocateDiskSpace(path);
   } catch (error) {
     if (!(error instanceof VolumeProblem)) throw error;
@@ -64,7 +81,7 @@ export async function reallocateDiskSpace(path: string): Promise<void> {
 /** Uses df(1), because a child process can be killed if a network server is unreachable. */
 export async function fileSystemStats(path: string): Promise<VolumeStats | undefined> {
   const columns = '--output=size,avail,used,itotal,iavail,iused';
-  const { stdout } = await runProgram('df', ['--block-size=1', columns, path]);
+  const { stdout } = await runOnPath(path, 'df', ['--block-size=1', columns, path]);
   const values = (stdout.split('\n')[1] ?? '').trim().split(/\s+/).map(Number);
   const [capacityBytes, availableBytes, usedBytes, inodes, inodesFree, inodesUsed] = values;
   if (!capacityBytes) return undefined;

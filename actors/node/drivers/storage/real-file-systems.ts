@@ -1,7 +1,9 @@
 // Creates, checks and resizes the file systems of images and devices. ext4 can grow offline, and online if the kernel
 // allows it. XFS grows only online.
-import { open, stat } from 'node:fs/promises';
+import { constants } from 'node:fs';
 import { VolumeProblem } from '../../ports/volumes.ts';
+import { runOnPath } from '../files/shares.ts';
+import { stat, withFileSystem } from '../files/user-paths.ts';
 import { runProgram } from '../runtime/programs.ts';
 
 /** Creating or checking a file system is slow on a large or slow disk. */
@@ -24,7 +26,7 @@ export async function formatFileSystem(path: string, fsType: string): Promise<vo
   const options = MKFS_OPTIONS[fsType];
   if (!options) throw new VolumeProblem(`${fsType}: this node cannot create that file system type`);
   const program = `mkfs.${fsType}`;
-  const { exitCode, stderr } = await runProgram(program, [...options, path], undefined, FORMAT_TIMEOUT_MS);
+  const { exitCode, stderr } = await runOnPath(path, program, [...options, path], FORMAT_TIMEOUT_MS);
   if (exitCode === 0) return;
   if (exitCode === NOT_FOUND) throw new VolumeProblem(`${program} is not installed on this machine`);
   // The first line has the error, such as a size that is too small. The rest is usage text.
@@ -56,15 +58,16 @@ export async function growFileSystem(device: string): Promise<boolean> {
   return exitCode === 0;
 }
 
-async function readHeader(path: string): Promise<Buffer> {
-  const file = await open(path, 'r');
-  try {
-    const header = Buffer.alloc(2 * SUPERBLOCK_OFFSET);
-    await file.read(header, 0, header.length, 0);
-    return header;
-  } finally {
-    await file.close();
-  }
+function readHeader(path: string): Promise<Buffer> {
+  return withFileSystem(path, async (files) => {
+    const fd = await files.call('open', path, constants.O_RDONLY);
+    try {
+      const header = Buffer.alloc(2 * SUPERBLOCK_OFFSET);
+      return (await files.call('read', fd, header, 0, header.length, 0)).buffer;
+    } finally {
+      await files.call('close', fd);
+    }
+  });
 }
 
 /** Returns the file system's size from its superblock, or undefined unless it is ext2, ext3 or ext4. */

@@ -1,8 +1,9 @@
 // Applies a pod's `fsGroup` to a volume, as Kubernetes does: the group can read and write all files, and owns new ones.
 // The root directory is changed last, so that an interrupted change is detected.
-import { stat } from 'node:fs/promises';
+
 import type { NodeVolume } from '../../ports/storage.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { runOnPath } from '../files/shares.ts';
+import { stat } from '../files/user-paths.ts';
 
 /** Allows for a volume with very many files. */
 const TIMEOUT_MS = 600_000;
@@ -17,13 +18,14 @@ export async function applyFsGroup(group: number, directory: string, onRootMisma
   const chgrp = ['-exec', 'chgrp', '--no-dereference', String(group), '{}', '+'];
   const directories = ['(', '-type', 'd', '-exec', 'chmod', 'g+rwxs', '{}', '+', ')'];
   const files = ['(', '-type', 'f', '-exec', 'chmod', 'g+rw', '{}', '+', ')'];
-  const { exitCode, stderr } = await runProgram(
+  const { exitCode, stderr } = await runOnPath(
+    directory,
     'find',
     [...traversal, ...chgrp, '(', ...directories, '-o', ...files, ')'],
-    undefined,
     TIMEOUT_MS,
   );
-  if (exitCode !== 0) throw new Error(`failed to change the volume's group to ${group}: ${stderr.trim()}`);
+  if (exitCode !== 0)
+    throw new Error(`failed to change the volume's group to ${group}: ${stderr.split('\n', 1)[0]}`);
 }
 
 /** As in Kubernetes, `fsGroup` does not apply to shared volumes, unless a CSIDriver's policy is `File`. */

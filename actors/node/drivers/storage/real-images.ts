@@ -1,7 +1,10 @@
 // Fixed-size disk image files, with or without a file system. The kernel frees the loop device of a mounted image with
 // its last mount, but a raw block volume's loop device must be attached and detached explicitly. An image can grow at
 // any time. Its file system grows online if the kernel allows it, and otherwise once it is unused.
-import { rename, rm, stat, writeFile } from 'node:fs/promises';
+
+import { removeUnmounted } from '../files/remove-tree.ts';
+import { runOnPath } from '../files/shares.ts';
+import { isPresent, rename, stat, writeFile } from '../files/user-paths.ts';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';
@@ -13,17 +16,17 @@ export async function createDiskImage(
   sizeBytes: number,
   fsType: string | undefined,
 ): Promise<void> {
-  if (await stat(path).catch(() => undefined)) return;
+  if (await isPresent(path)) return;
   const tempFile = `${path}.new`;
-  await rm(tempFile, { force: true });
+  await removeUnmounted(tempFile);
   await writeFile(tempFile, '', { flag: 'wx', mode: 0o600 });
   try {
-    reserveDiskSpace(tempFile, sizeBytes);
+    await reserveDiskSpace(tempFile, sizeBytes);
     if (fsType !== undefined) await formatFileSystem(tempFile, fsType);
     // Allocate after formatting, because mkfs discards the blocks that it does not write.
     await allocateDiskSpace(tempFile);
   } catch (error) {
-    await rm(tempFile, { force: true });
+    await removeUnmounted(tempFile);
     throw error;
   }
   await rename(tempFile, path);
@@ -34,13 +37,19 @@ export async function enlargeImage(path: string, sizeBytes: number): Promise<voi
   const { size } = await stat(path);
   if (size > sizeBytes) return;
   // Never shrink the image back, because it may be mounted concurrently.
-  if (size < sizeBytes) reserveDiskSpace(path, sizeBytes);
+  if (size < sizeBytes) await reserveDiskSpace(path, sizeBytes);
   await allocateDiskSpace(path);
 }
 
 /** The loop devices of an image. */
 export async function loopDevices(path: string): Promise<string[]> {
-  const { stdout } = await runProgram('losetup', ['--associated', path, '--noheadings', '--output', 'NAME']);
+  const { stdout } = await runOnPath(path, 'losetup', [
+    '--associated',
+    path,
+    '--noheadings',
+    '--output',
+    'NAME',
+  ]);
   return stdout
     .split('\n')
     .map((line) => line.trim())
@@ -69,7 +78,7 @@ export async function detachLoopDevicesBelow(directory: string): Promise<void> {
 /** Prepares an image for deletion: detaches its devices and removes the leftover of an interrupted creation. */
 export async function releaseImage(path: string): Promise<void> {
   await detachImage(path);
-  await rm(`${path}.new`, { force: true });
+  await removeUnmounted(`${path}.new`);
 }
 
 /** Before mounting, checks the image's file system and grows it if possible. Skips an image that is in use. */

@@ -1,11 +1,13 @@
 // The built-in volume types: directories, devices, images and NFS. They follow the CSI model: a volume is mounted once
 // when it is staged, and bind-mounted into each pod when it is published.
-import { lstat, mkdir, open, rmdir, stat, unlink } from 'node:fs/promises';
+import { lstat, mkdir, open, rmdir, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { NodeVolume, VolumeUse } from '../../ports/storage.ts';
 import { missingPath, mountOptionsUnsupported } from '../../ports/storage-rules.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
-import { isMounted, mount, unmount } from '../runtime/mounts.ts';
+import { checkAnswers, isAnswering, isOnDevice, shareOf } from '../files/shares.ts';
+import { isPresent, stat } from '../files/user-paths.ts';
+import { isMounted, mount, unmount, unmountAll } from '../runtime/mounts.ts';
 import { ensureHostPath } from '../volumes/real-host-path.ts';
 import { prepareDevice } from './real-devices.ts';
 import { attachImage, checkImage, detachImage, growImage } from './real-images.ts';
@@ -38,6 +40,7 @@ export const pathKind: VolumeKind = {
     const { path, type, fsType } = pathOf(volume);
     if (type !== undefined && volume.mountOptions.length > 0) throw mountOptionsUnsupported();
     if (type !== undefined) await ensureHostPath(path, await effectiveHostPathType(path, type));
+    else await checkAnswers(path);
     const backing = await backingTypeOf(volume);
     if (backing === 'place') {
       if (volume.isBlock) throw new VolumeProblem(`path "${path}" is a directory, not a block device`);
@@ -84,8 +87,10 @@ export const nfsKind: VolumeKind = {
       );
     });
   },
-  // Skip the stat call, which would block the agent if the server is unreachable.
-  publish: (_volume, { staged, target }) => bind(staged, target, true),
+  async publish(_volume, { staged, target }) {
+    await checkAnswers(staged);
+    await bind(staged, target, true);
+  },
   unpublish: (_volume, { target }) => unbind(target),
   unstage: (_volume, { staged }) => unbind(staged),
 };
@@ -105,7 +110,7 @@ function pathOf({ source: { local, hostPath } }: NodeVolume): ComputerPath {
 
 /** A missing hostPath without a type is created as a directory, as container runtimes do. */
 async function effectiveHostPathType(path: string, type: HostPathType): Promise<HostPathType> {
-  const isMissing = type === '' && (await stat(path).catch(() => undefined)) === undefined;
+  const isMissing = type === '' && !(await isPresent(path));
   return isMissing ? 'DirectoryOrCreate' : type;
 }
 
@@ -152,7 +157,10 @@ async function bindWithOptions(directory: string, target: string, options: reado
 
 /** Unmounts the target and removes the mount point if it is empty. */
 export async function unbind(target: string): Promise<void> {
-  await unmount(target);
+  const share = await shareOf(target);
+  // A blocked call keeps a hung share busy. A disk must be flushed before another node gets it, so it is waited for.
+  const isHung = share?.point === target && !isOnDevice(share) && !(await isAnswering(share, target));
+  await (isHung ? unmountAll(target) : unmount(target));
   const leftover = await lstat(target).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;

@@ -3,12 +3,14 @@
 // stays where it was created, and the user's other files in that directory are never touched.
 import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs';
-import { mkdir, readlink, rm, rmdir, symlink } from 'node:fs/promises';
+import { rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
-import { checkUnmounted, removeUnmounted } from '../runtime/mounts.ts';
+import { removeUnmounted } from '../files/remove-tree.ts';
+import { isPresent, mkdir, rmdir, whenRefused, withFileSystem } from '../files/user-paths.ts';
+import { checkUnmounted } from '../runtime/mounts.ts';
 import { detachImage, releaseImage } from './real-images.ts';
 
 export const FOLDERS = ['local-path', 'loop'];
@@ -58,18 +60,18 @@ export async function placeVolume(entry: string, folder: string | undefined): Pr
 
 /** Node's recursive `mkdir` never returns if a file system refuses with ENOENT, as /proc does. */
 async function createFolder(path: string): Promise<void> {
-  if (existsSync(path)) return;
+  if (await isPresent(path)) return;
   await createFolder(dirname(path));
-  await mkdir(path, { mode: PRIVATE_MODE }).catch(({ code }: NodeJS.ErrnoException) => {
-    if (!existsSync(path))
+  await mkdir(path, { mode: PRIVATE_MODE }).catch(async ({ code }: NodeJS.ErrnoException) => {
+    if (!(await isPresent(path)))
       throw new VolumeProblem(`cannot create ${path} (${code}): check the node's --volume-directory`);
   });
 }
 
 /** Errors: a VolumeProblem if the disk with the data is not mounted. Deleting only the entry would lose track of it. */
-export function checkReachable(entry: string): void {
+export async function checkReachable(entry: string): Promise<void> {
   const folder = dirname(dataOf(entry));
-  if (!existsSync(folder))
+  if (!(await isPresent(folder)))
     throw new VolumeProblem(`${folder} is missing: mount its disk, or delete ${entry} if it is lost`);
 }
 
@@ -99,8 +101,8 @@ const copyLinkOf = (work: string): string => join(work, 'copy');
 export async function createCopyFolder(work: string, directory: string): Promise<string> {
   const folder = join(directory, `${COPY_PREFIX}${randomUUID()}`);
   // The link comes first, so that a crash leaves no folder without one.
-  await symlink(folder, copyLinkOf(work));
-  await mkdir(folder, { mode: PRIVATE_MODE }).catch(({ code }: NodeJS.ErrnoException) => {
+  await withFileSystem(work, (files) => files.call('symlink', folder, copyLinkOf(work)));
+  await mkdir(folder, { mode: PRIVATE_MODE }).catch(({ message, code = message }: NodeJS.ErrnoException) => {
     throw new VolumeProblem(
       `cannot write to the copyDirectory ${directory} (${code}): create it on the node`,
     );
@@ -109,8 +111,10 @@ export async function createCopyFolder(work: string, directory: string): Promise
 }
 
 export async function removeWorkFolder(work: string): Promise<void> {
-  const copy = await readlink(copyLinkOf(work)).catch(() => '');
-  if (basename(copy).startsWith(COPY_PREFIX) && existsSync(copy)) await removeUnmounted(copy);
+  const copy = await withFileSystem(work, (files) => files.call('readlink', copyLinkOf(work))).catch(
+    whenRefused(''),
+  );
+  if (basename(copy).startsWith(COPY_PREFIX) && (await isPresent(copy))) await removeUnmounted(copy);
   await removeUnmounted(work);
 }
 
@@ -121,19 +125,19 @@ export const cacheOf = (directory: string): string => join(directory, 'local-pat
 export async function removeWorkFolders(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['local-path'])) {
     const folder = basename(entry).startsWith(WORK_PREFIX) ? entry : workOf(dataOf(entry));
-    if (existsSync(folder)) await removeWorkFolder(folder);
+    if (await isPresent(folder)) await removeWorkFolder(folder);
   }
 }
 
 /** Detaches the loop devices of the images that are outside the directory. */
 export async function detachLinkedImages(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['loop']))
-    if (dataOf(entry) !== entry && existsSync(entry)) await detachImage(dataOf(entry));
+    if (dataOf(entry) !== entry && (await isPresent(entry))) await detachImage(dataOf(entry));
 }
 
 /** Errors, before anything is deleted: if something is mounted inside a volume, or its disk is not. */
 export async function checkCanErase(directory: string): Promise<void> {
-  for (const entry of entriesIn(directory)) checkReachable(entry);
+  for (const entry of entriesIn(directory)) await checkReachable(entry);
   for (const entry of entriesIn(directory, ['local-path'])) await checkUnmounted(entry);
 }
 

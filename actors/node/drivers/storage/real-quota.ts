@@ -1,7 +1,7 @@
 // Limits a directory's size with project quotas, which ext4 and XFS support when mounted with `prjquota`. The project
 // ID is the directory's inode number, which is unique on the file system. Without project quotas or setquota(8), the
 // directory can fill the disk.
-import { realpath, stat } from 'node:fs/promises';
+import { realpath, stat, whenRefused } from '../files/user-paths.ts';
 import { mountPointOf } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 
@@ -12,7 +12,7 @@ const NOT_FOUND = 127;
 
 /** Returns the mount point of the directory's file system, or undefined if it has no project quotas. */
 export async function projectQuotaMount(directory: string): Promise<string | undefined> {
-  const point = await mountPointOf(await realpath(directory).catch(() => directory));
+  const point = await mountPointOf(await realpath(directory).catch(whenRefused(directory)));
   if (point === undefined) return undefined;
   // Of the mounts that are stacked at a point, the visible one is listed last.
   const last = ['--direction', 'backward', '--first-only'];

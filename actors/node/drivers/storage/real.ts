@@ -5,8 +5,7 @@
 // Port names: `follow` watches the CSI drivers, `nameFor` returns this node's CSI node ID, `takeFrom` force-detaches a
 // volume from lost nodes, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
 
-import { existsSync } from 'node:fs';
-import { chmod, mkdir, readlink, realpath, rename, rm, stat, symlink, unlink } from 'node:fs/promises';
+import { mkdir, readlink, rm, symlink, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
 import type {
@@ -35,7 +34,9 @@ import {
 } from '../../ports/storage.ts';
 import { checkProvisionRequest, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
-import { checkUnmounted, isMounted, removeUnmounted } from '../runtime/mounts.ts';
+import { removeUnmounted } from '../files/remove-tree.ts';
+import * as userPaths from '../files/user-paths.ts';
+import { checkUnmounted, isMounted } from '../runtime/mounts.ts';
 import { isAttachedByAttacher } from './csi/attaching.ts';
 import { CsiDrivers } from './csi/drivers.ts';
 import { kubeletStagingPath, kubeletTargetPath, type VolumeLocation } from './csi/kubelet.ts';
@@ -99,7 +100,7 @@ class RealStorage implements Storage {
   private readonly snapshots: ResticSnapshots;
   private readonly secrets = new DriverSecrets();
   /** For each folder with local-path volumes: the mount point of its disk, if that supports project quotas. */
-  private readonly quotaMounts = new Map<string, Promise<string | undefined>>();
+  private readonly quotaMounts = new Map<string, string | undefined>();
   private readonly listeners = new Set<() => void>();
 
   constructor({ directory, folder, volumes, registry, clock, trace }: RealStorageOptions) {
@@ -167,12 +168,12 @@ class RealStorage implements Storage {
         .restore(request.from.snapshotHandle, request.secrets, path, limit)
         .catch(async (error: unknown) => {
           // The claim may move to another node, so no link to `--volume-directory` must stay.
-          if (!existsSync(path)) await rm(entry, { force: true });
+          if (!(await userPaths.isPresent(path))) await rm(entry, { force: true });
           throw error;
         });
     } else {
-      await mkdir(path, { recursive: true });
-      await chmod(path, WORLD_WRITABLE_MODE);
+      await userPaths.mkdir(path, { recursive: true });
+      await userPaths.chmod(path, WORLD_WRITABLE_MODE);
       await this.limit(path, sizeBytes);
     }
     return { ...result, source: { local: { path } } };
@@ -181,13 +182,13 @@ class RealStorage implements Storage {
   async unprovision(request: Unprovision): Promise<void> {
     if (this.isCsiProvisioner(request)) return this.csi.unprovision(request);
     const entry = entryOf(this.directory, request);
-    checkReachable(entry);
+    await checkReachable(entry);
     const path = dataOf(entry);
     if (request.provisioner === LOOP) await releaseImage(path);
     await checkUnmounted(path);
     // Rename first, so that the volume disappears immediately even if deleting it is slow.
     const trashPath = trashOf(path);
-    await rename(path, trashPath).catch((error: NodeJS.ErrnoException) => {
+    await userPaths.rename(path, trashPath).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error;
     });
     await removeUnmounted(trashPath);
@@ -223,8 +224,8 @@ class RealStorage implements Storage {
     return this.snapshots.check(request);
   }
 
-  isMissing(path: string): boolean {
-    return !existsSync(path);
+  exists(path: string): Promise<boolean> {
+    return userPaths.isPresent(path);
   }
 
   nameFor({ source, driverSettings }: NodeVolume): string | undefined {
@@ -245,7 +246,7 @@ class RealStorage implements Storage {
     const path = volume.source.local?.path;
     const isOwnImage =
       typeof path === 'string' && path === dataOf(join(this.directory, 'loop', basename(path)));
-    if (isOwnImage && existsSync(path)) await reallocateDiskSpace(path);
+    if (isOwnImage && (await userPaths.isPresent(path))) await reallocateDiskSpace(path);
     // `discard` would release the space that is reserved for the image.
     const mountOptions = volume.mountOptions.filter((option) => !isOwnImage || option !== 'discard');
     await this.kindOf(volume).stage({ ...volume, mountOptions }, this.stagingPathOf(volume));
@@ -273,10 +274,14 @@ class RealStorage implements Storage {
   async isPublished(path: string): Promise<boolean> {
     const target = this.volumes.absolute(path);
     // The mount table comes first, because any access to an unreachable network volume blocks.
+    if (await isMounted(target)) return true;
     if (await isMounted(await readlink(target).catch(() => target))) return true;
     // A CSI driver can also create a device node, or a symlink to its own mount.
-    const resolved = await realpath(target).catch(() => undefined);
-    return resolved !== undefined && ((await isMounted(resolved)) || (await stat(resolved)).isBlockDevice());
+    const resolved = await userPaths.realpath(target).catch(userPaths.whenRefused(undefined));
+    return (
+      resolved !== undefined &&
+      ((await isMounted(resolved)) || (await userPaths.stat(resolved)).isBlockDevice())
+    );
   }
 
   async usedBytes(volume: NodeVolume, path: string): Promise<number | undefined> {
@@ -321,8 +326,8 @@ class RealStorage implements Storage {
   }
 
   private async limit(path: string, sizeBytes: number, folder = dirname(path)): Promise<void> {
-    if (!this.quotaMounts.has(folder)) this.quotaMounts.set(folder, projectQuotaMount(folder));
-    const mountPoint = await this.quotaMounts.get(folder);
+    if (!this.quotaMounts.has(folder)) this.quotaMounts.set(folder, await projectQuotaMount(folder));
+    const mountPoint = this.quotaMounts.get(folder);
     if (mountPoint !== undefined) await limitDirectory(mountPoint, path, sizeBytes);
   }
 

@@ -1,8 +1,9 @@
 // Checks the type of a hostPath volume, and creates the path if the pod requests it. Symbolic links are followed, since
 // only the computer's administrator can create them.
 import type { Stats } from 'node:fs';
-import { chmod, mkdir, open, stat } from 'node:fs/promises';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
+import { checkAnswers } from '../files/shares.ts';
+import { chmod, mkdir, stat, writeFile } from '../files/user-paths.ts';
 
 const DIRECTORY_MODE = 0o755;
 const FILE_MODE = 0o644;
@@ -18,6 +19,8 @@ const KINDS: Record<Kind, readonly [words: string, is: (found: Stats) => boolean
 };
 
 export async function ensureHostPath(path: string, type: HostPathType): Promise<void> {
+  // The runtime accesses a path of any type, and would block on it.
+  await checkAnswers(path);
   if (type === '') return;
   const found = await statIfExists(path);
   if (!found && type === 'DirectoryOrCreate') return makeDirectory(path);
@@ -27,10 +30,12 @@ export async function ensureHostPath(path: string, type: HostPathType): Promise<
     throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${label}`);
 }
 
+const causeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? (error as Error).message;
+
 async function statIfExists(path: string): Promise<Stats | undefined> {
   return stat(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
-    throw new VolumeProblem(`hostPath type check failed: ${path}: ${error.code}`);
+    throw new VolumeProblem(`hostPath type check failed: ${path}: ${causeOf(error)}`);
   });
 }
 
@@ -39,16 +44,15 @@ async function makeDirectory(path: string): Promise<void> {
     await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
     await chmod(path, DIRECTORY_MODE);
   } catch (error) {
-    throw new VolumeProblem(`cannot create hostPath: ${path}: ${(error as NodeJS.ErrnoException).code}`);
+    throw new VolumeProblem(`cannot create hostPath: ${path}: ${causeOf(error)}`);
   }
 }
 
 /** As in Kubernetes, the parent directory must exist. */
 async function makeFile(path: string): Promise<void> {
   try {
-    const file = await open(path, 'a', FILE_MODE);
-    await file.close();
+    await writeFile(path, '', { flag: 'a', mode: FILE_MODE });
   } catch (error) {
-    throw new VolumeProblem(`cannot create hostPath: ${path}: ${(error as NodeJS.ErrnoException).code}`);
+    throw new VolumeProblem(`cannot create hostPath: ${path}: ${causeOf(error)}`);
   }
 }

@@ -13,10 +13,9 @@ import {
   realpath,
   rename,
   rm,
-  stat,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { directoryMode } from '../../ports/volume-ownership.ts';
 import {
   type HostPathType,
@@ -27,12 +26,14 @@ import {
   type Volumes,
 } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
+import { removeLocalTree } from '../files/remove-tree.ts';
+import { runOnPath } from '../files/shares.ts';
+import { type FileSystem, stat, withFileSystem } from '../files/user-paths.ts';
 import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
 import { listenerOf } from '../runtime/processes.ts';
-import { runProgram } from '../runtime/programs.ts';
 import { ensureHostPath } from './real-host-path.ts';
 import { type KubeletDirectories, KubeletPaths } from './real-kubelet-paths.ts';
-import { openSubPath, procFdPath } from './real-subpath.ts';
+import { openSubPath } from './real-subpath.ts';
 import { publishTree } from './real-tree.ts';
 
 const PRIVATE_MODE = 0o700;
@@ -65,7 +66,7 @@ export async function removeVolumes(directory: string): Promise<void> {
   const root = await realpath(directory).catch(() => undefined);
   if (root === undefined) return;
   await unmountAll(root);
-  await rm(root, { recursive: true, force: true });
+  await removeLocalTree(root);
 }
 
 class RealVolumes implements Volumes {
@@ -92,8 +93,9 @@ class RealVolumes implements Volumes {
   async makeDirectory(path: string, { mode, group }: Owner): Promise<boolean> {
     const target = this.absolute(path);
     if (path.startsWith(`${IN_MEMORY}/`)) this.assertMountsVisible();
-    const found = await lstat(target).catch(whenMissing(undefined));
-    if (found?.isDirectory()) return false;
+    // Lists the parent, because a container can have mounted a share on the directory itself.
+    const siblings = await readdir(dirname(target), { withFileTypes: true }).catch(whenMissing([]));
+    if (siblings.some((one) => one.name === basename(target) && one.isDirectory())) return false;
     await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
     // Prepare the directory under a temporary name, so that a crash cannot leave it with the wrong mode.
     const created = `${target}.new`;
@@ -156,27 +158,16 @@ class RealVolumes implements Volumes {
   async bind(source: string, subPath: string, target: string): Promise<string> {
     const destination = this.absolute(target);
     this.assertMountsVisible();
-    const handle = await openSubPath(source, subPath);
-    try {
-      const expected = await handle.stat();
-      await unmountAll(destination);
-      await mkdir(dirname(destination), { recursive: true, mode: PRIVATE_MODE });
-      await rm(destination, { recursive: true, force: true });
-      if (expected.isDirectory()) await mkdir(destination, { mode: PRIVATE_MODE });
-      else await writeFile(destination, '', { mode: 0o600 });
-      // Mount by file descriptor. mount(8) is another process, so the path needs this PID and must not be
-      // canonicalized.
-      const fdPath = procFdPath(handle).replace('self', String(process.pid));
-      await mount('--no-canonicalize', '--bind', fdPath, destination);
-      const actual = await stat(destination);
-      if (actual.ino !== expected.ino || actual.dev !== expected.dev) {
-        await unmountAll(destination);
-        throw new VolumeProblem(`subPath "${subPath}" changed while it was being mounted`);
+    await withFileSystem(join(source, subPath), async (files) => {
+      const fd = await openSubPath(files, source, subPath);
+      try {
+        if (!(await bindOpenFile(files, fd, destination)))
+          throw new VolumeProblem(`subPath "${subPath}" changed while it was being mounted`);
+      } finally {
+        await files.call('close', fd);
       }
-      return destination;
-    } finally {
-      await handle.close();
-    }
+    });
+    return destination;
   }
 
   checkHostPath(path: string, type: HostPathType): Promise<void> {
@@ -204,10 +195,14 @@ class RealVolumes implements Volumes {
   /** Counts like du: allocated blocks, each file once, skipping files that are deleted during the scan. */
   async usageBytes(path: string): Promise<number> {
     const target = this.absolute(path);
-    const { stdout, stderr, exitCode } = await runProgram('du', ['-sx', '--block-size=1', '--', target]);
+    // A container can mount a share inside its volume, and du would ask it for its device.
+    const inner = (await mountsBelow(target)).filter((point) => point !== target);
+    const excluded = inner.map((point) => `--exclude=${point.replaceAll(/[\\*?[]/g, '\\$&')}`);
+    const args = ['-sx', '--block-size=1', ...excluded, '--', target];
+    const { stdout, stderr, exitCode } = await runOnPath(target, 'du', args);
     const bytes = Number.parseInt(stdout, 10);
     if (Number.isSafeInteger(bytes)) return bytes;
-    if (!(await lstat(target).catch(whenMissing(undefined)))) return 0;
+    if (!(await stat(target).catch(whenMissing(undefined)))) return 0;
     // A killed du prints nothing, which must not be read as 0.
     throw new Error(`du failed: ${stderr.trim() || `exit code ${exitCode}`}`);
   }
@@ -228,8 +223,24 @@ class RealVolumes implements Volumes {
   async remove(path: string): Promise<void> {
     const target = this.absolute(path);
     await unmountAll(target);
-    await rm(target, { recursive: true, force: true });
+    await removeLocalTree(target);
   }
+}
+
+/** Returns false, and leaves nothing mounted, if the mount turns out to be of another file. */
+async function bindOpenFile(files: FileSystem, fd: number, destination: string): Promise<boolean> {
+  const expected = await files.call('fstat', fd);
+  await unmountAll(destination);
+  await mkdir(dirname(destination), { recursive: true, mode: PRIVATE_MODE });
+  await removeLocalTree(destination);
+  if (expected.isDirectory()) await mkdir(destination, { mode: PRIVATE_MODE });
+  else await writeFile(destination, '', { mode: 0o600 });
+  // Canonicalizing would turn the file descriptor back into a path that a container can redirect.
+  await mount('--no-canonicalize', '--bind', files.pathOf(fd), destination);
+  const actual = await files.call('stat', destination);
+  const isSame = actual.ino === expected.ino && actual.dev === expected.dev;
+  if (!isSame) await unmountAll(destination);
+  return isSame;
 }
 
 function whenMissing<T>(value: T): (error: NodeJS.ErrnoException) => T {

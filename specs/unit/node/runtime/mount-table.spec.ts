@@ -15,8 +15,16 @@ test('parses propagation, type and source, and unescapes paths', () => {
     '',
   ].join('\n');
   expect(parseMounts(mountinfo)).toEqual([
-    { id: '36', parentId: '35', point: '/a disk', isShared: true, type: 'ext4', source: '/dev/my disk' },
-    { id: '37', parentId: '35', point: '/b', isShared: false, type: 'tmpfs', source: '' },
+    {
+      id: '36',
+      parentId: '35',
+      device: '98:0',
+      point: '/a disk',
+      isShared: true,
+      type: 'ext4',
+      source: '/dev/my disk',
+    },
+    { id: '37', parentId: '35', device: '0:5', point: '/b', isShared: false, type: 'tmpfs', source: '' },
   ]);
 });
 

@@ -161,7 +161,7 @@ export class CsiVolumes implements VolumeKind {
       this.contexts.set(volume.name, publishContext);
     }
     if (!driver.capabilities.has(STAGE_CAPABILITY)) return;
-    await mkdir(staged, { recursive: true, mode: PRIVATE_MODE });
+    if (!(await exists(staged))) await mkdir(staged, { recursive: true, mode: PRIVATE_MODE });
     const publishContext = this.contexts.get(volume.name) ?? {};
     const secrets = await this.secrets.read(source, 'nodeStageSecretRef');
     const stage = { ...shared, publishContext, secrets, stagingTargetPath: staged };

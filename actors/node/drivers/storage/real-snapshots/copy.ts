@@ -7,9 +7,10 @@
 // copy has its size and mtime, which cp sets last. This relies on every write changing the ctime, so:
 // - Each earlier round flushes the source, because a write through mmap changes the ctime only if the page was clean.
 // - A recent ctime is not trusted, because the clock is coarse, and a write sets the ctime before it stores its data.
-import { mkdir } from 'node:fs/promises';
+
 import { setImmediate } from 'node:timers/promises';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import { mkdir } from '../../files/user-paths.ts';
 import { copyWithoutFollowing } from './no-symlinks.ts';
 import { outputOf, runTool } from './tool.ts';
 

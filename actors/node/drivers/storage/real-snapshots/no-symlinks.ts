@@ -1,7 +1,8 @@
 // Runs a program so that the kernel follows no symbolic link in a volume or its copy. cp opens files by path and as
 // root, so a pod that replaced a directory with a link could otherwise make it read the node's files.
-import { realpath } from 'node:fs/promises';
+
 import { dirname, join } from 'node:path';
+import { realpath } from '../../files/user-paths.ts';
 import type { ProgramResult } from '../../runtime/programs.ts';
 import { outputOf, runTool } from './tool.ts';
 

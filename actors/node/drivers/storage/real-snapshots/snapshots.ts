@@ -2,8 +2,8 @@
 // uploads that copy after the pods continue, so their pause depends on neither restic nor the network. Only a complete
 // copy is uploaded, so every snapshot in the repository is one moment of its volume.
 
-import { constants, existsSync } from 'node:fs';
-import { copyFile, lstat, mkdir, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises';
+import { constants } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import type {
@@ -28,6 +28,17 @@ import {
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import {
+  copyFile,
+  isPresent,
+  lstat,
+  mkdir,
+  readdir,
+  rename,
+  stat,
+  statfs,
+  writeFile,
+} from '../../files/user-paths.ts';
 import {
   cacheOf,
   createCopyFolder,
@@ -118,7 +129,7 @@ export class ResticSnapshots {
 
   /** Creates `path` only once all its data is on the disk. `prepare` gets the directory while it is empty. */
   async restore(handle: string, secrets: Secrets, path: string, prepare: (empty: string) => Promise<void>) {
-    if (existsSync(path)) return;
+    if (await isPresent(path)) return;
     const { signal } = this.closed;
     const { repository, selector } = parseHandle(handle);
     const { id } = selectSnapshot(repository, await this.read(repository, selector, secrets), selector);
@@ -172,7 +183,7 @@ export class ResticSnapshots {
   ): Promise<number> {
     const { signal } = this.closed;
     const { maxPauseMs, copyDirectory } = resticParameters(request.parameters);
-    if (!existsSync(path)) throw missingPath(path);
+    if (!(await isPresent(path))) throw missingPath(path);
     return withWorkFolder(path, async (work) => {
       const folder = copyDirectory ? await createCopyFolder(work, copyDirectory) : work;
       await checkApparentSize(path, signal);
@@ -257,7 +268,7 @@ async function checkRoom(volume: string, folder: string, signal: AbortSignal): P
 /** True on a file system such as XFS or Btrfs, where a copy takes no space until one side changes. */
 async function sharesBlocks(folder: string): Promise<boolean> {
   const probe = join(folder, 'probe');
-  await writeFile(probe, 'x');
+  await writeFile(probe, 'x', {});
   return copyFile(probe, `${probe}-copy`, constants.COPYFILE_FICLONE_FORCE).then(
     () => true,
     () => false,
