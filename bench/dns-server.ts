@@ -2,13 +2,15 @@
 // thread.
 //
 // The view is a stub that is always synced, and the forwarder never queries an upstream server.
+
 import { parentPort, workerData } from 'node:worker_threads';
 import { DnsQueryHandler } from '../actors/node/agent/network/dns/query-handler.ts';
+import { namesViewOf } from '../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceTable } from '../actors/node/agent/network/services/table.ts';
 import { DNS_LIMITS } from '../actors/node/drivers/dns/limits.ts';
 import { RealDnsSockets } from '../actors/node/drivers/dns/real-sockets.ts';
-import { silentTrace, systemClock } from '../messaging/system/index.ts';
+import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 
 const { services } = workerData as { services: readonly KubeObject[] };
@@ -22,7 +24,12 @@ const view = {
   slices: (key: string) => table.slicesOf(key),
   onChange: () => () => {},
 };
-const zone = new Zone({ view, domain: 'cluster.local', address: () => undefined });
+const zone = new Zone({
+  view: namesViewOf(view),
+  random: systemRandom(),
+  domain: 'cluster.local',
+  address: () => undefined,
+});
 const handler = new DnsQueryHandler({
   zone,
   forwarder: { forward: async () => undefined },

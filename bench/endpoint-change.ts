@@ -4,6 +4,7 @@
 // the host and nftables are real, and the containers are simulated.
 
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
+import { namesViewOf } from '../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceProxy } from '../actors/node/agent/network/proxy/proxy.ts';
 import { ServiceInformer } from '../actors/node/agent/network/services/informer.ts';
@@ -97,7 +98,12 @@ async function startProxyNode(world: World, node: string, rules: PacketRules, si
   const limits = AGENT_LIMITS;
   const subjects = subjectsOf(CLUSTER);
   const services = new ServiceInformer({ world, subjects, node, files: new MemoryFiles(), limits, signal });
-  const zone = new Zone({ view: services, domain: 'cluster.local', address: () => undefined });
+  const zone = new Zone({
+    view: namesViewOf(services),
+    random: world.random,
+    domain: 'cluster.local',
+    address: () => undefined,
+  });
   let onApplied: (routes: PortRoutes) => void = () => {};
   const watched: PacketRules = {
     isIntact: () => rules.isIntact(),

@@ -21,7 +21,7 @@ import type { Clock } from '../messaging/ports.ts';
 import { openSuspension } from './agent-suspension.ts';
 import { removeContext } from './context.ts';
 import { checkNoProgramRuns } from './directory-lock.ts';
-import { startDnsStandby } from './dns-standby/start.ts';
+import { startDnsForOlderAgent } from './dns/older-agent.ts';
 import type { Progress, Step } from './reporting.ts';
 import { roleProcesses, terminateProcesses } from './roles.ts';
 import {
@@ -76,7 +76,7 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
       step.update('removing containers and their network');
       await removeRealNode(node);
     } else {
-      await startDnsStandby(paths, (line) => options.progress.log(line));
+      await startDnsForOlderAgent(paths, options.clock, (line) => options.progress.log(line));
       await terminateRoles(options);
     }
   } finally {
@@ -98,7 +98,9 @@ export async function terminateRoles(options: StopOptions): Promise<void> {
 
 /** The stop step of the systemd unit. Containers keep running. */
 export async function terminateUnitProcesses(options: StopOptions): Promise<void> {
-  await startDnsStandby(statePaths(options.directory), (line) => options.progress.log(line));
+  await startDnsForOlderAgent(statePaths(options.directory), options.clock, (line) =>
+    options.progress.log(line),
+  );
   await terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS);
 }
 

@@ -76,6 +76,7 @@ export async function bundle(root) {
     bundleCommand(root, buildCompact, vendor),
     bundlePage(root, build),
     bundleBrowser(root, build),
+    bundleDnsProcess(root, buildCompact),
   ]);
   await stop();
   copyDeclarations(root);
@@ -105,6 +106,12 @@ async function bundlePage(root, build) {
   return inputs;
 }
 
+/** The DNS process is one file, so that it loads only what it uses, and the file's hash is its version. */
+async function bundleDnsProcess(root, build) {
+  const outfile = join(root, 'dist/bin/dns-standby.js');
+  await build({ entryPoints: ['daemon/dns/main.ts'], outfile, format: 'esm', banner: { js: REQUIRE } });
+}
+
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
 async function bundleBrowser(root, build) {
   const shared = { entryPoints: ['browser/index.ts'], platform: 'browser' };
@@ -130,7 +137,6 @@ async function bundleCommand(root, build, { specifiers }) {
       main: 'cli/main.ts',
       'sim-worker': 'cli/sim/sim-worker.ts',
       'type-reader': 'lab/explore/types/type-reader.ts',
-      'dns-standby': 'daemon/dns-standby/main.ts',
       'task-worker': 'daemon/worker/task-worker.ts',
       ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
     },

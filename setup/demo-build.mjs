@@ -6,7 +6,7 @@ import { join } from 'node:path';
 const COMMAND = {
   entryPoints: {
     main: 'cli/main.ts',
-    'dns-standby': 'daemon/dns-standby/main.ts',
+    'dns-standby': 'daemon/dns/main.ts',
     'task-worker': 'daemon/worker/task-worker.ts',
   },
   outdir: 'dist/bin',

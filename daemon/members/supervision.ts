@@ -3,7 +3,6 @@
 
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
-import { startDnsStandby } from '../dns-standby/start.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
 import { roleProcesses, terminateProcesses } from '../roles.ts';
@@ -260,13 +259,13 @@ export class MemberSupervision {
 
   /** The supervisor starts them again, unless it is exiting. */
   async #terminateRoles(): Promise<void> {
-    const { paths, log } = this.#options;
+    const { paths } = this.#options;
     const terminate = (wanted: 'host' | 'node') =>
       terminateProcesses(
         roleProcesses(paths.directory).flatMap(({ role, pid }) => (role === wanted ? [pid] : [])),
         { clock: this.#store.clock, withinMs: STOP_MS },
       );
-    await Promise.all([terminate('host'), startDnsStandby(paths, log).then(() => terminate('node'))]);
+    await Promise.all([terminate('host'), terminate('node')]);
   }
 
   #logJoinDelay(before: Membership, after: Membership): void {

@@ -45,7 +45,7 @@ describe.each(selectSides(Object.keys(worlds)))('DNS sockets: %s', (world) => {
     });
 
   test.each(['udp', 'tcp'] as const)('answers a query over %s', async (transport) => {
-    expect(Buffer.from(await query('hello', transport)).toString()).toBe(`${transport} hello`);
+    expect(await query('hello', transport)).toStrictEqual(Buffer.from(`${transport} hello`));
   });
 
   test('answers 100 concurrent queries', async () => {

@@ -57,8 +57,10 @@ test('the unit takes over the running containers', async () => {
   expect(await cluster.running('web')).toEqual(before);
 });
 
-test('pods resolve names while the unit is stopped, and the next agent ends the standby', async () => {
-  const standbys = () => machine.run("grep -sla 'dns-standb[y]' /proc/[0-9]*/cmdline | wc -l");
+test('pods resolve names while the unit is stopped, and the next agent adopts the DNS process', async () => {
+  const servers = () => machine.run("grep -sla 'dns-standb[y]' /proc/[0-9]*/cmdline | cut -d / -f 3");
+  const pid = await servers();
+  expect(pid).toMatch(/^\d+$/);
   const { spec } = await cluster.call('GET', 'services/web');
   const server = await cluster.exec('web', "busybox awk '/^nameserver/ { print $2 }' /etc/resolv.conf");
   // `exec` needs the agent, so the query is sent from the pod's network namespace.
@@ -66,9 +68,9 @@ test('pods resolve names while the unit is stopped, and the next agent ends the 
     machine.run(`pid=$(grep -sla 'http[d]' /proc/[0-9]*/cmdline | head -n 1 | cut -d / -f 3)
       nsenter --net --target $pid dig +short +time=20 @${server} web.default.svc.cluster.local`);
   await machine.run('systemctl stop troupe');
-  expect([await standbys(), await lookUp()]).toEqual(['1', spec.clusterIP]);
+  expect([await servers(), await lookUp()]).toEqual([pid, spec.clusterIP]);
   await restartUnit();
-  expect([await standbys(), await lookUp()]).toEqual(['0', spec.clusterIP]);
+  expect([await servers(), await lookUp()]).toEqual([pid, spec.clusterIP]);
 });
 
 test('after a reboot, the unit starts the pods with their volumes', async () => {

@@ -1,11 +1,14 @@
 // Cluster DNS on a real machine, queried with dig from the node and nslookup from pods. Covers UDP and TCP, endpoint
-// changes, a NATS outage and a killed agent.
+// changes, a comparison with CoreDNS, a NATS outage, and faults of the agent and of the DNS process.
+import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
 import { RealDnsSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { differencesFromCoreDns } from '../support/coredns.ts';
 import { resolveService } from '../support/dns.ts';
 import { sliceOf } from '../support/fake-service-view.ts';
 import { waitLimit } from '../support/load.ts';
@@ -46,6 +49,8 @@ async function dig(...args: string[]): Promise<string> {
 async function digShort(...args: string[]): Promise<string[]> {
   return (await dig('+short', ...args)).split('\n').filter(Boolean).sort();
 }
+
+const dnsPids = () => dnsProcesses(nodeResourceNames(cluster.directory).bridge);
 
 async function nslookup(name: string, from = 'web-0'): Promise<string> {
   return (await cluster.troupe('exec', from, '--', 'nslookup', name)).stdout;
@@ -126,7 +131,52 @@ test('DNS records follow each change of an EndpointSlice', async () => {
   expect(await digShort(`mine.${DOMAIN}`)).toEqual([changes.at(-1)]);
 }, 60_000);
 
-test('names still resolve while NATS is down, even after the agent is killed', async () => {
+test("generated queries get the same answers as from CoreDNS' kubernetes plugin", async () => {
+  const { kubeconfig } = statePaths(cluster.directory);
+  expect(await differencesFromCoreDns(cluster.client, kubeconfig, server)).toEqual([]);
+}, 240_000);
+
+test('names resolve while the agent is frozen, and the next agent adopts the process and updates it', async () => {
+  const pids = dnsPids();
+  expect(pids).toHaveLength(1);
+  process.kill(await cluster.pidOf('node'), 'SIGSTOP');
+  try {
+    await cluster.client.delete('services', 'mine');
+    expect(await digShort(`web.${DOMAIN}`)).toEqual([webAddress]);
+    expect(await digShort('+tcp', `mine.${DOMAIN}`)).toHaveLength(1);
+  } finally {
+    await cluster.restarted('node', await cluster.kill('node'));
+  }
+  await until(
+    'the name is gone',
+    async () => (await dig(`mine.${DOMAIN}`)).includes('NXDOMAIN') || undefined,
+  );
+  expect(dnsPids()).toEqual(pids);
+}, 60_000);
+
+test.each([
+  ['SIGKILL', 'exited'],
+  ['SIGSTOP', 'was not responding, and was killed'],
+])(
+  'after %s, the DNS process is replaced, with an Event',
+  async (signal, what) => {
+    const [former] = dnsPids();
+    process.kill(former!, signal);
+    await until(
+      'another answers',
+      async () => (await digShort(`web.${DOMAIN}`)).includes(webAddress) || undefined,
+    );
+    expect(dnsPids().map((pid) => pid === former)).toEqual([false]);
+    const events = async () => (await cluster.troupe('get', 'events', '-A')).stdout;
+    await until(
+      'it is reported',
+      async () => (await events()).includes(`the DNS process ${what}`) || undefined,
+    );
+  },
+  60_000,
+);
+
+test('names still resolve while NATS is down, even after the agent and the DNS process are killed', async () => {
   const nats = await cluster.pidOf('nats-server');
   process.kill(nats, 'SIGSTOP');
   let former: number;
@@ -134,6 +184,8 @@ test('names still resolve while NATS is down, even after the agent is killed', a
     expect(await digShort(`db.${DOMAIN}`)).toEqual([podAddress]);
     expect(await digShort(`web.${DOMAIN}`)).toEqual([webAddress]);
     former = await cluster.kill('node');
+    expect(await digShort(`web.${DOMAIN}`)).toEqual([webAddress]);
+    process.kill(dnsPids()[0]!, 'SIGKILL');
     await until(
       'they are served again',
       async () => (await digShort(`web.${DOMAIN}`)).includes(webAddress) || undefined,

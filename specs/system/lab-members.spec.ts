@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { standbyProcesses } from '../../actors/node/drivers/dns/real-standby.ts';
+import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
 import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -32,7 +32,7 @@ const STOP = 'stop --keep-containers';
 let lab: SpecLab;
 
 const folder = () => labPaths(lab.plan.directory).machine('n2');
-const standbys = () => standbyProcesses(nodeResourceNames(folder()).bridge);
+const servers = () => dnsProcesses(nodeResourceNames(folder()).bridge);
 const untilHealthy = () =>
   until('all members are healthy', () => lab.onMember('n3', 'member list').catch(() => undefined), 120_000);
 
@@ -69,7 +69,7 @@ step('the members are healthy, and the other machine is a node', async () => {
 });
 
 step('lookups succeed while Troupe is stopped, and through its start', async () => {
-  // On a busy computer, a killed agent can need more than the default two attempts to start.
+  // A query can be lost whenever the port passes between two releases.
   const dnsConfig = { options: [{ name: 'attempts', value: '5' }] };
   const pod = podWithProgram('client', '/usr/bin/getent', ['sh', '-c', LOOK_UP], {
     nodeName: 'n2',
@@ -82,30 +82,34 @@ step('lookups succeed while Troupe is stopped, and through its start', async () 
   pod.spec!.containers[0]!.volumeMounts!.push({ name: 'out', mountPath: '/out' });
   await lab.client.create(pod);
   await lab.client.pod('client').until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
+  const [pid] = servers();
   await lab.onMember('n2', STOP);
-  expect([await failedLookups(), standbys().length]).toEqual([[], 1]);
+  expect([await failedLookups(), servers()]).toEqual([[], [pid]]);
   await lab.onMember('n2', UP);
-  expect([await failedLookups(), standbys()]).toEqual([[], []]);
+  expect([await failedLookups(), servers()]).toEqual([[], [pid]]);
 });
 
-step('lookups wait for an agent that was killed', async () => {
+step('lookups succeed after the agent was killed', async () => {
   await lab.lab('kill', 'n2', '--process', 'agent');
   expect(await failedLookups()).toEqual([]);
 });
 
-step('the standby leaves the port to the last release, and lookups succeed through the upgrade', async () => {
-  await lab.onMember('n2', STOP);
-  await lab.onMember('n2', UP, OLD);
-  await until('the standby has exited', () => standbys().length === 0 || undefined);
-  await failedLookups();
-  expect(((await lab.client.get('nodes', 'n2')) as Node).status!.nodeInfo!.kubeletVersion).toMatch(
-    `v0.${OLDEST_PEER}.`,
-  );
-  await lab.onMember('n2', STOP);
-  expect(await failedLookups()).toEqual([]);
-  await lab.onMember('n2', UP);
-  expect(await failedLookups()).toEqual([]);
-});
+step(
+  'the DNS process leaves the port to the last release, and lookups succeed through the upgrade',
+  async () => {
+    await lab.onMember('n2', STOP);
+    await lab.onMember('n2', UP, OLD);
+    await until('the DNS process has exited', () => servers().length === 0 || undefined);
+    await failedLookups();
+    expect(((await lab.client.get('nodes', 'n2')) as Node).status!.nodeInfo!.kubeletVersion).toMatch(
+      `v0.${OLDEST_PEER}.`,
+    );
+    await lab.onMember('n2', STOP);
+    expect(await failedLookups()).toEqual([]);
+    await lab.onMember('n2', UP);
+    expect(await failedLookups()).toEqual([]);
+  },
+);
 
 step('the cluster serves without its first member, which returns when its machine boots', async () => {
   await untilHealthy();
@@ -117,9 +121,9 @@ step('the cluster serves without its first member, which returns when its machin
   expect(await untilHealthy()).toMatch(/^n1 +Healthy/m);
 });
 
-step('a stop that terminates the containers also ends the standby', async () => {
+step('a stop that terminates the containers also ends the DNS process', async () => {
   await lab.onMember('n2', STOP);
-  expect(standbys()).toHaveLength(1);
+  expect(servers()).toHaveLength(1);
   await lab.onMember('n2', 'stop');
-  expect(standbys()).toEqual([]);
+  expect(servers()).toEqual([]);
 });

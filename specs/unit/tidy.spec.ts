@@ -192,7 +192,7 @@ const ENTRY_POINTS = [
   'cli/main.ts',
   'cli/sim/sim-worker.ts',
   'lab/explore/types/type-reader.ts',
-  'daemon/dns-standby/main.ts',
+  'daemon/dns/main.ts',
   'daemon/worker/task-worker.ts',
   'dashboard/app/main.tsx',
   'bench/main.ts',

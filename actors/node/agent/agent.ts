@@ -15,7 +15,7 @@ import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
 import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
-import { NodeNetworking } from './network/networking.ts';
+import { NodeNetworking, type RealNetworkDrivers } from './network/networking.ts';
 import { ServiceInformer } from './network/services/informer.ts';
 import { LocalEndpoints } from './network/services/local-endpoints.ts';
 import { resolverWith } from './pod/dns.ts';
@@ -59,7 +59,7 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
   return startManagedAgent(upgradeOptions(options));
 }
 
-export function startManagedAgent(options: AgentOptions): ManagedAgent {
+export function startManagedAgent(options: AgentOptions & RealNetworkDrivers): ManagedAgent {
   const agent = new RunningAgent(options);
   agent.start();
   return agent;

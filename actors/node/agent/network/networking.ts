@@ -13,7 +13,9 @@ import type { SandboxInfo } from '../pod/events.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NetworkConditionType } from '../registration/registration.ts';
 import type { NodeScope, PodToIsolate } from '../scope.ts';
+import type { ClusterDns } from './dns/cluster-dns.ts';
 import { NameServer } from './dns/name-server.ts';
+import { type ConnectDns, SupervisedNameServer } from './dns/supervised-server.ts';
 import { HealthChecks } from './health/checks.ts';
 import { ServiceSubjects } from './nats-proxy/subjects.ts';
 import { Peers } from './peers.ts';
@@ -27,22 +29,29 @@ import { ServiceProxy } from './proxy/proxy.ts';
 import { RouteMonitor } from './route-monitor.ts';
 import { SavedRoutes } from './saved-routes.ts';
 
+/** The drivers that only a real node has. */
+export interface RealNetworkDrivers {
+  /** Serves DNS from a process of its own, instead of through `names`. */
+  readonly connectDns?: ConnectDns;
+}
+
 export interface NodeNetworkingOptions {
   readonly scope: NodeScope;
   readonly client: AgentClient;
-  readonly drivers: Pick<
-    AgentOptions,
-    | 'world'
-    | 'podRoutes'
-    | 'packetRules'
-    | 'firewall'
-    | 'pendingConnections'
-    | 'announcedAddresses'
-    | 'names'
-    | 'requests'
-    | 'health'
-    | 'apiRelay'
-  >;
+  readonly drivers: RealNetworkDrivers &
+    Pick<
+      AgentOptions,
+      | 'world'
+      | 'podRoutes'
+      | 'packetRules'
+      | 'firewall'
+      | 'pendingConnections'
+      | 'announcedAddresses'
+      | 'names'
+      | 'requests'
+      | 'health'
+      | 'apiRelay'
+    >;
   readonly podWorkers: PodWorkers;
   /** Called with the reason why a networking component fails, or with undefined when it recovers. */
   readonly onFailure: (type: NetworkConditionType, failure: string | undefined) => void;
@@ -60,7 +69,7 @@ export class NodeNetworking {
   private readonly zone: NodeZone;
   private readonly drainer: ServiceDrainer | undefined;
   private readonly announcer: LoadBalancerAnnouncer | undefined;
-  private readonly nameServer: NameServer | undefined;
+  private readonly nameServer: ClusterDns | undefined;
   private readonly subjects: ServiceSubjects | undefined;
   private readonly health: HealthChecks | undefined;
 
@@ -110,8 +119,10 @@ export class NodeNetworking {
         addresses: announcedAddresses,
         onFailure: (failure) => onFailure(LOAD_BALANCERS_UNAVAILABLE, failure),
       });
-    this.nameServer = names && new NameServer(scope, random, names);
-    const { firewall } = drivers;
+    const { connectDns, firewall } = drivers;
+    this.nameServer = connectDns
+      ? new SupervisedNameServer(scope, connectDns)
+      : names && new NameServer(scope, random, names);
     this.policies =
       firewall &&
       new PolicyEnforcer({

@@ -89,19 +89,25 @@ function truncate(whole: PodDns): { dns: PodDns; omitted: readonly string[] } {
   return { dns: { ...whole, servers, searches }, omitted };
 }
 
-/** Parses a resolv.conf. As in libc, the last search line wins. */
+/** Parses a resolv.conf. As in libc, the last `search` or `domain` line wins, and options add up. */
 export function parseResolvConf(text: string): PodDns {
   const servers: string[] = [];
   let searches: string[] = [];
-  let options: string[] = [];
+  const options: string[] = [];
   for (const line of text.split('\n')) {
     const [word, ...values] = line
       .replace(/[#;].*$/, '')
       .trim()
       .split(/\s+/);
     if (word === 'nameserver' && values[0]) servers.push(values[0]);
-    else if (word === 'search') searches = values;
-    else if (word === 'options') options = values;
+    else if (word === 'search') searches = searchDomains(values);
+    else if (word === 'domain') searches = searchDomains(values.slice(0, 1));
+    else if (word === 'options') options.push(...values);
   }
   return { servers, searches, options };
+}
+
+/** Leaves out trailing dots and the root, as kubelet does. With systemd's `search .`, musl resolves no outside name. */
+function searchDomains(values: readonly string[]): string[] {
+  return values.map((domain) => domain.replace(/\.$/, '')).filter(Boolean);
 }

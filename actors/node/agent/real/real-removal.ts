@@ -3,7 +3,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
-import { stopStandby } from '../../drivers/dns/real-standby.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { removePodNetwork } from '../../drivers/network/real-network.ts';
 import { realProber } from '../../drivers/probes/real.ts';
@@ -22,6 +21,7 @@ import { type PodCheckpoint, readCheckpoints, writeCheckpoint } from '../pod/che
 import { type ShutdownOptions, terminatePods } from '../pod/node-shutdown.ts';
 import { LABEL } from '../scope.ts';
 import { tearDownVolumes } from '../storage/teardown.ts';
+import { removeDnsProcess } from './dns-process.ts';
 import { defaultAddress, ipv4Routes } from './real-computer.ts';
 
 /** The longest grace period of a pod whose node is removed, unless the caller sets another. */
@@ -69,7 +69,7 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   await terminateRealPods({ maxGraceSeconds: REMOVAL_GRACE_SECONDS, ...options });
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
-    await stopStandby(bridge, clock);
+    await removeDnsProcess(options);
     await removePodNetwork({ directory: paths.cni, bridge });
     await removeMounts(options);
     return;

@@ -1,15 +1,36 @@
-// Reads the computer's resolver settings for each new pod. Pods cannot reach a resolver on loopback, so its upstream
-// servers are used instead.
+// Reads the computer's resolver settings.
 import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import type { Clock } from '../../../../messaging/ports.ts';
 import { type PodDns, parseResolvConf } from '../pod/dns.ts';
 
 const RESOLV_CONF = '/etc/resolv.conf';
 /** The file in which systemd-resolved lists its upstream servers. */
 const UPSTREAM_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
+const REREAD_MS = 1_000;
 
+/**
+ * Returns a function that gives the servers that the computer's own programs ask. A resolver on loopback is among them,
+ * since only it knows which names belong to a VPN.
+ */
+export function computerNameServers(clock: Clock): () => readonly string[] {
+  let servers: readonly string[] = [];
+  let readAt = Number.NEGATIVE_INFINITY;
+  return () => {
+    if (clock.monotonic() - readAt >= REREAD_MS) {
+      readAt = clock.monotonic();
+      servers = read(RESOLV_CONF).servers.filter((server) => isIP(server) !== 0);
+    }
+    // This is libc's default.
+    return servers.length > 0 ? servers : ['127.0.0.1'];
+  };
+}
+
+/** The settings for a pod's resolv.conf. Pods cannot reach a resolver on loopback, so they get its upstream servers. */
 export function computerDns(): PodDns {
   const own = read(RESOLV_CONF);
-  const isLocal = own.servers.length > 0 && own.servers.every((server) => server.startsWith('127.'));
+  const isLocal =
+    own.servers.length > 0 && own.servers.every((server) => server.startsWith('127.') || server === '::1');
   const upstream = isLocal ? read(UPSTREAM_RESOLV_CONF) : own;
   return upstream.servers.length > 0 ? upstream : own;
 }
@@ -18,7 +39,7 @@ function read(path: string): PodDns {
   try {
     return parseResolvConf(readFileSync(path, 'utf8'));
   } catch {
-    // Without this file, the computer and its pods resolve names from /etc/hosts only.
+    // libc treats a missing file as an empty one.
     return parseResolvConf('');
   }
 }

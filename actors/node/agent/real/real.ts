@@ -8,9 +8,6 @@ import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
-import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
-import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
-import { replacingStandby } from '../../drivers/dns/real-standby.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
@@ -46,10 +43,12 @@ import type { ManagedAgent } from '../agent-handle.ts';
 import type { Threshold } from '../eviction/thresholds.ts';
 import type { ImageThresholds } from '../images/thresholds.ts';
 import type { AgentLimits } from '../limits.ts';
+import type { DnsTarget } from '../network/dns/supervised-server.ts';
 import type { ComputerIdentity } from '../registration/membership.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
+import { connectDnsProcess } from './dns-process.ts';
 import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
 import { type RealNodeLocation, realNodePaths, resumePausedPods } from './real-removal.ts';
 import { computerDns } from './real-resolver.ts';
@@ -245,7 +244,6 @@ function networkOf(
 
 /**
  * The network drivers of a node with a Troupe-managed pod network. With any other network, its provider routes packets.
- * `names` provides the DNS sockets.
  */
 async function openNetworkDrivers(
   network: RealPodNetwork,
@@ -269,7 +267,7 @@ async function openNetworkDrivers(
     firewall: new RealFirewall(bridge),
     pendingConnections: realPendingConnections(),
     announcedAddresses: new RealAnnouncedAddresses({ bridge, cluster, address, natsServers }),
-    names: replacingStandby(new RealDnsSockets(clock, DNS_LIMITS), bridge, clock),
+    connectDns: (target: DnsTarget) => connectDnsProcess({ bridge, directory, clock }, target),
     apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel, natsServers),
     health: realHealthServers,
   };

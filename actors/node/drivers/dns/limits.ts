@@ -2,14 +2,23 @@
 
 export const DNS_LIMITS = {
   port: 53,
-  /** Timeout for one upstream server. Resolvers in pods wait 5 s in total. */
-  serverMs: 1_500,
-  /** Timeout for all upstream servers together. */
+  /** After this time without a response, the next upstream server is asked too. */
+  nextServerMs: 1_000,
+  /** After this time without a response, a datagram is sent once more. */
+  resendMs: 2_000,
+  /** An upstream server that does not answer a probe within this time is down. */
+  probeMs: 2_000,
+  /** Timeout for all upstream servers together. Resolvers in pods wait 5 s. */
   forwardMs: 4_500,
   /** Maximum upstream requests in flight. Further queries get SERVFAIL. */
   forwards: 1_024,
-  /** Maximum number and total size of cached responses, and maximum TTLs of positive and negative ones. */
-  cache: { entries: 10_000, bytes: 16 * 1024 * 1024, maxTtlSeconds: 3_600, maxNegativeTtlSeconds: 1_800 },
+  /**
+   * Maximum number and total size of cached responses, and maximum TTLs of positive and negative ones. The TTLs are
+   * short, because a local resolver's answers change without notice when a VPN connects.
+   */
+  cache: { entries: 4_096, bytes: 4 * 1024 * 1024, maxTtlSeconds: 30, maxNegativeTtlSeconds: 5 },
+  /** Maximum encoded responses from the cluster zone that are kept. Each takes at most 512 bytes with its query. */
+  zoneResponses: 4_096,
   /** Maximum UDP queries in flight. Further datagrams are dropped, and the client retries. */
   datagrams: 2_048,
   /** Maximum open TCP connections. Further connections are closed. */
@@ -23,6 +32,17 @@ export const DNS_LIMITS = {
   /** Initial delay before retrying a failed listen. It doubles up to the maximum below. */
   listenRetryInitialMs: 500,
   listenRetryMaxMs: 30_000,
+  process: {
+    /** The interval of health checks while no record changes. */
+    checkMs: 2_000,
+    /** A process that does not reply for this long is killed. */
+    silenceMs: 5_000,
+    /** Timeout for a new process to accept the agent's connection. */
+    startMs: 30_000,
+    /** Initial delay before a restart. It doubles up to the maximum below. */
+    restartInitialMs: 50,
+    restartMaxMs: 10_000,
+  },
 } as const;
 
 export type DnsLimits = typeof DNS_LIMITS;

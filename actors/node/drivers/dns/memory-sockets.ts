@@ -10,7 +10,7 @@ import type {
   DnsSockets,
 } from '../../ports/dns-sockets.ts';
 
-/** One instance is one network, shared by its servers and clients. */
+/** One instance is one network, shared by its servers and clients. Like real sockets, it gives Buffers. */
 export class MemoryDnsSockets implements DnsSockets {
   private readonly clock: Clock;
   private readonly listening = new Map<string, DnsResponder>();
@@ -40,8 +40,8 @@ export class MemoryDnsSockets implements DnsSockets {
     const finished = new AbortController();
     const timeout = this.clock.sleep(timeoutMs, finished.signal).then(() => undefined);
     try {
-      const message = await Promise.race([responder(bytes.slice(), way), timeout]);
-      if (message && isAnswer(message)) return message.slice();
+      const message = await Promise.race([responder(Buffer.from(bytes), way), timeout]);
+      if (message && isAnswer(message)) return Buffer.from(message);
       await timeout;
       throw new TroupeError('TIMEOUT', `the name server ${key} is not responding`);
     } finally {

@@ -47,7 +47,7 @@ export function readQuery(bytes: Uint8Array): ParsedQuery {
   let query: Query;
   let version: number | undefined;
   try {
-    const rawQuestion = bytes.slice(HEADER_BYTES, questionEnd(bytes));
+    const rawQuestion = bytes.subarray(HEADER_BYTES, questionEnd(bytes));
     const { questions = [], additionals = [] } = decode(Buffer.from(bytes));
     const options = additionals.filter(({ type }) => type === 'OPT');
     if (options.length > 1) return { refusal: errorResponse(id, flags, RCODE.FORMERR) };
@@ -84,10 +84,7 @@ export function writeAnswer(query: Query, answer: Answer, transport: DnsTranspor
   return finalizeResponse(query, message, transport, answer.rcode >> 4);
 }
 
-/**
- * Adapts a response to the client's query: sets its ID, flags and EDNS record, and truncates it to the client's size
- * limit.
- */
+/** Returns a copy of a response with the query's ID, flags and EDNS record, truncated to the client's size limit. */
 export function finalizeResponse(
   query: Query,
   message: Uint8Array,
@@ -112,15 +109,20 @@ export function finalizeResponse(
 }
 
 /** Encodes the query for an upstream server, with a new ID. */
-export function encodeUpstreamQuery(query: Query, id: number): Uint8Array {
+export function encodeUpstreamQuery(
+  query: Pick<Query, 'rawQuestion' | 'flags' | 'edns'>,
+  id: number,
+  usesEdns: boolean,
+): Uint8Array {
   const { rawQuestion, flags, edns } = query;
-  const out = new Uint8Array(HEADER_BYTES + rawQuestion.length + OPT_BYTES);
+  const out = new Uint8Array(HEADER_BYTES + rawQuestion.length + (usesEdns ? OPT_BYTES : 0));
   const view = dataViewOf(out);
   view.setUint16(0, id);
   view.setUint16(2, FLAG.desired | (flags & FLAG.checkingDisabled));
   view.setUint16(4, 1);
-  view.setUint16(10, 1);
   out.set(rawQuestion, HEADER_BYTES);
+  if (!usesEdns) return out;
+  view.setUint16(10, 1);
   writeOptRecord(out, HEADER_BYTES + rawQuestion.length, edns?.isDnssec === true, 0);
   return out;
 }
@@ -129,7 +131,7 @@ export function encodeUpstreamQuery(query: Query, id: number): Uint8Array {
 export function withQueryName(query: Query, name: string): Query {
   const { type } = query.question;
   const message = encode({ type: 'query', questions: [{ name, type: 'A' }] });
-  const rawQuestion = message.slice(HEADER_BYTES);
+  const rawQuestion = message.subarray(HEADER_BYTES);
   rawQuestion.set(query.rawQuestion.subarray(-4), rawQuestion.length - 4);
   return { ...query, rawQuestion, question: { name, type } };
 }

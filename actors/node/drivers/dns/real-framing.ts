@@ -1,4 +1,5 @@
-// Framing for DNS over TCP, where each message has a two-byte length prefix. Pure.
+// Splits byte streams into messages: by a two-byte length prefix for DNS over TCP, and by lines for the DNS process.
+import type { Readable } from 'node:stream';
 
 const LENGTH_BYTES = 2;
 
@@ -12,7 +13,7 @@ export function frameMessage(message: Uint8Array): Uint8Array {
 
 /** Splits a byte stream into messages. Buffers at most one incomplete message. */
 export class FrameDecoder {
-  private rest = new Uint8Array(0);
+  private rest: Uint8Array = new Uint8Array(0);
 
   push(chunk: Uint8Array): Uint8Array[] {
     let all = chunk;
@@ -26,10 +27,25 @@ export class FrameDecoder {
     while (all.length - at >= LENGTH_BYTES) {
       const end = at + LENGTH_BYTES + all[at]! * 256 + all[at + 1]!;
       if (end > all.length) break;
-      messages.push(all.slice(at + LENGTH_BYTES, end));
+      messages.push(all.subarray(at + LENGTH_BYTES, end));
       at = end;
     }
-    this.rest = all.slice(at);
+    this.rest = all.subarray(at);
     return messages;
+  }
+}
+
+/** Ends when the stream ends or fails. Unlike readline, it drops the incomplete line of a sender that was killed. */
+export async function* linesOf(stream: Readable): AsyncGenerator<string, void> {
+  let rest = '';
+  try {
+    for await (const chunk of stream.setEncoding('utf8')) {
+      const lines = (chunk as string).split('\n');
+      lines[0] = rest + lines[0];
+      rest = lines.pop()!;
+      yield* lines;
+    }
+  } catch {
+    // The other side is gone.
   }
 }

@@ -65,7 +65,8 @@ export class RealDnsSockets implements DnsSockets {
     return this.withTimeout(server, timeoutMs, (resolve, reject) => {
       socket.on('error', reject);
       // A connected UDP socket receives datagrams only from this server.
-      socket.connect(server.port, server.address, () => socket.send(bytes));
+      socket.on('connect', () => socket.send(bytes, (error) => error && reject(error)));
+      socket.connect(server.port, server.address);
       socket.on('message', (message) => {
         if (isAnswer(message)) resolve(message);
       });

@@ -27,8 +27,8 @@ export async function listenUdp({
     inFlight += 1;
     void answer(bytes, 'udp').then((message) => {
       inFlight -= 1;
-      // A send error is treated as packet loss.
-      if (message && isOpen) socket.send(message, port, address, () => {});
+      // Without a callback, a send error is ignored, like a lost packet.
+      if (message && isOpen) socket.send(message, port, address);
     });
   });
   await new Promise<void>((resolve, reject) => {

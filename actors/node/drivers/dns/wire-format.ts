@@ -56,6 +56,17 @@ export function questionEnd(bytes: Uint8Array): number {
   return end;
 }
 
+/** Returns a string with one character for each byte from `start` on. */
+export function latin1Of(bytes: Uint8Array, start = 0): string {
+  return (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString('latin1', start);
+}
+
+/** Equal for questions that differ only in the case of the name's ASCII letters. */
+export function questionKey(question: Uint8Array): string {
+  const text = latin1Of(question);
+  return text.slice(0, -4).replace(/[A-Z]+/g, (letters) => letters.toLowerCase()) + text.slice(-4);
+}
+
 export function* scanRecords(bytes: Uint8Array): Generator<RecordOffsets> {
   const view = dataViewOf(bytes);
   let start = view.getUint16(COUNTS_OFFSET) === 0 ? HEADER_BYTES : questionEnd(bytes);
@@ -111,7 +122,8 @@ export function truncateMessage(message: Uint8Array, maxBytes: number): Uint8Arr
     end = record.end;
     counts[record.section]! += 1;
   }
-  const out = message.slice(0, end);
+  // A Buffer's slice() would not copy.
+  const out = new Uint8Array(message.subarray(0, end));
   const view = dataViewOf(out);
   counts.forEach((count, section) => {
     view.setUint16(COUNTS_OFFSET + 2 + 2 * section, count);

@@ -69,7 +69,7 @@ ${dnsRefusalScript(bridge, podCIDR)}`;
  * Returns the rules that drop the kernel's refusals while no process has the node's DNS port. A resolver fails at once
  * on a refusal, but repeats a query that got no answer. A reset that refuses a connection has the sequence number 0.
  */
-export function dnsRefusalScript(bridge: string, podCIDR: string): string {
+function dnsRefusalScript(bridge: string, podCIDR: string): string {
   const chain = `ip ${bridge} dns-refusals`;
   const server = gatewayAddress(podCIDR);
   const toPods = `add rule ${chain} ip saddr ${server} ip daddr ${podCIDR}`;

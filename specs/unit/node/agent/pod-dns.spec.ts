@@ -126,6 +126,15 @@ test('parses resolv.conf like libc', () => {
   });
 });
 
+test.each([
+  ['search .', { searches: [] }],
+  ['search lan. . corp', { searches: ['lan', 'corp'] }],
+  ['search a\ndomain lan', { searches: ['lan'] }],
+  ['options edns0\r\noptions rotate', { options: ['edns0', 'rotate'] }],
+])('parses %j in resolv.conf', (text, expected) => {
+  expect(parseResolvConf(text)).toMatchObject(expected);
+});
+
 test('/etc/hosts lists the pod under the configured cluster domain', () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
   const text = hostsText(pod, { clusterDomain: 'k8s.example', ips: ['10.0.0.1'], computer: '' });

@@ -1,9 +1,11 @@
 // DNS queries in wire format: size limits, flags and malformed input, and the forwarding and caching of upstream
 // responses.
+
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import fc from 'fast-check';
 import { Forwarder } from '../../../../actors/node/agent/network/dns/forwarder.ts';
 import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query-handler.ts';
+import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
@@ -21,7 +23,12 @@ function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
   const clock = new ManualClock();
   const services = new FakeServiceView();
   const sockets = new MemoryDnsSockets(clock);
-  const zone = new Zone({ view: services.view, domain: 'cluster.local', address: () => '10.244.1.1' });
+  const zone = new Zone({
+    view: namesViewOf(services.view),
+    random: seededRandom('zone'),
+    domain: 'cluster.local',
+    address: () => '10.244.1.1',
+  });
   const own = () => ['10.244.1.1'];
   const shared = { clock, sockets, servers: () => servers, own, limits: DNS_LIMITS };
   const forwarder = new Forwarder({ ...shared, random: seededRandom('dns') });
@@ -110,6 +117,38 @@ test.each([
   expect((await handler().ask(packet as unknown as Packet)).code).toBe(code);
 });
 
+test('a repeated query gets its own ID, and the current records', async () => {
+  const { services, ask } = handler();
+  expect((await ask(question(at('web')))).code).toBe('NXDOMAIN');
+  for (const clusterIP of ['10.96.0.1', '10.96.0.2']) {
+    services.service('web', { clusterIP });
+    for (const id of [1, 0xfffe])
+      expect(await ask({ ...question(at('web')), id })).toMatchObject({ id, answers: [{ data: clusterIP }] });
+  }
+});
+
+test.each(['udp', 'tcp'] as const)(
+  'clients that share an upstream response each get their own over %s',
+  async (transport) => {
+    const { handler: one, clock, serve } = handler();
+    const queries = await serve('192.0.2.1', () => ({
+      answers: many(40).map((data) => ({ type: 'A', name: 'a.com', ttl: 9, data })),
+    }));
+    const ids = [0, 1, 2, 3];
+    const ask = (id: number) =>
+      one.answer(encode({ id, ...question('a.com'), ...(id % 2 ? edns(1_232) : {}) }), transport);
+    for (const _source of ['upstream', 'cache']) {
+      const responses = (await clock.until(Promise.all(ids.map(ask)))).map((bytes) =>
+        decode(Buffer.from(bytes!)),
+      );
+      expect(responses.map(({ id, answers }) => [id, answers!.length])).toEqual(
+        ids.map((id) => [id, id % 2 || transport === 'tcp' ? 40 : 23]),
+      );
+    }
+    expect(queries).toHaveLength(1);
+  },
+);
+
 test('answers an ANY query with the RFC 8482 HINFO record', async () => {
   const answer = await handler().ask(question('example.com', 'ANY'));
   expect(answer.answers).toMatchObject([{ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } }]);
@@ -155,7 +194,7 @@ test("forwards other names to the machine's resolvers and caches them for their 
   expect(queries).toHaveLength(2);
 });
 
-test('caches NXDOMAIN for the SOA minimum', async () => {
+test('caches NXDOMAIN for at most five seconds', async () => {
   const { clock, ask, serve } = handler();
   const times = { serial: 1, refresh: 1, retry: 1, expire: 1, minimum: 30 };
   const data = { mname: 'ns.com', rname: 'x.com', ...times };
@@ -165,7 +204,7 @@ test('caches NXDOMAIN for the SOA minimum', async () => {
   }));
   for (let time = 0; time < 2; time += 1) expect((await ask(question('none.com'))).code).toBe('NXDOMAIN');
   expect(queries).toHaveLength(1);
-  await clock.advance(31_000);
+  await clock.advance(5_000);
   await ask(question('none.com'));
   expect(queries).toHaveLength(2);
 });
@@ -213,7 +252,8 @@ test('never forwards to itself, and breaks forwarding loops', async () => {
     return undefined;
   });
   expect((await looping.ask(question('a.com'))).code).toBe('SERVFAIL');
-  expect(loops).toEqual(['a.com']);
+  // The second is the forwarder's own repetition.
+  expect(loops).toEqual(['a.com', 'a.com']);
 });
 
 test('returns a truncated upstream response uncached, and forwards TCP queries over TCP', async () => {

@@ -1,8 +1,10 @@
 // The cluster zone according to the Kubernetes DNS specification 1.1.0: every record type, negative answers, and
 // updates when a Service changes.
 
+import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import type { DnsRecord } from '../../../../actors/node/drivers/dns/records.ts';
+import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const http = { name: 'http', port: 80, protocol: 'TCP' };
@@ -11,7 +13,12 @@ let zone: Zone;
 
 beforeEach(() => {
   services = new FakeServiceView();
-  zone = new Zone({ view: services.view, domain: 'cluster.local', address: () => '10.244.1.1' });
+  zone = new Zone({
+    view: namesViewOf(services.view),
+    random: seededRandom('zone'),
+    domain: 'cluster.local',
+    address: () => '10.244.1.1',
+  });
   const ports = [http, { name: 'dns', port: 53, protocol: 'UDP' }, { port: 9_000, protocol: 'TCP' }];
   services.service('web', { clusterIP: '10.96.0.10', ports });
   services.slice(sliceOf('web', ['10.244.1.5'], { ports: [{ ...http, port: 8080 }] }));
@@ -182,12 +189,16 @@ test('reflects changes and deletions immediately', () => {
   expect(lookup('10.0.96.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
-test('rotates the order of several addresses', () => {
-  const firsts = [0, 1].map(
-    () => (zone.answer({ name: at('db'), type: 'A' })!.answers![0] as { data: string }).data,
-  );
-  expect(new Set(firsts).size).toBe(2);
-});
+test.each([[[]], [['AAAA']], [['A']]])(
+  'each address comes first about equally often, between queries for %j',
+  (others: string[]) => {
+    const firsts = Array.from({ length: 200 }, () => {
+      for (const type of others) zone.answer({ name: at('db'), type });
+      return zone.answer({ name: at('db'), type: 'A' })!.answers![0]!.data;
+    });
+    expect(Math.abs(firsts.filter((first) => first === '10.244.1.7').length - 100)).toBeLessThan(30);
+  },
+);
 
 test('returns SERVFAIL for a CNAME loop', () => {
   services.service('a', { type: 'ExternalName', externalName: at('b') });

@@ -39,7 +39,7 @@ export class AnswerCache {
     const now = this.clock.monotonic();
     if (now >= entry.expiresMs) return undefined;
     this.put(key, entry);
-    const message = entry.message.slice();
+    const message = new Uint8Array(entry.message);
     reduceTtls(message, Math.floor((now - entry.storedMs) / 1_000));
     return message;
   }
@@ -52,7 +52,7 @@ export class AnswerCache {
     if (seconds <= 0) return;
     this.drop(key);
     const storedMs = this.clock.monotonic();
-    this.put(key, { message: message.slice(), storedMs, expiresMs: storedMs + seconds * 1_000 });
+    this.put(key, { message: new Uint8Array(message), storedMs, expiresMs: storedMs + seconds * 1_000 });
     for (const oldest of this.entries.keys()) {
       if (this.entries.size <= entries && this.bytes <= bytes) return;
       this.drop(oldest);

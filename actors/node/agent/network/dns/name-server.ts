@@ -1,50 +1,49 @@
-// A node's cluster DNS server: connects the zone, the forwarder and the sockets. It listens on the first address of the
-// node's pod CIDR, which only this node and its pods query. If it cannot listen, it records an Event and retries; pods
-// get its address regardless. The retry delay doubles from `listenRetryInitialMs` up to `listenRetryMaxMs`.
+// A DNS server on the agent's own thread, for a node that is given sockets, such as a simulated one. If it cannot
+// listen, it records an Event and retries.
 
 import type { Random } from '../../../../../messaging/ports.ts';
 import { exponential, poll } from '../../../../../messaging/retry.ts';
 import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
 import type { DnsListener, DnsSockets } from '../../../ports/dns-sockets.ts';
-import { type NodeScope, nodeReference } from '../../scope.ts';
+import { type ClusterDns, type DnsScope, failureReporter } from './cluster-dns.ts';
 import { Forwarder } from './forwarder.ts';
 import { DnsQueryHandler } from './query-handler.ts';
+import { namesViewOf } from './service-names.ts';
 import { Zone } from './zone.ts';
 
-type NameServerScope = Pick<
-  NodeScope,
-  'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'recordEvent' | 'signal'
->;
-
-export class NameServer {
-  private readonly scope: NameServerScope;
+export class NameServer implements ClusterDns {
+  private readonly scope: DnsScope;
   private readonly sockets: DnsSockets;
   private readonly limits: DnsLimits;
   private readonly zone: Zone;
-  private readonly handler: DnsQueryHandler;
+  private readonly forwarder: Forwarder;
   private address: string | undefined;
   private listener: DnsListener | undefined;
-  private lastWarning = '';
+  private readonly reportFailure: (reason: string | undefined) => void;
 
-  constructor(scope: NameServerScope, random: Random, sockets: DnsSockets, limits: DnsLimits = DNS_LIMITS) {
-    const { services: view, resolver, clock, trace } = scope;
+  constructor(scope: DnsScope, random: Random, sockets: DnsSockets, limits: DnsLimits = DNS_LIMITS) {
+    const { services, resolver, clock } = scope;
     this.scope = scope;
     this.sockets = sockets;
     this.limits = limits;
     const { clusterDomain: domain } = resolver;
-    this.zone = new Zone({ view, domain, address: () => this.address });
+    this.reportFailure = failureReporter(scope);
+    const forked = random.fork('names');
+    this.zone = new Zone({
+      view: namesViewOf(services),
+      domain,
+      random: forked,
+      address: () => this.address,
+    });
     const servers = () => resolver.machine().servers;
     const shared = { clock, sockets, limits, servers, own: () => this.servers };
-    const forwarder = new Forwarder({ ...shared, random: random.fork('names') });
-    this.handler = new DnsQueryHandler({ zone: this.zone, forwarder, trace });
+    this.forwarder = new Forwarder({ ...shared, random: forked });
   }
 
-  /** The nameservers for pods' resolv.conf. Empty until the node has a pod CIDR. */
   get servers(): readonly string[] {
     return this.address === undefined ? [] : [this.address];
   }
 
-  /** Moves the listener to this address. Resolves when it listens or the first attempt has failed. */
   async open(address: string): Promise<void> {
     if (this.address === address) return;
     this.address = address;
@@ -74,18 +73,19 @@ export class NameServer {
   }
 
   private async listen(address: string): Promise<boolean> {
-    const { sockets } = this;
+    const { sockets, zone, forwarder } = this;
     const { trace } = this.scope;
+    const handler = new DnsQueryHandler({ zone, forwarder, trace });
     try {
       const endpoint = { address, port: this.limits.port };
       const listener = await sockets.listen(
         endpoint,
-        (bytes, transport) => this.handler.answer(bytes, transport),
+        (bytes, transport) => handler.answer(bytes, transport),
         (reason) => this.onListenerLost(address, reason),
       );
       if (!this.shouldListenOn(address)) await listener.close();
       else this.listener = listener;
-      this.lastWarning = '';
+      this.reportFailure(undefined);
       trace.log('debug', 'serving cluster DNS', { address });
       return true;
     } catch (error) {
@@ -97,14 +97,5 @@ export class NameServer {
   private onListenerLost(address: string, reason: string): void {
     this.reportFailure(reason);
     void this.retryListen(address);
-  }
-
-  private reportFailure(reason: string): void {
-    const { node, recordEvent, trace } = this.scope;
-    const message = `Cannot serve cluster DNS: ${reason}`;
-    if (this.lastWarning === message) return;
-    this.lastWarning = message;
-    recordEvent(nodeReference(node), { type: 'Warning', reason: 'NameServerFailed', message });
-    trace.log('warn', message, { node });
   }
 }

@@ -14,44 +14,55 @@ import { isTruncated } from '../../../drivers/dns/wire-format.ts';
 import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forwarder.ts';
 import type { Zone } from './zone.ts';
+import { ZoneResponses } from './zone-responses.ts';
 
 /** Zone transfers, which a pod's resolver never needs. */
 const REFUSED_TYPES: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
 
 export interface DnsQueryHandlerOptions {
-  readonly zone: Pick<Zone, 'answer'>;
+  readonly zone: Pick<Zone, 'answer' | 'serial'>;
   readonly forwarder: Pick<Forwarder, 'forward'>;
-  readonly trace: Trace;
+  readonly trace: Pick<Trace, 'log'>;
 }
 
 export class DnsQueryHandler {
   private readonly options: DnsQueryHandlerOptions;
+  private readonly responses: ZoneResponses;
 
   constructor(options: DnsQueryHandlerOptions) {
     this.options = options;
+    this.responses = new ZoneResponses(options.zone);
   }
 
   /** Returns the encoded response, or undefined if the message is to be dropped. */
   async answer(bytes: Uint8Array, transport: DnsTransport): Promise<Uint8Array | undefined> {
+    const known = transport === 'udp' && this.responses.get(bytes);
+    if (known) return known;
     const read = readQuery(bytes);
     if (!read || 'refusal' in read) return read?.refusal;
     const { query } = read;
     try {
-      return await this.resolveQuery(query, transport);
+      return await this.resolveQuery(bytes, query, transport);
     } catch (error) {
       this.options.trace.log('error', 'failed to answer a DNS query', { error: String(error) });
       return writeAnswer(query, { rcode: RCODE.SERVFAIL }, transport);
     }
   }
 
-  private async resolveQuery(query: Query, transport: DnsTransport): Promise<Uint8Array> {
+  private async resolveQuery(bytes: Uint8Array, query: Query, transport: DnsTransport): Promise<Uint8Array> {
     const { zone } = this.options;
     const { question } = query;
     if (REFUSED_TYPES.has(question.type)) return writeAnswer(query, { rcode: RCODE.REFUSED }, transport);
     if (question.type === 'ANY') return writeAnswer(query, minimalAnyAnswer(question.name), transport);
     const zoneAnswer = zone.answer(question);
     if (!zoneAnswer) return this.forwardUpstream(query, transport);
-    if (zoneAnswer.outside === undefined) return writeAnswer(query, zoneAnswer, transport);
+    if (zoneAnswer.outside === undefined) {
+      const response = writeAnswer(query, zoneAnswer, transport);
+      // Several records come in another order each time.
+      const isConstant = zoneAnswer.isOurs && (zoneAnswer.answers?.length ?? 0) <= 1;
+      if (isConstant && transport === 'udp') this.responses.set(bytes, response);
+      return response;
+    }
     return writeAnswer(
       query,
       await this.resolveExternalCname(query, zoneAnswer.outside, zoneAnswer, transport),

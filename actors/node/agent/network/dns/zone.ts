@@ -2,6 +2,7 @@
 // reverse queries for its addresses. It watches the node's view of Services and recomputes only the Service that
 // changed. Does no I/O.
 
+import type { Random } from '../../../../../messaging/ports.ts';
 import {
   type Answer,
   type DnsRecord,
@@ -11,8 +12,7 @@ import {
   type SrvData,
   TTL_SECONDS,
 } from '../../../drivers/dns/records.ts';
-import type { ServiceView } from '../../../ports/services.ts';
-import { type ServiceNames, serviceNamesOf } from './service-names.ts';
+import type { NamesView, ServiceNames, SrvPort } from './service-names.ts';
 
 const SPECIFICATION = '1.1.0';
 const REVERSE = '.arpa';
@@ -20,7 +20,8 @@ const REVERSE = '.arpa';
 const MAX_CNAME_DEPTH = 8;
 
 export interface ZoneOptions {
-  readonly view: Omit<ServiceView, 'waitForSync'>;
+  readonly view: NamesView;
+  readonly random: Random;
   /** The cluster domain, such as `cluster.local`. */
   readonly domain: string;
   /** Returns the DNS server's own address, or undefined while it has none. */
@@ -48,13 +49,13 @@ interface RecordSet {
 const EMPTY_NON_TERMINAL: RecordSet = {};
 
 export class Zone {
+  /** Changes whenever a record may have changed. */
+  serial = 1;
   private readonly options: ZoneOptions;
   /** Keyed by namespace, then by Service name. */
   private readonly services = new Map<string, Map<string, ServiceNames>>();
   /** PTR targets by reverse name, such as `10.0.96.10.in-addr.arpa`. */
   private readonly reverse = new Map<string, Map<string, readonly string[]>>();
-  private serial = 1;
-  private rotation = 0;
   private readonly stopListening: () => void;
 
   constructor(options: ZoneOptions) {
@@ -82,7 +83,7 @@ export class Zone {
     const { view } = this.options;
     const [namespace = '', service = ''] = key.split('/');
     const before = this.services.get(namespace)?.get(service);
-    const now = serviceNamesOf(view.service(key), view.slices(key));
+    const now = view.names(key);
     for (const address of before?.reverse.keys() ?? []) {
       const pointer = reverseNameOf(address);
       const names = this.reverse.get(pointer);
@@ -116,8 +117,8 @@ export class Zone {
       if (alias === undefined || question.type === 'CNAME') {
         const here = content ? this.recordsOf(name, question.type, content) : [];
         answers.push(...here);
-        for (const one of here)
-          if (one.type === 'SRV') additionals.push(...this.addressesOf(one.data.target));
+        const targets = new Set(here.flatMap((one) => (one.type === 'SRV' ? [one.data.target] : [])));
+        for (const target of targets) additionals.push(...this.addressesOf(target));
         const rcode = content ? RCODE.NOERROR : RCODE.NXDOMAIN;
         const authorities = here.length === 0 ? [this.soaRecord(domain)] : [];
         return { rcode, isOurs: true, answers, authorities, additionals };
@@ -135,9 +136,8 @@ export class Zone {
   private recordsOf(name: string, type: string, content: RecordSet): DnsRecord[] {
     const known = content[type as keyof RecordSet] ?? [];
     const records = known.map((data) => ({ name, type, data }) as DnsRecord);
-    // Rotate the records round-robin, because many clients use only the first.
-    this.rotation = (this.rotation + 1) >>> 0;
-    const first = records.length > 1 ? this.rotation % records.length : 0;
+    // Many clients use only the first record. With a counter, regular queries could always get the same one.
+    const first = records.length > 1 ? this.options.random.below(records.length) : 0;
     return [...records.slice(first), ...records.slice(0, first)];
   }
 
@@ -170,7 +170,10 @@ export class Zone {
     return family === 'svc' ? this.serviceRecords(namespace, path) : undefined;
   }
 
-  /** `path` holds the labels in reverse order, starting with the Service name. */
+  /**
+   * `path` holds the labels in reverse order, starting with the Service name. As in CoreDNS, each name has both
+   * addresses and SRV records: the members of many databases find each other by an SRV query for their Service.
+   */
   private serviceRecords(namespace: string | undefined, path: readonly string[]): RecordSet | undefined {
     if (namespace === undefined) return EMPTY_NON_TERMINAL;
     const services = this.services.get(namespace);
@@ -178,21 +181,29 @@ export class Zone {
     if (service === undefined) return services && EMPTY_NON_TERMINAL;
     const names = services?.get(service);
     if (!names || more.length > 0) return undefined;
-    if (below === undefined) return names.external ? { CNAME: [names.external] } : byFamily(names.addresses);
+    const withPorts = (addresses: readonly string[], ports: readonly SrvPort[], only?: string): RecordSet => {
+      const srv = () => srvData(ports, only, (host) => this.qualifiedName(namespace, service, host));
+      return {
+        ...byFamily(addresses),
+        get SRV() {
+          return srv();
+        },
+      };
+    };
+    const ports = names.servicePorts ?? names.endpointPorts;
+    if (below === undefined)
+      return names.external ? { CNAME: [names.external] } : withPorts(names.addresses, ports);
     if (!below.startsWith('_')) {
       const addresses = deeper === undefined ? names.hosts.get(below) : undefined;
-      return addresses && byFamily(addresses);
+      return addresses && withPorts(addresses, names.endpointPorts, below);
     }
-    const ports = names.ports.filter(({ protocol }) => below === `_${protocol}`);
-    if (ports.length === 0 || deeper === undefined) return ports.length > 0 ? EMPTY_NON_TERMINAL : undefined;
-    const targets = ports
-      .filter(({ name }) => deeper === `_${name}`)
-      .flatMap(({ port, hosts = [''] }) =>
-        hosts.map((host) => ({ port, target: this.qualifiedName(namespace, service, host) })),
-      );
-    if (targets.length === 0) return undefined;
-    const weight = Math.max(1, Math.floor(100 / targets.length));
-    return { SRV: targets.map((one) => ({ priority: 0, weight, ...one })) };
+    const named = ports.filter(({ name, protocol }) => name !== '' && below === `_${protocol}`);
+    if (deeper === undefined) return named.length > 0 ? EMPTY_NON_TERMINAL : undefined;
+    const matching = named.filter(({ name }) => deeper === `_${name}`);
+    const addresses = matching.flatMap(
+      ({ hosts }) => hosts?.flatMap((host) => names.hosts.get(host)!) ?? names.addresses,
+    );
+    return matching.length > 0 ? withPorts([...new Set(addresses)], matching) : undefined;
   }
 
   private soaRecord(name: string): Extract<DnsRecord, { type: 'SOA' }> {
@@ -205,6 +216,23 @@ export class Zone {
       data: { mname: `ns.dns.${domain}`, rname: `hostmaster.${domain}`, serial, ...times },
     };
   }
+}
+
+/** One record for each port number and host, or only for the host `only`. */
+function srvData(
+  ports: readonly SrvPort[],
+  only: string | undefined,
+  qualify: (host: string) => string,
+): SrvData[] {
+  const targets = new Map<string, { port: number; target: string }>();
+  for (const { port, hosts = [''] } of ports) {
+    for (const host of hosts) {
+      if (only === undefined || host === only)
+        targets.set(`${host}:${port}`, { port, target: qualify(host) });
+    }
+  }
+  const weight = Math.max(1, Math.floor(100 / targets.size));
+  return [...targets.values()].map((one) => ({ priority: 0, weight, ...one }));
 }
 
 function byFamily(addresses: readonly string[]): RecordSet {

@@ -1,0 +1,137 @@
+// A pod looks up names with glibc, musl and Node.js, on a machine whose own name servers are slow, dead or unreachable.
+import { writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { sliceOf } from '../support/fake-service-view.ts';
+import { podWithProgram } from '../support/host-program.ts';
+import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
+
+jest.setTimeout(240_000);
+
+/** Each client prints the number of addresses and the first one, or `failed`. */
+const C_CLIENT = `#include <arpa/inet.h>
+#include <netdb.h>
+#include <stdio.h>
+int main(int argc, char **argv) {
+  struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found;
+  if (getaddrinfo(argv[1], NULL, &hints, &found)) return puts("failed"), 0;
+  int count = 0;
+  for (struct addrinfo *one = found; one; one = one->ai_next) count++;
+  printf("%d %s\\n", count, inet_ntoa(((struct sockaddr_in *)found->ai_addr)->sin_addr));
+}`;
+const NODE_CLIENT = `for (let left = process.argv[3]; left > 0; left--)
+  new (require('dns').Resolver)({ timeout: 5000, tries: 1 }).resolve4(process.argv[2], (error, all) =>
+    console.log(error ? 'failed' : all.length + ' ' + all[0]));`;
+/** 127.0.0.53 gives `nN.*.test` N addresses, and is slow for `*.slow.test`. 127.0.0.3 denies all, and 127.0.0.4 is dead. */
+const UPSTREAMS = `const packet = require(${JSON.stringify(require.resolve('dns-packet'))});
+function respond({ id, questions, questions: [{ name, type }] }, knows, isUdp, send) {
+  const count = knows && Number(/^n(\\d+)\\..*test$/.exec(name)?.[1]);
+  const isCut = isUdp && count > 20;
+  const answers = Array.from({ length: type === 'A' && !isCut && count }, (_, at) => ({ name, type, ttl: 60, data: '203.0.113.' + (at + 1) }));
+  const flags = packet.RECURSION_AVAILABLE | (isCut ? packet.TRUNCATED_RESPONSE : 0) | (count ? 0 : 3);
+  setTimeout(send, knows ? (name.includes('slow') ? 1700 : 200) : 0, { type: 'response', id, flags, questions, answers });
+}
+for (const host of [53, 3, 4]) {
+  const socket = require('dgram').createSocket('udp4', (bytes, { port, address }) =>
+    host === 4 || respond(packet.decode(bytes), host === 53, true, (one) => socket.send(packet.encode(one), port, address)));
+  socket.bind(53, '127.0.0.' + host);
+}
+require('net').createServer((socket) => socket.on('error', () => {}).on('data', (bytes) =>
+  respond(packet.streamDecode(bytes), true, false, (one) => socket.write(packet.streamEncode(one))))).listen(53, '127.0.0.53');`;
+const TROUPE = 'troupe --context-file state/context.json';
+const CLIENTS = ['glibc', 'glibc-tcp', 'musl', 'node'];
+const HEADLESS = ['198.51.100.1', '198.51.100.2'];
+
+let machine: IsolatedMachine;
+
+/** Runs simultaneous lookups with each client, in which `@` is the client's name. Resolves to each one's distinct results. */
+async function lookUp(name: string, times = 1, clients = CLIENTS): Promise<string[]> {
+  const commands = clients.map((client) => {
+    const own = name.replace('@', client);
+    const program = client === 'glibc-tcp' ? 'RES_OPTIONS=use-vc ./glibc' : `./${client}`;
+    const all =
+      client === 'node'
+        ? `${process.execPath} client.cjs ${own} ${times}`
+        : `for i in $(seq ${times}); do ${program} ${own} & done`;
+    return `echo $( (${all}; wait) | sort -u)`;
+  });
+  return (await machine.run(`${TROUPE} exec client -- sh -c 'cd /program; ${commands.join('; ')}'`)).split(
+    '\n',
+  );
+}
+
+/** The DNS process reads the file at most once a second. */
+const useServers = (...servers: string[]) =>
+  machine.run(
+    'cat > resolv.conf; sleep 1',
+    `${servers.map((one) => `nameserver ${one}\n`).join('')}search .\n`,
+  );
+const forAll = (result: string) => CLIENTS.map(() => result);
+
+beforeAll(async () => {
+  machine = await startIsolatedMachine();
+  writeFileSync(`${machine.directory}/client.c`, C_CLIENT);
+  writeFileSync(`${machine.directory}/upstreams.cjs`, UPSTREAMS);
+  await machine.run('mkdir clients; cat > clients/client.cjs', NODE_CLIENT);
+  await useServers('127.0.0.53');
+  await machine.run(`gcc -o clients/glibc client.c; musl-gcc -static -o clients/musl client.c
+    ip link add eth0 type veth peer eth1; ip address add 192.0.2.1/24 dev eth0
+    ip link set eth0 up; ip link set eth1 up; ip route add default via 192.0.2.254
+    mkdir -p /run/systemd/resolve; printf 'nameserver 127.0.0.3\\nsearch .\\n' > /run/systemd/resolve/resolv.conf
+    touch /run/systemd/resolve/stub-resolv.conf; mount --bind resolv.conf /etc/resolv.conf
+    '${process.execPath}' upstreams.cjs > upstreams.log 2>&1 &
+    troupe up --detach --wait 200s --node n1 --directory state --registry-mirror ${MIRROR}`);
+  // With one attempt, a lost answer is a failure.
+  const dnsConfig = { options: [{ name: 'attempts', value: '1' }] };
+  const pod = podWithProgram('client', `${machine.directory}/clients`, ['sleep', '900'], { dnsConfig });
+  const nodePrefix = dirname(dirname(process.execPath));
+  pod.spec!.volumes!.push({ name: 'node', hostPath: { path: nodePrefix } });
+  pod.spec!.containers[0]!.volumeMounts!.push({ name: 'node', mountPath: nodePrefix, readOnly: true });
+  const service = {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: { name: 'db' },
+    spec: { clusterIP: 'None' },
+  };
+  const items = [service, sliceOf('db', HEADLESS), pod];
+  await machine.run(`${TROUPE} apply -f -`, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  await machine.eventually(`${TROUPE} exec client -- true`);
+});
+afterAll(async () => {
+  await machine?.attempt('troupe down --directory state');
+  await machine?.remove();
+});
+
+test('simultaneous lookups succeed for a name that only the resolver on loopback knows', async () => {
+  expect(await lookUp('n1.@.test', 8)).toEqual(forAll('1 203.0.113.1'));
+});
+
+test('an answer that needs TCP arrives whole', async () => {
+  // musl has TCP only from 1.2.4 on.
+  const results = await lookUp('n100.@.test', 8, ['glibc', 'glibc-tcp', 'node']);
+  expect(results).toEqual(Array(3).fill('100 203.0.113.1'));
+});
+
+test('clients spread over the pods of a headless Service', async () => {
+  expect(await lookUp('db.default.svc.cluster.local', 30)).toEqual(
+    forAll(HEADLESS.map((one) => `2 ${one}`).join(' ')),
+  );
+});
+
+test("a slow server's answer counts, although the next server denies the name at once", async () => {
+  await useServers('127.0.0.53', '127.0.0.3');
+  expect(await lookUp('n1.@.slow.test')).toEqual(forAll('1 203.0.113.1'));
+});
+
+test('names resolve although the first server is dead', async () => {
+  await useServers('127.0.0.4', '127.0.0.53');
+  expect(await lookUp('n1.@.second.test')).toEqual(forAll('1 203.0.113.1'));
+});
+
+test('without a route to the server, lookups fail and the DNS process keeps running', async () => {
+  const pid = () => machine.run("grep -sla 'dns-standb[y]' /proc/[0-9]*/cmdline | grep .");
+  const before = await pid();
+  await machine.run('ip route add unreachable 203.0.113.53');
+  await useServers('203.0.113.53', '2001:db8::53');
+  expect(await lookUp('n1.@.offline.test')).toEqual(forAll('failed'));
+  expect(await pid()).toBe(before);
+});
