@@ -3,7 +3,7 @@ import { defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { isStandalone } from '../../daemon/store/snapshot.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -35,7 +35,9 @@ export async function restoreNamespace(
       '--replace-streams cannot be used with --namespace, which restores no stream',
       'restore',
     );
-  const { client } = await session.connection(flags.directory);
+  const { client } = await session.connection(flags.directory).catch((error: unknown) => {
+    throw hasCode(error, 'SETUP') ? refusal(`--namespace needs a running cluster: ${error.message}`) : error;
+  });
   const backup = await readNamespace(session, wanted, flags);
   const kinds = await client.kinds.refresh();
   if (!dryRun) await removeOldLookups(session);

@@ -73,7 +73,7 @@ export class NamespaceRestore {
     try {
       await work();
     } catch (error) {
-      if (!(error instanceof TroupeError) || hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+      if (!(error instanceof TroupeError) || ['UNAVAILABLE', 'TIMEOUT'].includes(error.code)) throw error;
       this.#outcome.failed.add(saved);
       this.#session.warn(`${labelOf(saved.object, saved.object.metadata.name)} failed: ${error.message}`);
     }
