@@ -1,8 +1,7 @@
 // How long a change to a ConfigMap takes to appear in a running container. Baseline: the same write and read when the
 // mounted key does not change.
 import { type Figure, quantile } from './figures.ts';
-import { realPod } from './real-pods.ts';
-import { openRealTestbed } from './real-testbed.ts';
+import { openRealTestbed, realPod } from './real-testbed.ts';
 
 const ROUNDS = 20;
 const LIMIT_MS = 60_000;

@@ -2,8 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { realPod } from './real-pods.ts';
-import { openRealTestbed, type RealTestbed } from './real-testbed.ts';
+import { openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
 
 const MEGABYTES = 256;
 const PAUSE_SECONDS = 2;

@@ -19,7 +19,6 @@ import { joinTime } from './join.ts';
 import { logsFollow } from './logs.ts';
 import { manyKinds } from './many-kinds.ts';
 import { embeddedReady, hostMemory } from './memory.ts';
-import { nodeFull, probeLoad } from './node-load.ts';
 import { nodeLoss } from './node-loss.ts';
 import { addressLoss } from './outages/address.ts';
 import { memberGrowth, memberLoss } from './outages/members.ts';
@@ -27,7 +26,7 @@ import { replicaRestart, upgrade } from './outages/restarts.ts';
 import { placementRate } from './placement.ts';
 import { podNetwork } from './pod-network.ts';
 import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
-import { realPodOverhead, realPodsStart } from './real-pods.ts';
+import { probeLoad } from './probe-load.ts';
 import { replicaScaling } from './replica-scaling.ts';
 import { versusRestate } from './restate/index.ts';
 import { growth, hostScaling } from './scaling.ts';
@@ -41,6 +40,7 @@ import { soak } from './soak.ts';
 import { streamWrites } from './stream-writes.ts';
 import { telemetryCost } from './telemetry.ts';
 import { versusKubernetes } from './versus/index.ts';
+import { versusKubelet } from './versus-node/index.ts';
 import { volumeWrites } from './volume-writes.ts';
 import { volumesRunning } from './volumes.ts';
 
@@ -50,6 +50,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'create-acked': createAcked,
   'pod-running': podRunningLatency,
   'pods-running-rate': podsRunningRate,
+  'versus-kubelet': versusKubelet,
   'versus-kubernetes': versusKubernetes,
   'versus-restate': () => versusRestate(1),
   'versus-restate-replicated': () => versusRestate(3),
@@ -61,15 +62,12 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   fairness,
   goodput,
   'placement-rate': placementRate,
-  'real-pod-overhead': realPodOverhead,
-  'real-pods-start': realPodsStart,
   'volumes-running': volumesRunning,
   'claims-bound': claimsBound,
   'claims-found': claimsBoundToExisting,
   'config-change': configChange,
   'volume-writes': volumeWrites,
   'snapshot-pause': snapshotPause,
-  'node-full': nodeFull,
   'probe-load': probeLoad,
   'logs-follow': logsFollow,
   'node-loss': nodeLoss,

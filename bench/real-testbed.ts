@@ -14,7 +14,7 @@ import type { World } from '../messaging/ports.ts';
 import { CLUSTER, openTestbed, terminateChild } from './testbed.ts';
 
 export const NODE = 'real';
-export const IMAGE = 'docker.io/library/busybox:latest';
+const IMAGE = 'docker.io/library/busybox:latest';
 
 export interface RealTestbed extends AsyncDisposable {
   /** The node's state directory. */
@@ -23,7 +23,6 @@ export interface RealTestbed extends AsyncDisposable {
   readonly client: Client;
   /** A separate connection to the node's containerd, for baselines. */
   readonly runtime: Runtime;
-  readonly cgroupRoot: string;
   /** The process that runs the agent. */
   readonly agent: ChildProcess;
 }
@@ -60,12 +59,22 @@ export async function openRealTestbed(): Promise<RealTestbed> {
       () => client.close(),
       () => deleteAllPods(client),
     );
-    const { cgroupRoot } = nodeOptions;
-    return { directory, world, client, runtime, cgroupRoot, agent, [Symbol.asyncDispose]: dispose };
+    return { directory, world, client, runtime, agent, [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
     throw error;
   }
+}
+
+/** A pod with one container whose image is already on the node. */
+export function realPod(name: string, container: object = {}) {
+  const main = { name: 'main', image: IMAGE, imagePullPolicy: 'IfNotPresent', command: ['sleep', '1000000'] };
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name },
+    spec: { terminationGracePeriodSeconds: 1, containers: [{ ...main, ...container }] },
+  };
 }
 
 /** Deletes every pod and resolves when none is left. */

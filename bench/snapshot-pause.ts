@@ -11,8 +11,7 @@ import type { PersistentVolume } from '../schemas/volume/persistent-volume.ts';
 import { SNAPSHOT_API, type VolumeSnapshot } from '../schemas/volume/snapshot.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { realPod } from './real-pods.ts';
-import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
 import { claimOf, createStorageClass } from './volumes.ts';
 
 const MIB = 2 ** 20;

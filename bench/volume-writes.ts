@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
-import { realPod } from './real-pods.ts';
-import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
 import { terminateChild } from './testbed.ts';
 import { claimOf, createStorageClass, PROVISIONERS, startDriver } from './volumes.ts';
 

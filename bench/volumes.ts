@@ -6,8 +6,7 @@ import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { realPod } from './real-pods.ts';
-import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
 import { terminateChild } from './testbed.ts';
 
 const ROUNDS = 20;

@@ -28,6 +28,8 @@ const API_SERVER = {
 export interface ApiServer {
   readonly api: Api;
   readonly endpoint: Endpoint;
+  /** The path of the administrator's kubeconfig. */
+  readonly kubeconfig: string;
   readonly pids: readonly number[];
   /** Starts another program in the directory that has the file `kubeconfig`, and returns its process ID. */
   start(program: string, flags: Readonly<Record<string, unknown>>): number;
@@ -83,7 +85,7 @@ export async function startApiServer(
     api.close();
     stop();
   };
-  return { api, endpoint, pids, start, stop: close };
+  return { api, endpoint, kubeconfig: join(cwd, 'kubeconfig'), pids, start, stop: close };
 }
 
 async function freePorts(count: number): Promise<number[]> {

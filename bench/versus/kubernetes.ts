@@ -5,7 +5,7 @@ import { nextChildMessage } from '../testbed.ts';
 import { startApiServer } from './api-server.ts';
 import type { Side } from './side.ts';
 
-const CONTROLLER = {
+export const CONTROLLER = {
   kubeconfig: 'kubeconfig',
   'kube-api-qps': 5000,
   'kube-api-burst': 5000,
@@ -34,7 +34,8 @@ export async function startKubernetes(): Promise<Side> {
   };
 }
 
-function pathOf(program: string): string {
+/** Installs the program if it is missing. */
+export function pathOf(program: string): string {
   return String(
     execFileSync(process.execPath, [join(import.meta.dirname, '../../../setup/conda.mjs'), program]),
   );

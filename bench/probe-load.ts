@@ -1,38 +1,13 @@
-// Fills a node with pods. Measures the time until all run, and the agent's resource use when idle and when probing.
-import { startBareSandboxes } from './bare-sandbox.ts';
+// The agent's CPU use for the probes of a full node.
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { cpuSeconds, residentMebibytes } from './process-usage.ts';
-import { realPod } from './real-pods.ts';
-import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
+import { cpuSeconds } from './process-usage.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
 
 const PODS = 100;
 const WATCHED_SECONDS = 30;
 /** Time for the first round of probes and readiness reports to finish. */
 const SETTLE_MS = 10_000;
-
-/** `node-full-*`: 100 pods at once on one node. Baselines: direct CRI calls, and the same agent without pods. */
-export async function nodeFull(): Promise<Figure[]> {
-  await using testbed = await openRealTestbed();
-  const pid = testbed.agent.pid!;
-  const { totalMs: bareMs } = await startBareSandboxes(testbed, PODS, PODS);
-  const memoryBefore = residentMebibytes(pid);
-  const cpuBefore = cpuSeconds(pid);
-  const { totalMs } = await createPods(testbed.world, {
-    count: PODS,
-    prefix: 'p',
-    inFlight: PODS,
-    pod: realPod,
-  });
-  const cpu = cpuSeconds(pid) - cpuBefore;
-  const idle = await agentCpuPercent(testbed);
-  return [
-    { name: 'node-full-running', value: totalMs / 1_000, unit: 's', baseline: bareMs / 1_000 },
-    { name: 'node-full-agent-cpu', value: cpu, unit: 's' },
-    { name: 'node-full-agent-idle', value: idle, unit: '% of a core' },
-    { name: 'node-full-agent-memory', value: residentMebibytes(pid), unit: 'MB', baseline: memoryBefore },
-  ];
-}
 
 /** An HTTP server that answers the probes with small files. */
 const HTTP_SERVER = { command: ['httpd', '-f', '-p', '8080', '-h', '/etc'] };

@@ -1,0 +1,53 @@
+// `turn.js SIDE LOAD…`: the program of the isolated computer. It starts one side, runs the loads and writes the figures.
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { programPath } from '../../daemon/roles.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
+import { buildImage, type Image, pushImage } from '../../lab/registry/image.ts';
+import { buildPause } from '../../lab/registry/images.ts';
+import { startRegistry } from '../../lab/registry/registry.ts';
+import type { Figure } from '../figures.ts';
+import { Cluster } from './cluster.ts';
+import { FIGURES_FILE, STATE_DIRECTORY } from './computer.ts';
+import { startKubernetesNode } from './kubernetes.ts';
+import { LOADS, startClientPod } from './loads.ts';
+import { programVersions } from './usage.ts';
+
+async function buildToolImage(): Promise<Image> {
+  for (const folder of ['image/bin', 'image/tmp']) mkdirSync(folder, { recursive: true });
+  const source = join(import.meta.dirname, '../../../bench/versus-node/tool.c');
+  execFileSync('gcc', ['-O2', '-static', '-o', 'image/bin/tool', source]);
+  copyFileSync('/bin/busybox', 'image/bin/busybox');
+  for (const name of ['awk', 'rm', 'sh', 'sleep', 'true']) symlinkSync('busybox', `image/bin/${name}`);
+  return buildImage(resolve('image'), { Env: ['PATH=/bin'] });
+}
+
+/** Returns the path of the kubeconfig. */
+function startTroupeNode(directory: string, mirror: string): string {
+  const flags = [
+    '--detach',
+    '--wait=180s',
+    '--sync-always',
+    '--proxy-mode=nftables',
+    `--registry-mirror=${mirror}`,
+  ];
+  execFileSync(process.execPath, [programPath(), 'up', '--directory', directory, ...flags], {
+    stdio: 'pipe',
+  });
+  return statePaths(directory).kubeconfig;
+}
+
+const [side, ...loads] = process.argv.slice(2);
+const registry = await startRegistry({ directory: resolve('registry') });
+await pushImage(registry.url, 'library/tool', '1', await buildToolImage());
+await pushImage(registry.url, 'pause', '3.6', await buildPause(resolve('pause')));
+const start = side === 'troupe' ? startTroupeNode : startKubernetesNode;
+const cluster = await Cluster.connect(await start(resolve(STATE_DIRECTORY), registry.url));
+await startClientPod(cluster);
+await registry.stop();
+console.log(`# ${side}: ${programVersions().join(', ')}`);
+const figures: Figure[] = [];
+for (const load of loads) figures.push(...(await LOADS[load]!(cluster)));
+writeFileSync(FIGURES_FILE, JSON.stringify(figures));
+process.exit(0);
