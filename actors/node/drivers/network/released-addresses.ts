@@ -18,6 +18,11 @@ const REJECT_TIMEOUT = '16m';
 const RESYNC_MS = 10_000;
 /** Interval after a failure, or when the directory cannot be watched. */
 const RETRY_MS = 1_000;
+/**
+ * Releases this soon after a write share the next one, because each start of nft blocks the agent. A client that is
+ * missed meanwhile retransmits. A rejected IP that is allocated again never waits.
+ */
+const BATCH_MS = 500;
 
 export interface ReleasedAddressesOptions {
   /** The node's private CNI directory. */
@@ -40,33 +45,40 @@ export async function rejectReleasedAddresses(options: ReleasedAddressesOptions)
   let next: Timer | undefined;
   let allocated: readonly string[] = [];
   const rejected = new Set<string>();
+  /** The released IPs that are not rejected yet. */
+  let released: readonly string[] = [];
+  let batchEndsAt = 0;
   let isDue = true;
   let lastError = '';
+  const writeAfter = (delayMs: number): void => {
+    next?.cancel();
+    next = clock.after(delayMs, () => {
+      isDue = true;
+      changeSignal.notify();
+    });
+  };
   for await (const _ of changeSignal.notifications()) {
     try {
       const now = (await readdir(folder)).filter(isIPv4);
-      const released = allocated.filter((ip) => !now.includes(ip));
-      // Skip irrelevant changes, since the files change several times per pod.
-      if (!isDue && released.length === 0 && !now.some((ip) => rejected.has(ip))) {
-        allocated = now;
+      released = [...released, ...allocated].filter((ip) => !now.includes(ip));
+      allocated = now;
+      if (!isDue && !now.some((ip) => rejected.has(ip))) {
+        if (released.length > 0) writeAfter(Math.max(0, batchEndsAt - clock.monotonic()));
         continue;
       }
       const { exitCode, stderr } = await run('nft', ['-f', '-'], tableText(bridge, released, now));
       if (exitCode !== 0) throw new TroupeError('SETUP', stderr.trim());
       for (const ip of released) rejected.add(ip);
       for (const ip of now) rejected.delete(ip);
-      allocated = now;
+      released = [];
+      batchEndsAt = clock.monotonic() + BATCH_MS;
       isDue = false;
       lastError = '';
     } catch (error) {
       if (lastError !== String(error)) trace.log('warn', REJECT_RULES_FAILED, { error: String(error) });
       lastError = String(error);
     }
-    next?.cancel();
-    next = clock.after(watcher && lastError === '' ? RESYNC_MS : RETRY_MS, () => {
-      isDue = true;
-      changeSignal.notify();
-    });
+    writeAfter(watcher && lastError === '' ? RESYNC_MS : RETRY_MS);
   }
   next?.cancel();
   watcher?.close();

@@ -84,6 +84,62 @@ test('batches simultaneous changes into one write, and skips changes that affect
   expect(clock.armed).toBe(0);
 });
 
+describe('a Service that grows', () => {
+  const ips = (count: number, first = 2) => Array.from({ length: count }, (_, i) => `10.244.1.${first + i}`);
+
+  async function serviceOf(count: number, spec: object = WEB) {
+    const fixture = setup();
+    const endpoints = (all: string[]) => fixture.services.slice(sliceOf('web', all, { ports: PORTS }));
+    fixture.services.service('web', spec);
+    endpoints(ips(count));
+    fixture.proxy.open(OWN);
+    await fixture.clock.advance(0);
+    return { ...fixture, endpoints, routed: () => targetsIn(fixture.rules)['default/web/tcp/80']!.length };
+  }
+
+  test('gets its first eight endpoints at once, and the others in one write a second', async () => {
+    const { clock, reconcile, endpoints, routed, stop } = await serviceOf(0);
+    for (let count = 1; count <= 100; count += 1) {
+      endpoints(ips(count));
+      await clock.advance(50);
+      expect(routed()).toBeGreaterThanOrEqual(count <= 8 ? count : count - 20);
+    }
+    await clock.advance(1_000);
+    expect(routed()).toBe(100);
+    expect(reconcile).toHaveBeenCalledTimes(1 + 8 + 5);
+    endpoints(ips(101));
+    await clock.advance(rulesDebounceMs);
+    stop();
+    expect(clock.armed).toBe(0);
+  });
+
+  test.each<[string, (fixture: Awaited<ReturnType<typeof serviceOf>>) => void]>([
+    ['a replaced endpoint', ({ endpoints }) => endpoints(ips(11, 3))],
+    ['a changed Service', ({ services }) => services.service('web', { ...WEB, externalIPs: ['192.0.2.9'] })],
+    ['a new Service', ({ services }) => services.service('other', { ...WEB, clusterIP: '10.96.0.8' })],
+    ['a drain', ({ proxy }) => void proxy.settled()],
+  ])('does not delay %s', async (_, change) => {
+    const fixture = await serviceOf(10);
+    fixture.endpoints(ips(11));
+    await fixture.clock.advance(rulesDebounceMs);
+    expect(fixture.routed()).toBe(10);
+    change(fixture);
+    await fixture.clock.advance(rulesDebounceMs);
+    expect(fixture.routed()).toBe(11);
+    fixture.stop();
+  });
+
+  test('gets the first endpoint of a Local traffic policy at once', async () => {
+    const { clock, services, routed, stop } = await serviceOf(10, { ...WEB, internalTrafficPolicy: 'Local' });
+    services.slice(
+      sliceOf('web', [{ addresses: ['10.244.1.99'], nodeName: 'n1' }], { ports: PORTS, name: 'own' }),
+    );
+    await clock.advance(rulesDebounceMs);
+    expect(routed()).toBe(11);
+    stop();
+  });
+});
+
 test('`settled` waits for the write in flight and for changes made since', async () => {
   const { clock, services, rules, reconcile, proxy, stop } = setup();
   services.service('web', WEB);

@@ -5,11 +5,12 @@
 // reason `PortNotLed` means that a Service port is not routed.
 
 import { backgroundOf } from '../../../../../messaging/background-clock.ts';
+import type { Timer } from '../../../../../messaging/ports.ts';
 import type { PacketRules, PortRoutes, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
 import { compileServiceRoutes } from './compile.ts';
-import { RouteTable } from './route-table.ts';
+import { onlyGrows, RouteTable } from './route-table.ts';
 
 type ProxyScope = Pick<
   NodeScope,
@@ -18,6 +19,11 @@ type ProxyScope = Pick<
 
 /** Integrity checks take at most 1/50 of the time, because reading thousands of rules is slow. */
 const CHECK_INTERVAL_FACTOR = 50;
+/**
+ * For this long after a write, further endpoints of a large Service wait for one write. Otherwise a scale-up would
+ * start nft on every node for each pod. kube-proxy delays every change like this.
+ */
+const GROWTH_BATCH_MS = 1_000;
 const API_SERVICE = 'default/kubernetes';
 
 export interface ServiceProxyOptions {
@@ -42,6 +48,9 @@ export class ServiceProxy {
   private apiRelay: Target | undefined;
   private zone: string | undefined;
   private stopListening: (() => void) | undefined;
+  /** Undefined if the next write must not wait. */
+  private lastWrite: { readonly routes: PortRoutes; readonly at: number } | undefined;
+  private batchEnd: Timer | undefined;
   private isWriteDue = true;
   private isCheckDue = false;
   private lastCheckMs = 0;
@@ -63,6 +72,7 @@ export class ServiceProxy {
     this.apiRelay = apiRelay;
     if (apiRelay) this.changed.add(API_SERVICE);
     this.isWriteDue = true;
+    this.lastWrite = undefined;
     if (isFirst) void this.begin();
     else if (this.stopListening) this.delivery.changed(0);
   }
@@ -80,6 +90,7 @@ export class ServiceProxy {
   /** The rules stay in place. */
   stop(): void {
     this.stopListening?.();
+    this.batchEnd?.cancel();
     this.delivery.stop();
   }
 
@@ -115,6 +126,8 @@ export class ServiceProxy {
     const { waiting } = this;
     this.waiting = [];
     this.compile();
+    this.batchEnd?.cancel();
+    if (waiting.length > 0 || this.isCheckDue) this.lastWrite = undefined;
     try {
       await this.checkIntegrity();
       await this.write();
@@ -170,11 +183,20 @@ export class ServiceProxy {
 
   private async write(): Promise<void> {
     if (!this.isWriteDue) return;
+    const { clock } = this.options.scope;
+    const { lastWrite } = this;
+    const routes = this.table.routes();
+    const waitMs = lastWrite ? lastWrite.at + GROWTH_BATCH_MS - clock.monotonic() : 0;
+    if (lastWrite && waitMs > 0 && onlyGrows(lastWrite.routes, routes)) {
+      this.batchEnd = clock.after(waitMs, () => this.delivery.changed(0));
+      return;
+    }
     this.isWriteDue = false;
     this.isApplied = false;
-    const routes = this.table.routes();
+    this.lastWrite = undefined;
     const unapplied = (await this.options.rules.reconcile(this.podCIDR!, routes)).join('; ');
     this.isApplied = true;
+    this.lastWrite = { routes, at: clock.monotonic() };
     this.options.onApplied?.(routes);
     if (unapplied !== '' && unapplied !== this.lastWarnings)
       this.recordWarning('ServiceRulesIncomplete', unapplied);

@@ -4,8 +4,11 @@
 // because users can list any address in `externalIPs`. For other addresses, a load balancer IP wins over an external
 // IP, and ties go to the first Service by name.
 import { sameJson } from '../../../../../schemas/json.ts';
-import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 import type { CompiledService } from './compile.ts';
+
+/** With this many endpoints, a further one changes little for a Service's clients. */
+const MANY_TARGETS = 8;
 
 export class RouteTable {
   /** By Service key. */
@@ -43,6 +46,25 @@ export class RouteTable {
     this.resolved = resolved;
     return resolved;
   }
+}
+
+/** Whether the only difference is further endpoints for traffic that already has many. */
+export function onlyGrows(before: PortRoutes, after: PortRoutes): boolean {
+  if (before.size !== after.size) return false;
+  return [...after].every(([id, route]) => {
+    const former = before.get(id);
+    if (former === route) return true;
+    if (!former || !sameJson(former, { ...route, targets: former.targets, local: former.local }))
+      return false;
+    const usesLocal = route.isInsideLocal || route.isOutsideLocal;
+    return keepsMany(former.targets, route.targets) && (!usesLocal || keepsMany(former.local, route.local));
+  });
+}
+
+function keepsMany(before: readonly Target[], after: readonly Target[]): boolean {
+  const keyOf = ({ ip, port, isLocal }: Target): string => `${ip} ${port} ${isLocal}`;
+  const kept = new Set(after.map(keyOf));
+  return before.length >= MANY_TARGETS && before.every((target) => kept.has(keyOf(target)));
 }
 
 type Owned = Pick<PortRoute, 'clusterIP' | 'balancerIPs' | 'externalIPs' | 'nodePort'>;
