@@ -106,7 +106,7 @@ export class BucketState {
     const revision = this.lastRevision;
     const entry: Entry = {
       key,
-      value: value.slice(),
+      value: new Uint8Array(value),
       revision,
       operation,
       createdAt: nowMs,

@@ -200,7 +200,7 @@ export class MemoryBucket implements Bucket {
     for (const { key } of writes) {
       const fate = this.#network.faults.onWrite?.(this.#client.name, this.name, key) ?? 'ok';
       if (fate === 'ok') continue;
-      const copies = writes.map((write) => ({ ...write, value: write.value.slice() }));
+      const copies = writes.map((write) => ({ ...write, value: new Uint8Array(write.value) }));
       return new Promise((resolve, reject) =>
         this.#writeWithFault(fate, key, () => this.#store(copies), resolve, reject),
       );

@@ -170,8 +170,8 @@ export class MemoryNetwork {
     let receivers = 0;
     let groups: Map<string, Interest[]> | undefined;
     const deliverTo = (to: Interest) => {
-      // Each receiver gets its own copy of the payload.
-      const bytes = pooledCopy(data);
+      // Each receiver gets its own copy of the payload, as a Buffer like that of a real connection.
+      const bytes = Buffer.from(data);
       receivers += 1;
       this.#dispatch(from, to, new MemoryMessage(this, to.client, subject, bytes, headers, reply));
     };
@@ -277,14 +277,6 @@ export class MemoryNetwork {
   }
 }
 
-/** Small copies share Node's buffer pool, which is much cheaper than an allocation each. */
-function pooledCopy(data: Uint8Array): Uint8Array {
-  const { buffer, byteOffset, length } = Buffer.allocUnsafe(data.length);
-  const copy = new Uint8Array(buffer, byteOffset, length);
-  copy.set(data);
-  return copy;
-}
-
 /** A message in flight to one receiver. */
 export class MemoryMessage implements Message {
   readonly subject: string;
@@ -322,7 +314,7 @@ export class MemoryMessage implements Message {
       this.#network,
       this.#to,
       this.subject,
-      this.data.slice(),
+      Buffer.from(this.data),
       this.headers,
       this.reply,
     );

@@ -156,7 +156,7 @@ export class ConsumerState {
       this.#deliveries += 1;
       taken.push({
         ...message,
-        data: data.slice(),
+        data: new Uint8Array(data),
         number: this.#deliveries,
         receipt: `${this.#name}.${sequence}`,
       });

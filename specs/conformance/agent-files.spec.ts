@@ -35,6 +35,15 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
   });
   afterEach(() => side.close());
 
+  test('gives Buffers, and shares no memory with those that it is given or gives', async () => {
+    const { files } = side;
+    const written = Buffer.from('abc');
+    await files.write('a', written);
+    for (const one of [written, await files.read('a'), await files.readRange('a', 0, 3)]) one!.fill(0);
+    expect(await files.read('a')).toStrictEqual(Buffer.from('abc'));
+    expect(await files.readRange('a', 1, 9)).toStrictEqual(Buffer.from('bc'));
+  });
+
   test('reads, replaces, lists and removes written files', async () => {
     const { files } = side;
     expect(await files.read('pods/a.json')).toBeUndefined();

@@ -42,7 +42,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       timeoutMs: 30_000,
       headers: { 'Troupe-Id': '7' },
     });
-    expect(read(response.data)).toBe(`${topic}.x hello`);
+    expect(response.data).toStrictEqual(Buffer.from(`${topic}.x hello`));
     expect(response.headers).toEqual({ Seen: '7' });
   });
 

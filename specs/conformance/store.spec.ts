@@ -35,6 +35,13 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     expect((await other.history('a.x', 3)).map(({ revision }) => revision)).toEqual([3, 5]);
   });
 
+  test('a stored value does not change with the Buffer that it came from', async () => {
+    const value = Buffer.from('abc');
+    await bucket.put('a', value);
+    value.fill(0);
+    expect((await other.get('a'))!.value).toEqual(text('abc'));
+  });
+
   describe('trim', () => {
     const revisions = async (key: string) => (await other.history(key)).map(({ revision }) => revision);
 

@@ -257,7 +257,7 @@ test('a crashed process never runs again, and a new one with the same name start
   expect((await again.get('k'))?.revision).toBe(1);
   const bus = network.bus('b');
   bus.subscribe('y', (message) => message.respond(text('alive')));
-  expect((await a.request('y', text(''), { timeoutMs: 50 })).data).toEqual(text('alive'));
+  expect((await a.request('y', text(''), { timeoutMs: 50 })).data).toEqual(Buffer.from('alive'));
 });
 
 test('a handler that throws is logged to the trace and does not affect other handlers', async () => {

@@ -19,11 +19,12 @@ export class MemoryFiles implements Files {
   }
 
   async read(path: string): Promise<Uint8Array | undefined> {
-    return this.contents.get(checkPath(path))?.slice();
+    const content = this.contents.get(checkPath(path));
+    return content && Buffer.from(content);
   }
 
   async write(path: string, content: Uint8Array): Promise<void> {
-    this.put(checkPath(path), content.slice());
+    this.put(checkPath(path), new Uint8Array(content));
   }
 
   async list(path: string): Promise<string[]> {
@@ -55,7 +56,7 @@ export class MemoryFiles implements Files {
   }
 
   async readRange(path: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    return this.contents.get(checkPath(path))?.slice(offset, offset + maxBytes) ?? new Uint8Array(0);
+    return Buffer.from(this.contents.get(checkPath(path))?.subarray(offset, offset + maxBytes) ?? []);
   }
 
   async *changes(path: string, signal: AbortSignal): AsyncGenerator<void> {

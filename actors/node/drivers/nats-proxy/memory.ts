@@ -21,7 +21,7 @@ export function memoryRequests(clock: Clock, script: PodScript): PodRequests {
     if (takesMs > 0) await clock.sleep(Math.min(takesMs, podRequest.timeoutMs));
     if (takesMs >= podRequest.timeoutMs) throw podTimeoutError(podRequest);
     if (response.body.length > podRequest.maxBytes) throw responseTooLargeError(podRequest);
-    return response;
+    return { ...response, body: Buffer.from(response.body) };
   };
   return {
     request,

@@ -47,7 +47,7 @@ class Pipe implements AsyncIterable<Uint8Array> {
   async write(chunk: Uint8Array): Promise<void> {
     while (this.bytes >= PIPE_BYTES && !this.isClosed) await this.changed();
     if (this.isClosed) return;
-    this.chunks.push(chunk.slice());
+    this.chunks.push(Buffer.from(chunk));
     this.bytes += chunk.length;
     this.wake();
   }

@@ -72,7 +72,7 @@ export class MemoryVolumes implements Volumes {
   }
 
   async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
-    this.tree.put(this.absolute(path), fileOf(content.slice(), mode));
+    this.tree.put(this.absolute(path), fileOf(new Uint8Array(content), mode));
   }
 
   async publish(path: string, payload: Payload, group?: number): Promise<boolean> {
@@ -88,7 +88,10 @@ export class MemoryVolumes implements Volumes {
       group: group ?? 0,
     });
     for (const [name, { content, mode, user }] of payload) {
-      this.tree.put(`${root}/${next}/${name}`, fileOf(content.slice(), fileMode(mode, group), group, user));
+      this.tree.put(
+        `${root}/${next}/${name}`,
+        fileOf(new Uint8Array(content), fileMode(mode, group), group, user),
+      );
     }
     this.tree.put(`${root}/${DATA}`, { kind: 'link', target: next });
     const names = topNames(payload.keys());
@@ -140,7 +143,7 @@ export class MemoryVolumes implements Volumes {
 
   async readTail(path: string, maxBytes: number): Promise<Uint8Array> {
     const content = this.content(this.absolute(path)) ?? new Uint8Array(0);
-    return content.slice(Math.max(0, content.length - maxBytes));
+    return content.subarray(Math.max(0, content.length - maxBytes));
   }
 
   async readMachine(path: string): Promise<Uint8Array | undefined> {
@@ -183,7 +186,7 @@ export class MemoryVolumes implements Volumes {
 
   private content(path: string): Uint8Array | undefined {
     const node = this.tree.stat(path);
-    return node?.kind === 'file' ? node.content.slice() : undefined;
+    return node?.kind === 'file' ? Buffer.from(node.content) : undefined;
   }
 
   private matchesPayload(data: string, payload: Payload, group: number | undefined): boolean {
