@@ -1,14 +1,17 @@
-// Measures the query rate and latency of a node's DNS server. The baseline is dnsmasq, queried by the same client in
-// the same run.
+// Measures the query rate and latency of a node's DNS process. The baseline is dnsmasq, queried by the same client in
+// the same run. Needs root.
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import { encode } from 'dns-packet';
-import type { KubeObject } from '../schemas/object.ts';
+import { connectDnsProcess, removeDnsProcess } from '../actors/node/agent/real/dns-process.ts';
+import { DNS_LIMITS } from '../actors/node/drivers/dns/limits.ts';
+import { systemClock } from '../messaging/system/index.ts';
 import { type Figure, quantile } from './figures.ts';
 
+/** A loopback address on which no resolver of the computer listens. */
+const ADDRESS = '127.53.0.1';
 const SERVICES = 1_000;
 const IN_FLIGHT = 32;
 const WARM_MS = 1_000;
@@ -36,22 +39,27 @@ export async function dnsQueries(): Promise<Figure[]> {
 }
 
 async function withTroupeDns(measure: (port: number) => Promise<Sample>): Promise<Sample> {
-  const services = Array.from({ length: SERVICES }, (_, index) => ({
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { name: `s${index}`, namespace: 'default' },
-    spec: { clusterIP: addressOf(index), ports: [{ name: 'http', port: 80 }] },
-  })) as KubeObject[];
-  const file = new URL(import.meta.url.endsWith('.ts') ? 'dns-server.ts' : 'dns-server.js', import.meta.url);
-  const worker = new Worker(file, { workerData: { services } });
+  const services = Array.from({ length: SERVICES }, (_, index) => [
+    `default/s${index}`,
+    { addresses: [addressOf(index)], hosts: [], reverse: [], endpointPorts: [] },
+  ]);
+  const directory = mkdtempSync('/tmp/troupe-bench-dns-');
+  const options = { bridge: `bench-${process.pid}`, directory, clock: systemClock() };
+  const { signal } = new AbortController();
   try {
-    const port = await new Promise<number>((resolve, reject) => {
-      worker.once('message', resolve);
-      worker.once('error', reject);
+    const connection = await connectDnsProcess(options, {
+      address: ADDRESS,
+      domain: 'cluster.local',
+      signal,
+      onClose: () => {},
     });
-    return await measure(port);
+    const { failure } = await connection.send({ services: Object.fromEntries(services), isComplete: true });
+    connection.close();
+    if (failure) throw new Error(failure);
+    return await measure(DNS_LIMITS.port);
   } finally {
-    await worker.terminate();
+    await removeDnsProcess(options);
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -62,7 +70,7 @@ async function withDnsmasq(measure: (port: number) => Promise<Sample>): Promise<
   writeFileSync(hosts, `${lines.join('\n')}\n`, { mode: 0o644 });
   const port = await freePort();
   const flags = ['--keep-in-foreground', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--pid-file'];
-  flags.push(`--port=${port}`, '--listen-address=127.0.0.1', '--bind-interfaces', `--addn-hosts=${hosts}`);
+  flags.push(`--port=${port}`, `--listen-address=${ADDRESS}`, '--bind-interfaces', `--addn-hosts=${hosts}`);
   // Stay root, because the dnsmasq user cannot read the directory.
   flags.push('--user=root', '--local-ttl=5');
   const child = spawn('dnsmasq', flags, { stdio: 'ignore' });
@@ -78,7 +86,7 @@ async function withDnsmasq(measure: (port: number) => Promise<Sample>): Promise<
 
 async function freePort(): Promise<number> {
   const socket = createSocket('udp4');
-  await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => socket.bind(0, ADDRESS, resolve));
   const { port } = socket.address();
   await new Promise<void>((resolve) => socket.close(resolve));
   return port;
@@ -87,7 +95,7 @@ async function freePort(): Promise<number> {
 /** Keeps a fixed number of queries in flight, and replaces those that time out. */
 async function sendQueries(port: number): Promise<Sample> {
   const socket = createSocket('udp4');
-  await new Promise<void>((resolve) => socket.connect(port, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => socket.connect(port, ADDRESS, resolve));
   // Queries fail until the server is listening.
   socket.on('error', () => {});
   const queries = Array.from({ length: SERVICES }, (_, index) =>

@@ -196,7 +196,6 @@ const ENTRY_POINTS = [
   'daemon/worker/task-worker.ts',
   'dashboard/app/main.tsx',
   'bench/main.ts',
-  'bench/dns-server.ts',
   'bench/outages/replica.ts',
   'bench/part.ts',
   'bench/replica.ts',

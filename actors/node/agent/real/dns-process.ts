@@ -3,8 +3,9 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, open, readFile, rm } from 'node:fs/promises';
+import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { createConnection, type Socket } from 'node:net';
+import { setPriority } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
@@ -20,8 +21,10 @@ import type { ZoneUpdate } from '../network/dns/zone-updates.ts';
 
 /** COMPAT(0.8.0): after a rollback, it frees port 53 by killing `node dns-standby.js BRIDGE`, so the name stays. */
 const PROGRAM = 'dns-standby.js';
-/** A query leaves little garbage, so a small young generation is enough. It saves up to 30 MiB under load. */
+/** A query leaves little garbage, so a small young generation is enough. */
 const NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
+/** Queries go ahead of starting containers, yet a flood of them leaves a quarter of its core to another process. */
+const NICENESS = -5;
 const EXIT_MS = 5_000;
 const TICK_MS = 250;
 
@@ -39,7 +42,7 @@ interface Connected {
 }
 
 function pathsOf({ directory }: DnsProcessOptions) {
-  const folder = join(directory, 'dns');
+  const folder = join(directory, 'agent/dns');
   return { folder, socket: join(folder, 'control.sock'), log: join(folder, 'crash.log') };
 }
 
@@ -110,7 +113,7 @@ async function start(
   await mkdir(paths.folder, { recursive: true, mode: 0o700 });
   await rm(paths.socket, { force: true });
   const pid = await spawnDetached(argv, paths.log);
-  await protectFromOomKiller(pid);
+  await Promise.all([protectFromOomKiller(pid), raisePriority(pid)]);
   const policy = processPolling(options.clock, DNS_LIMITS.process.startMs);
   const socket = await poll<Socket | 'exited'>(policy, signal, () =>
     isRunning(pid) ? connect(paths.socket) : 'exited',
@@ -135,6 +138,16 @@ async function spawnDetached(argv: readonly string[], logPath: string): Promise<
     return child.pid!;
   } finally {
     await log.close();
+  }
+}
+
+async function raisePriority(pid: number): Promise<void> {
+  try {
+    setPriority(pid, NICENESS);
+    // With autogroups, a process' own value counts only within its session.
+    await writeFile(`/proc/${pid}/autogroup`, String(NICENESS), { flag: 'r+' });
+  } catch {
+    // CAP_SYS_NICE is missing, or the kernel has no autogroups.
   }
 }
 
