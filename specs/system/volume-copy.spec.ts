@@ -1,6 +1,6 @@
 // The copy of a live volume, on real files. It needs root for its mount namespace.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { DirectoryCopy, forEachEntry } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
+import { DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
 import { checkApparentSize } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
 import { shell } from '../support/restic.ts';
 
@@ -41,11 +41,16 @@ test('sparse files are refused only if they are larger than the disk', async () 
   await expect(checkApparentSize(`${root}/volume`, signal)).rejects.toThrow('sparse files');
 });
 
-test('other work runs while a long listing is parsed', async () => {
-  let count = 0;
-  const seen = new Promise((resolve) => setImmediate(() => resolve(count)));
-  await forEachEntry('entry\0'.repeat(12_000), () => {
-    count += 1;
-  });
-  expect([await seen, count]).toEqual([5_000, 12_000]);
+test('updates files whose names have spaces, line breaks or bytes that are not UTF-8', async () => {
+  const write = (text: string) =>
+    shell(
+      `${root}/volume`,
+      `for n in 'a  b' 'c\\nd' '\\377'; do echo ${text} > "$(printf "$n")"; done; touch -d @1 *`,
+    );
+  const copy = new DirectoryCopy(`${root}/volume`, `${root}/copy`);
+  write('old');
+  await copy.approach(signal);
+  write('new');
+  await copy.finish(signal);
+  expect(shell(root, 'rm -r volume copy/folder; cat copy/*; rm -r copy')).toBe('new\n'.repeat(3));
 });

@@ -7,91 +7,104 @@
 // copy has its size and mtime, which cp sets last. This relies on every write changing the ctime, so:
 // - Each earlier round flushes the source, because a write through mmap changes the ctime only if the page was clean.
 // - A recent ctime is not trusted, because the clock is coarse, and a write sets the ctime before it stores its data.
+//
+// The listings are files beside the copy, and other programs compare them, so their size does not affect the agent.
 
-import { setImmediate } from 'node:timers/promises';
+import { join, resolve } from 'node:path';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { mkdir } from '../../files/user-paths.ts';
+import { mkdir, rename } from '../../files/user-paths.ts';
 import { copyWithoutFollowing } from './no-symlinks.ts';
 import { outputOf, runTool } from './tool.ts';
 
 export const COPY_LIMITS = { recentMs: 1_100 };
 
-const LIST = ['find', '.', '-xdev', '-mindepth', '1', '-printf', '%C@ %i %y %s %T@ %p\\0'];
+const FIND = ['find', '.', '-xdev', '-mindepth', '1'];
+/** The part of an entry that a complete copy shares with its source. For a directory, that is only the path. */
+const SIGNATURE = '%y %s %T@ %p\\0';
+const DIRECTORY_SIGNATURE = 'd - - %p\\0';
+const ENTRY = `%C@ %i ${SIGNATURE}`;
 const COPY = ['cp', '--archive', '--update', '--remove-destination', '--one-file-system', '--reflink=auto'];
 
-const ENTRIES_PER_TURN = 5_000;
-
-/** A listing can have a million entries, so the agent's other work runs in between. */
-export async function forEachEntry(listing: string, visit: (entry: string) => void): Promise<void> {
-  for (let start = 0, count = 1; ; count += 1) {
-    const end = listing.indexOf('\0', start);
-    if (end < 0) return;
-    visit(listing.slice(start, end));
-    start = end + 1;
-    if (count % ENTRIES_PER_TURN === 0) await setImmediate();
-  }
-}
-
-const pathOf = (entry: string) => entry.slice(entry.indexOf(' ./') + 1);
-
-/** The part of an entry that a complete copy shares with its source. For a directory, that is only the path. */
-function signatureOf(entry: string): string {
-  const fromType = entry.slice(entry.indexOf(' ', entry.indexOf(' ') + 1) + 1);
-  return fromType.startsWith('d') ? pathOf(entry) : fromType;
-}
+/**
+ * Writes the paths of the outdated entries, and prints a line if there are any. `listed` and `directories` describe the
+ * source now, `settled` the source before the previous round, and `copied` the copy after that round.
+ */
+const FIND_OUTDATED = `
+order() { sort --zero-terminated --buffer-size=16M --parallel=1 --temporary-directory=. "$@"; }
+: >> settled >> copied
+order -o settled settled
+order -o copied copied
+order -o sorted listed
+comm -z -12 sorted settled > unchanged
+cut -z -d ' ' -f 3- unchanged > current
+order -o current current directories
+comm -z -23 copied current > changed
+cut -z -d ' ' -f 4- changed > outdated
+if [ -s outdated ]; then echo found; fi`;
 
 export class DirectoryCopy {
   private readonly source: string;
   private readonly target: string;
-  /** The entries that the source had before the previous round, without the recent ones. */
-  private readonly settled = new Set<string>();
-  /** The listing of the copy after the previous round. */
-  private copied = '';
+  private readonly listings: string;
 
+  /** The caller deletes the folder that contains `target`. */
   constructor(source: string, target: string) {
     this.source = source;
     this.target = target;
+    this.listings = resolve(`${target}.listings`);
   }
 
   /** A round beside the writers. Errors: VolumeProblem. */
   async approach(signal: AbortSignal): Promise<void> {
-    await mkdir(this.target, { recursive: true });
+    for (const folder of [this.target, this.listings]) await mkdir(folder, { recursive: true });
     const settledBefore = (Date.now() - COPY_LIMITS.recentMs) / 1_000;
-    const { stdout: listing } = await runTool(LIST, { cwd: this.source, signal });
-    await this.removeOutdated(listing, signal);
-    this.settled.clear();
-    await forEachEntry(listing, (entry) => {
-      if (Number.parseFloat(entry) < settledBefore) this.settled.add(entry);
-    });
+    const settling = [',', '!', '-newerct', `@${settledBefore}`, ...this.printTo('settling', ENTRY)];
+    await runTool([...FIND, ...this.sourceListings(), ...settling], { cwd: this.source, signal });
+    await this.removeOutdated(signal);
+    await rename(join(this.listings, 'settling'), join(this.listings, 'settled'));
     await syncFileSystem(this.source, signal);
     const result = await this.copyMissing(signal);
     if (result.stderr.includes('No space left on device')) outputOf('copying the volume', result);
-    this.copied = await list(this.target, signal);
+    const directories = ['-type', 'd', ...this.printTo('copied', DIRECTORY_SIGNATURE)];
+    await list(this.target, [...directories, '-o', ...this.printTo('copied', SIGNATURE)], signal);
   }
 
   /** The last round. Errors: VolumeProblem, also if the source changes during it. */
   async finish(signal: AbortSignal): Promise<void> {
-    const listing = await list(this.source, signal);
-    await this.removeOutdated(listing, signal);
+    await list(this.source, this.sourceListings(), signal);
+    await this.removeOutdated(signal);
     outputOf('copying the volume', await this.copyMissing(signal));
-    if ((await list(this.source, signal)) !== listing)
+    await list(this.source, this.printTo('relisted', ENTRY), signal);
+    const sums = await this.compare(['sha256sum', 'listed', 'relisted'], signal);
+    const [before, after] = sums.split('\n').map((line) => line.split(' ')[0]);
+    if (before !== after)
       throw new VolumeProblem('a process that was not paused wrote to the volume during the snapshot');
   }
 
-  private async removeOutdated(listing: string, signal: AbortSignal): Promise<void> {
-    const current = new Set<string>();
-    await forEachEntry(listing, (entry) => {
-      const signature = signatureOf(entry);
-      const isDirectory = signature.startsWith('./');
-      if (isDirectory || this.settled.has(entry)) current.add(signature);
-    });
-    const outdated: string[] = [];
-    await forEachEntry(this.copied, (entry) => {
-      if (!current.has(signatureOf(entry))) outdated.push(pathOf(entry));
-    });
-    if (outdated.length === 0) return;
-    const options = { cwd: this.target, input: outdated.join('\0'), signal };
-    outputOf('updating the copy of the volume', await runTool(['xargs', '-0', 'rm', '-rf', '--'], options));
+  private printTo(listing: string, format: string): string[] {
+    return ['-fprintf', join(this.listings, listing), format];
+  }
+
+  private sourceListings(): string[] {
+    return [
+      ...this.printTo('listed', ENTRY),
+      '-type',
+      'd',
+      ...this.printTo('directories', DIRECTORY_SIGNATURE),
+    ];
+  }
+
+  private async compare(command: readonly string[], signal: AbortSignal): Promise<string> {
+    return outputOf(
+      'comparing the volume with its copy',
+      await runTool(command, { cwd: this.listings, signal }),
+    );
+  }
+
+  private async removeOutdated(signal: AbortSignal): Promise<void> {
+    if ((await this.compare(['sh', '-ec', FIND_OUTDATED], signal)) === '') return;
+    const command = ['xargs', '-0', '--arg-file', join(this.listings, 'outdated'), 'rm', '-rf', '--'];
+    outputOf('updating the copy of the volume', await runTool(command, { cwd: this.target, signal }));
   }
 
   private copyMissing(signal: AbortSignal) {
@@ -99,8 +112,8 @@ export class DirectoryCopy {
   }
 }
 
-async function list(directory: string, signal: AbortSignal): Promise<string> {
-  return outputOf('listing the volume', await runTool(LIST, { cwd: directory, signal }));
+async function list(directory: string, actions: readonly string[], signal: AbortSignal): Promise<void> {
+  outputOf('listing the volume', await runTool([...FIND, ...actions], { cwd: directory, signal }));
 }
 
 export async function syncFileSystem(path: string, signal: AbortSignal): Promise<void> {

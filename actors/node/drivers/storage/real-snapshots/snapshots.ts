@@ -28,6 +28,7 @@ import {
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import { whileAnswering } from '../../files/shares.ts';
 import {
   copyFile,
   isPresent,
@@ -91,9 +92,7 @@ export class ResticSnapshots {
     // This also fails for an unusable repository, before any pod is paused.
     const earlier = await find();
     const path = dataOf(entryOf(this.directory, { name: source.volumeHandle, provisioner: LOCAL_PATH }));
-    const copyPercent = earlier
-      ? undefined
-      : await this.inTurn(() => this.upload(path, restic, request, pausePods));
+    const copyPercent = earlier ? undefined : await this.inTurn(() => this.upload(path, request, pausePods));
     const stored = earlier ?? (await find());
     if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
     const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
@@ -151,8 +150,13 @@ export class ResticSnapshots {
     this.closed.abort();
   }
 
-  private restic(repository: string, secrets: Secrets = {}, cacheDirectory?: string): Restic {
-    return new Restic({ repository, secrets, cacheDirectory, clock: this.clock, signal: this.closed.signal });
+  private restic(
+    repository: string,
+    secrets: Secrets = {},
+    cacheDirectory?: string,
+    signal = this.closed.signal,
+  ): Restic {
+    return new Restic({ repository, secrets, cacheDirectory, clock: this.clock, signal });
   }
 
   /** Uses no cache, which could hide both damage and its repair. */
@@ -175,20 +179,14 @@ export class ResticSnapshots {
   }
 
   /** Resolves to the percentage of its room that the copy took. */
-  private async upload(
-    path: string,
-    restic: Restic,
-    request: TakeSnapshot,
-    pausePods: PausePods,
-  ): Promise<number> {
-    const { signal } = this.closed;
-    const { maxPauseMs, copyDirectory } = resticParameters(request.parameters);
+  private async upload(path: string, request: TakeSnapshot, pausePods: PausePods): Promise<number> {
+    const { repository, maxPauseMs, copyDirectory } = resticParameters(request.parameters);
     if (!(await isPresent(path))) throw missingPath(path);
-    return withWorkFolder(path, async (work) => {
-      const folder = copyDirectory ? await createCopyFolder(work, copyDirectory) : work;
+    const uploadFrom = async (folder: string, signal: AbortSignal) => {
+      const restic = this.restic(repository, request.secrets, cacheOf(this.directory), signal);
       await checkApparentSize(path, signal);
       const copyPercent = await checkRoom(path, folder, signal);
-      const copy = await this.copyLive(path, folder);
+      const copy = await this.copyLive(path, folder, signal);
       const takenAt = this.clock.now();
       const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
       // A pod can have extended a file since the first check.
@@ -200,11 +198,19 @@ export class ResticSnapshots {
         throw error;
       }
       return copyPercent;
+    };
+    return withWorkFolder(path, async (work) => {
+      const folder = copyDirectory ? await createCopyFolder(work, copyDirectory) : work;
+      // A hung share must not keep the turn from other volumes.
+      return whileAnswering(path, (volumeHung) =>
+        whileAnswering(folder, (copyHung) =>
+          uploadFrom(folder, AbortSignal.any([this.closed.signal, volumeHung, copyHung])),
+        ),
+      );
     });
   }
 
-  private async copyLive(path: string, folder: string): Promise<DirectoryCopy> {
-    const { signal } = this.closed;
+  private async copyLive(path: string, folder: string, signal: AbortSignal): Promise<DirectoryCopy> {
     const copy = new DirectoryCopy(path, join(folder, DATA));
     for (let round = 0; round < MAX_LIVE_ROUNDS; round += 1) {
       const startedAt = this.clock.monotonic();

@@ -1,13 +1,12 @@
 // Runs the long programs of a snapshot. They end with the agent, so a new agent never works beside its predecessor's.
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { systemPath } from '../../runtime/processes.ts';
-import type { ProgramResult } from '../../runtime/programs.ts';
+import { abandon, type ProgramResult } from '../../runtime/programs.ts';
 
 const DEFAULT_TIMEOUT_MS = 24 * 3_600_000;
 /** After SIGINT, restic has this long to remove its lock. */
 const KILL_AFTER_MS = 10_000;
-/** The list of about a million files. */
 const MAX_OUTPUT_BYTES = 128 * 2 ** 20;
 const MAX_ERROR_LENGTH = 16_384;
 const MAX_CAUSE_LENGTH = 600;
@@ -18,19 +17,19 @@ export interface ToolOptions {
   readonly cwd?: string;
   /** The program inherits only PATH from the agent. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  readonly input?: string;
   readonly timeoutMs?: number;
   /** Gets the output, which is then not collected. */
   readonly onOutput?: (chunk: Buffer) => void;
 }
 
-/** `input` and `stdout` have one character for each byte, since a file name need not be UTF-8. Never rejects. */
+/** `stdout` has one character for each byte, since a file name need not be UTF-8. Never rejects. */
 export function runTool(command: readonly string[], options: ToolOptions): Promise<ProgramResult> {
-  const { signal, cwd, env, input = '', timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+  const { signal, cwd, env, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   if (signal.aborted) return Promise.resolve({ exitCode: KILLED, stdout: '', stderr: 'it was cancelled' });
   return new Promise((resolve) => {
-    const child = spawn('setpriv', ['--pdeathsig', 'INT', ...command], {
-      cwd,
+    // With the `cwd` of `spawn`, a hung share would block this thread.
+    const enter = cwd === undefined ? [] : ['env', '--chdir', cwd];
+    const child: ChildProcess = spawn('setpriv', ['--pdeathsig', 'INT', ...enter, ...command], {
       env: { ...env, PATH: systemPath(), LC_ALL: 'C', TZ: 'UTC' },
     });
     let stdout = '';
@@ -41,27 +40,32 @@ export function runTool(command: readonly string[], options: ToolOptions): Promi
       if (stopReason !== undefined) return;
       stopReason = reason;
       clearTimeout(timer);
-      child.kill('SIGINT');
-      timer = setTimeout(() => child.kill('SIGKILL'), KILL_AFTER_MS);
+      if (child.pid !== undefined) child.kill('SIGINT');
+      timer = setTimeout(() => {
+        void abandon(child);
+        finish(null);
+      }, KILL_AFTER_MS);
     };
     const cancel = () => stop('it was cancelled');
     signal.addEventListener('abort', cancel);
-    child.stdout.on('data', (chunk: Buffer) => {
+    // A child has no streams if this process is out of file descriptors.
+    child.stdout?.on('data', (chunk: Buffer) => {
       if (options.onOutput) options.onOutput(chunk);
       else if (stdout.length < MAX_OUTPUT_BYTES) stdout += chunk.toString('latin1');
-      else stop('the volume has too many files');
+      else stop('its output is too long');
     });
-    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       stderr = (stderr + text).slice(-MAX_ERROR_LENGTH);
     });
-    child.stdin.on('error', () => {}).end(input, 'latin1');
-    child.once('error', (error) => stop(error.message));
-    child.once('close', (code) => {
+    child.stdin?.on('error', () => {}).end();
+    child.on('error', (error) => stop(error.message));
+    const finish = (code: number | null) => {
       clearTimeout(timer);
       signal.removeEventListener('abort', cancel);
       if (stopReason === undefined) resolve({ exitCode: code ?? KILLED, stdout, stderr });
       else resolve({ exitCode: KILLED, stdout: '', stderr: `${stopReason}\n${stderr}` });
-    });
+    };
+    child.once('close', finish);
   });
 }
 
