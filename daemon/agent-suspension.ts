@@ -53,6 +53,8 @@ export async function serveSuspension(
   });
   await rm(path, { force: true });
   await once(server.listen({ path, signal }), 'listening');
+  // A connection that cannot be accepted fails only for its client.
+  server.on('error', () => {});
   await chmod(path, 0o600);
 }
 

@@ -25,6 +25,8 @@ export async function tryLock(name: string): Promise<Unlock | undefined> {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? undefined : () => {};
   }
+  // A connection that cannot be accepted fails only for its client.
+  server.on('error', () => {});
   return () => void server.close();
 }
 

@@ -167,13 +167,15 @@ async function runAgent(options: AgentRunOptions): Promise<void> {
         if (!signal.aborted) throw error;
       },
     );
-    void node.ready.then(
-      () => {
-        writeReadyMarker(paths);
-        trace.log('info', 'node is ready', { name, cluster });
-      },
-      () => {},
-    );
+    const markReady = () => {
+      writeReadyMarker(paths);
+      trace.log('info', 'node is ready', { name, cluster });
+    };
+    node.ready
+      .then(markReady, () => {})
+      .catch((error: unknown) =>
+        trace.log('error', 'cannot record that the node is ready', { error: String(error) }),
+      );
     await Promise.race([failed, untilAborted(signal)]);
     const drain = options.shouldDrain();
     trace.log('info', drain ? 'node drains' : 'the agent is exiting; its containers keep running');

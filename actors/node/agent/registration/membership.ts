@@ -88,7 +88,11 @@ export class Membership {
   /** Uses a stored pod CIDR immediately, and assumes that a name granted during this boot is still held. */
   async run(): Promise<void> {
     const { scope, registration, identity, random, client } = this.options;
-    this.stored = await readNodeCheckpoint(scope.files);
+    try {
+      this.stored = await readNodeCheckpoint(scope.files);
+    } catch (error) {
+      return this.onFailed(error);
+    }
     this.machine = identity.id ?? this.stored.machine ?? random.uuid();
     const { podCIDR, epoch, boot, machine } = this.stored;
     const isSame = boot === this.boot && machine === this.machine;

@@ -88,5 +88,10 @@ export class RealApiRelay implements ApiRelay {
 /** Other computers can route to the bridge address. `hostNetwork` pods use any address of this computer. */
 export function isOnThisNode(source: string, podCIDR: string): boolean {
   if (source !== '' && contains(podCIDR, `${source}/32`)) return true;
-  return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === source));
+  try {
+    return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === source));
+  } catch {
+    // Listing the interfaces needs a file descriptor, and the connection may have taken the last one.
+    return false;
+  }
 }

@@ -52,7 +52,7 @@ interface ListenResult {
 function tryListen(name: string): Promise<ListenResult> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
-    server.once('error', (problem) => resolve({ problem }));
+    server.on('error', (problem) => resolve({ problem }));
     server.listen(`\0${name}`, () => resolve({ server: server.unref() }));
   });
 }

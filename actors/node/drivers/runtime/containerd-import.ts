@@ -38,12 +38,15 @@ async function runImport(
   const args = ['--address', socket, '--namespace', CONTAINERD_NAMESPACE, 'images', 'import', '-'];
   const ctr = spawn('ctr', args, { env: { PATH: systemPath() }, stdio: ['pipe', 'ignore', 'pipe'], signal });
   let stderr = '';
-  ctr.stderr.on('data', (text) => (stderr = `${stderr}${text}`.slice(-MAX_ERROR_LENGTH)));
-  // ctr stops reading at an error, and its exit code reports that.
-  pipeline(Readable.from(archive), ctr.stdin).catch(() => {});
+  // A child that could not start may have no streams.
+  ctr.once('spawn', () => {
+    ctr.stderr.on('data', (text) => (stderr = `${stderr}${text}`.slice(-MAX_ERROR_LENGTH)));
+    // ctr stops reading at an error, and its exit code reports that.
+    pipeline(Readable.from(archive), ctr.stdin).catch(() => {});
+  });
   const exitCode = await new Promise((resolve, reject) => {
     ctr.once('close', resolve);
-    ctr.once('error', (cause: NodeJS.ErrnoException) => {
+    ctr.on('error', (cause: NodeJS.ErrnoException) => {
       const reason =
         cause.code === 'ENOENT' ? "containerd's ctr is not installed on the node" : cause.message;
       reject(new TroupeError('SETUP', `cannot import images: ${reason}`, { cause }));

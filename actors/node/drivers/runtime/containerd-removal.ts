@@ -1,11 +1,12 @@
 // Removes a private containerd and everything it created: pods, shims, mounts, cgroups and files. Works from any state,
 // including after containerd was killed or an earlier removal was interrupted.
-import { readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
+import { readdir, readFile, rmdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { inParallel } from '../../../../messaging/parallel.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import type { Runtime } from '../../ports/runtime.ts';
+import { removeLocalTree } from '../files/remove-tree.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
@@ -47,7 +48,7 @@ export async function removeContainerd(directory: string, options: RemovalOption
   }
   const entries = options.keepImages ? await readdir(paths.directory).catch(() => []) : ['.'];
   for (const entry of entries.map((name) => path.join(paths.directory, name))) {
-    if (entry !== paths.root && entry !== paths.mirrors) await rm(entry, { recursive: true, force: true });
+    if (entry !== paths.root && entry !== paths.mirrors) await removeLocalTree(entry);
   }
   if (!(await isMountedSomewhere(SHIM_FOLDER))) await rmdir(SHIM_FOLDER).catch(() => {});
 }

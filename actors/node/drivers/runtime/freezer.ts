@@ -66,7 +66,7 @@ export async function whileFrozen(
   } catch (error) {
     if (!thawed.signal.aborted) throw error;
   } finally {
-    guard.stdin.destroy();
+    guard.stdin?.destroy();
     await wasInTime;
   }
   return wasInTime;

@@ -20,13 +20,11 @@ export interface StrayShimsOptions {
 export async function reapStrayShims(options: StrayShimsOptions): Promise<void> {
   const { runtime, socket, clock, signal, log, checkIntervalMs: intervalMs = STRAY_SHIM_CHECK_MS } = options;
   let suspected: ReadonlySet<number> = new Set();
-  while (!signal.aborted) {
-    await clock.sleep(intervalMs, signal);
-    if (signal.aborted) return;
+  const check = async () => {
     const shims = shimsOf(socket);
     const sandboxes = await runtime.listPodSandbox().catch(() => undefined);
     // Skip this check if the runtime does not respond.
-    if (!sandboxes) continue;
+    if (!sandboxes) return;
     const names = new Set(sandboxes.map(({ id }) => id));
     const strays = shims.filter((pid) => !names.has(shimTask(pid) ?? ''));
     for (const pid of strays.filter((one) => suspected.has(one))) {
@@ -34,5 +32,10 @@ export async function reapStrayShims(options: StrayShimsOptions): Promise<void> 
       for (const each of withDescendants([pid])) signalProcess(each, 'SIGKILL');
     }
     suspected = new Set(strays);
+  };
+  while (!signal.aborted) {
+    await clock.sleep(intervalMs, signal);
+    if (!signal.aborted)
+      await check().catch((error: Error) => log(`cannot check the shims: ${error.message}`));
   }
 }
