@@ -27,7 +27,7 @@ import {
   type VolumeUseRecord,
   writeVolumeCheckpoint,
 } from './checkpoint.ts';
-import { VolumeOperations } from './operations.ts';
+import { StepTimeout, VolumeOperations } from './operations.ts';
 import { PodPauses } from './pod-pauses.ts';
 
 type Granted = Extract<AttachAnswer, { granted: true }>;
@@ -38,6 +38,12 @@ export interface Attachment {
   /** The path that containers mount, relative to the Volumes port. */
   readonly path: string;
   readonly use: VolumeUse;
+}
+
+interface AttachInFlight {
+  readonly attachment: Attachment;
+  /** Set if the volume hung meanwhile. Otherwise each pod in its queue would wait for a timeout of its own. */
+  timeout?: StepTimeout;
 }
 
 export interface AttachmentsOptions {
@@ -63,8 +69,7 @@ export class Attachments {
   private readonly options: AttachmentsOptions;
   private readonly volumes = new Map<string, VolumeCheckpoint>();
   private readonly steps: VolumeOperations;
-  /** Attach operations in flight, with the UID of their pod. */
-  private readonly attaching = new Map<Promise<void>, string>();
+  private readonly attaching = new Map<Promise<void>, AttachInFlight>();
 
   constructor(options: AttachmentsOptions) {
     this.options = options;
@@ -132,19 +137,30 @@ export class Attachments {
   async attach(attachment: Attachment): Promise<void> {
     const { path, use } = attachment;
     const { driver } = this.options;
+    const own: AttachInFlight = { attachment };
     const done = this.steps.serialize(attachment.volume.name, async () => {
+      if (own.timeout) throw own.timeout;
       const volume = await this.acquire(attachment);
-      await this.steps.runStep(volume.name, 'staging', () => driver.stage(volume));
-      await this.steps.runStep(volume.name, 'publishing', () => driver.publish(volume, path, use));
+      try {
+        await this.steps.runStep(volume.name, 'staging', () => driver.stage(volume));
+        await this.steps.runStep(volume.name, 'publishing', () => driver.publish(volume, path, use));
+      } catch (error) {
+        for (const other of this.attaching.values())
+          if (error instanceof StepTimeout && other.attachment.volume.name === volume.name)
+            other.timeout = error;
+        throw error;
+      }
     });
-    this.attaching.set(done, attachment.pod.uid);
+    this.attaching.set(done, own);
     await done.finally(() => this.attaching.delete(done));
   }
 
   /** Detaches all volumes of a pod. */
   async release(uid: string): Promise<void> {
     // Waits for attach operations in flight, so that their volumes are detached too.
-    const inFlight = [...this.attaching].filter(([, podUid]) => podUid === uid).map(([done]) => done);
+    const inFlight = [...this.attaching]
+      .filter(([, one]) => one.attachment.pod.uid === uid)
+      .map(([done]) => done);
     await Promise.allSettled(inFlight);
     const podUses = [...this.volumes.values()].flatMap(({ volume, uses }) =>
       uses.filter((use) => use.uid === uid && !use.isOver).map((use) => ({ volume, use })),

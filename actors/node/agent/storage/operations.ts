@@ -9,6 +9,8 @@ interface PendingStep {
   readonly done: Promise<void>;
 }
 
+export class StepTimeout extends Error {}
+
 export class VolumeOperations {
   private readonly clock: Clock;
   private readonly timeoutMs: number;
@@ -50,7 +52,7 @@ export class VolumeOperations {
     const timeout = new Promise<never>((_, reject) => {
       timer = this.clock.after(this.timeoutMs, () => {
         const duration = durationText(this.clock.monotonic() - since);
-        reject(new Error(`${operation} volume "${volume}" timed out after ${duration}`));
+        reject(new StepTimeout(`${operation} volume "${volume}" timed out after ${duration}`));
       });
     });
     try {

@@ -196,10 +196,10 @@ class RealVolumes implements Volumes {
   async usageBytes(path: string): Promise<number> {
     const target = this.absolute(path);
     // A container can mount a share inside its volume, and du would ask it for its device.
-    const inner = (await mountsBelow(target)).filter((point) => point !== target);
-    const excluded = inner.map((point) => `--exclude=${point.replaceAll(/[\\*?[]/g, '\\$&')}`);
-    const args = ['-sx', '--block-size=1', ...excluded, '--', target];
-    const { stdout, stderr, exitCode } = await runOnPath(target, 'du', args);
+    const hasMounts = (await mountsBelow(target)).some((point) => point !== target);
+    const du = ['du', '-sx', '--block-size=1', '--', target];
+    const [program, ...args] = hasMounts ? withoutInnerMounts(target, du) : du;
+    const { stdout, stderr, exitCode } = await runOnPath(target, program!, args);
     const bytes = Number.parseInt(stdout, 10);
     if (Number.isSafeInteger(bytes)) return bytes;
     if (!(await stat(target).catch(whenMissing(undefined)))) return 0;
@@ -241,6 +241,12 @@ async function bindOpenFile(files: FileSystem, fd: number, destination: string):
   const isSame = actual.ino === expected.ino && actual.dev === expected.dev;
   if (!isSame) await unmountAll(destination);
   return isSame;
+}
+
+/** Gives the command a mount namespace in which a bind mount of the directory covers the mounts inside it. */
+function withoutInnerMounts(directory: string, command: readonly string[]): string[] {
+  const script = 'mount -n --bind "$0" "$0" && exec "$@"';
+  return ['unshare', '--mount', '--propagation', 'slave', 'sh', '-c', script, directory, ...command];
 }
 
 function whenMissing<T>(value: T): (error: NodeJS.ErrnoException) => T {
