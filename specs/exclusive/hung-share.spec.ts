@@ -1,6 +1,6 @@
 // The real volume adapters on a FUSE share that hangs. Nothing runs beside it, since the whole machine sees the mount.
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { checkAnswers, SHARE_LIMITS } from '../../actors/node/drivers/files/shares.ts';
+import { checkAnswers, SHARE_LIMITS } from '../../actors/node/drivers/files/real-shares.ts';
 import { mount, mountsBelow, unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { allProcesses, commandLine } from '../../actors/node/drivers/runtime/processes.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';

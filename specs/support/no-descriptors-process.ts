@@ -1,8 +1,8 @@
 // Calls the node's drivers after using up all file descriptors, and prints the outcomes. An uncaught error ends it.
 import { closeSync, openSync } from 'node:fs';
 import { Readable } from 'node:stream';
-import { ShareProcess } from '../../actors/node/drivers/files/share-process.ts';
-import { isPresent } from '../../actors/node/drivers/files/user-paths.ts';
+import { ShareProcess } from '../../actors/node/drivers/files/real-share-process.ts';
+import { isPresent } from '../../actors/node/drivers/files/real-user-paths.ts';
 import { isOnThisNode } from '../../actors/node/drivers/network/api-relay.ts';
 import { containerdImport } from '../../actors/node/drivers/runtime/containerd-import.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';

@@ -251,6 +251,7 @@ const SPEC_PROGRAMS = [
   'specs/support/storage-process.ts',
   'specs/support/freezing-process.ts',
   'specs/support/late-scope-process.ts',
+  'specs/support/no-descriptors-process.ts',
 ];
 
 const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [

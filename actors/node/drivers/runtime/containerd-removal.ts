@@ -6,7 +6,7 @@ import { inParallel } from '../../../../messaging/parallel.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import { removeLocalTree } from '../files/remove-tree.ts';
+import { removeLocalTree } from '../files/real-remove-tree.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';

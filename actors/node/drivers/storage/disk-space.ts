@@ -5,8 +5,8 @@ import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { VolumeStats } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import { runOnPath } from '../files/shares.ts';
-import { type FileSystem, stat, whenRefused, withFileSystem } from '../files/user-paths.ts';
+import { runOnPath } from '../files/real-shares.ts';
+import { type FileSystem, stat, whenRefused, withFileSystem } from '../files/real-user-paths.ts';
 
 /** The unit of the block count in `stat`. */
 const BLOCK_BYTES = 512;

@@ -2,8 +2,8 @@
 // allows it. XFS grows only online.
 import { constants } from 'node:fs';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import { runOnPath } from '../files/shares.ts';
-import { stat, withFileSystem } from '../files/user-paths.ts';
+import { runOnPath } from '../files/real-shares.ts';
+import { stat, withFileSystem } from '../files/real-user-paths.ts';
 import { runProgram } from '../runtime/programs.ts';
 
 /** Creating or checking a file system is slow on a large or slow disk. */

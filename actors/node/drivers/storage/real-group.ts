@@ -2,8 +2,8 @@
 // The root directory is changed last, so that an interrupted change is detected.
 
 import type { NodeVolume } from '../../ports/storage.ts';
-import { runOnPath } from '../files/shares.ts';
-import { stat } from '../files/user-paths.ts';
+import { runOnPath } from '../files/real-shares.ts';
+import { stat } from '../files/real-user-paths.ts';
 
 /** Allows for a volume with very many files. */
 const TIMEOUT_MS = 600_000;

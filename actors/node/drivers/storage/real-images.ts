@@ -2,9 +2,9 @@
 // its last mount, but a raw block volume's loop device must be attached and detached explicitly. An image can grow at
 // any time. Its file system grows online if the kernel allows it, and otherwise once it is unused.
 
-import { removeUnmounted } from '../files/remove-tree.ts';
-import { runOnPath } from '../files/shares.ts';
-import { isPresent, rename, stat, writeFile } from '../files/user-paths.ts';
+import { removeUnmounted } from '../files/real-remove-tree.ts';
+import { runOnPath } from '../files/real-shares.ts';
+import { isPresent, rename, stat, writeFile } from '../files/real-user-paths.ts';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';

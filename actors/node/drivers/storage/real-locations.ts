@@ -8,8 +8,8 @@ import { basename, dirname, join } from 'node:path';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
-import { removeUnmounted } from '../files/remove-tree.ts';
-import { isPresent, mkdir, rmdir, whenRefused, withFileSystem } from '../files/user-paths.ts';
+import { removeUnmounted } from '../files/real-remove-tree.ts';
+import { isPresent, mkdir, rmdir, whenRefused, withFileSystem } from '../files/real-user-paths.ts';
 import { checkUnmounted } from '../runtime/mounts.ts';
 import { detachImage, releaseImage } from './real-images.ts';
 

@@ -34,8 +34,8 @@ import {
 } from '../../ports/storage.ts';
 import { checkProvisionRequest, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
-import { removeUnmounted } from '../files/remove-tree.ts';
-import * as userPaths from '../files/user-paths.ts';
+import { removeUnmounted } from '../files/real-remove-tree.ts';
+import * as userPaths from '../files/real-user-paths.ts';
 import { checkUnmounted, isMounted } from '../runtime/mounts.ts';
 import { isAttachedByAttacher } from './csi/attaching.ts';
 import { CsiDrivers } from './csi/drivers.ts';

@@ -2,8 +2,8 @@
 // only the computer's administrator can create them.
 import type { Stats } from 'node:fs';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
-import { checkAnswers } from '../files/shares.ts';
-import { chmod, mkdir, stat, writeFile } from '../files/user-paths.ts';
+import { checkAnswers } from '../files/real-shares.ts';
+import { chmod, mkdir, stat, writeFile } from '../files/real-user-paths.ts';
 
 const DIRECTORY_MODE = 0o755;
 const FILE_MODE = 0o644;

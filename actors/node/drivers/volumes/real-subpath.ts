@@ -6,7 +6,7 @@ import { constants } from 'node:fs';
 import { join } from 'node:path';
 import { subPathComponents } from '../../ports/volume-paths.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import type { FileSystem } from '../files/user-paths.ts';
+import type { FileSystem } from '../files/real-user-paths.ts';
 
 /** Linux's flag for opening a path without read access. Node has no constant for it. */
 const O_PATH = 0o10000000;

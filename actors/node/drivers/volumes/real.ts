@@ -26,9 +26,9 @@ import {
   type Volumes,
 } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
-import { removeLocalTree } from '../files/remove-tree.ts';
-import { runOnPath } from '../files/shares.ts';
-import { type FileSystem, stat, withFileSystem } from '../files/user-paths.ts';
+import { removeLocalTree } from '../files/real-remove-tree.ts';
+import { runOnPath } from '../files/real-shares.ts';
+import { type FileSystem, stat, withFileSystem } from '../files/real-user-paths.ts';
 import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
 import { listenerOf } from '../runtime/processes.ts';
 import { ensureHostPath } from './real-host-path.ts';

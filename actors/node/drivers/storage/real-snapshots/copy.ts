@@ -12,7 +12,7 @@
 
 import { join, resolve } from 'node:path';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { mkdir, rename } from '../../files/user-paths.ts';
+import { mkdir, rename } from '../../files/real-user-paths.ts';
 import { copyWithoutFollowing } from './no-symlinks.ts';
 import { outputOf, runTool } from './tool.ts';
 

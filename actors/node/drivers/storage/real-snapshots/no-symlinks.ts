@@ -2,7 +2,7 @@
 // root, so a pod that replaced a directory with a link could otherwise make it read the node's files.
 
 import { dirname, join } from 'node:path';
-import { realpath } from '../../files/user-paths.ts';
+import { realpath } from '../../files/real-user-paths.ts';
 import type { ProgramResult } from '../../runtime/programs.ts';
 import { outputOf, runTool } from './tool.ts';
 

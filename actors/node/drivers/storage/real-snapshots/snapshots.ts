@@ -28,7 +28,7 @@ import {
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { whileAnswering } from '../../files/shares.ts';
+import { whileAnswering } from '../../files/real-shares.ts';
 import {
   copyFile,
   isPresent,
@@ -39,7 +39,7 @@ import {
   stat,
   statfs,
   writeFile,
-} from '../../files/user-paths.ts';
+} from '../../files/real-user-paths.ts';
 import {
   cacheOf,
   createCopyFolder,

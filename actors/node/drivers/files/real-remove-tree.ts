@@ -3,7 +3,7 @@
 import { lstat, opendir, rmdir, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { checkUnmounted } from '../runtime/mounts.ts';
-import { runOnPath, shareOf } from './shares.ts';
+import { runOnPath, shareOf } from './real-shares.ts';
 
 const MAX_OWN_ENTRIES = 128;
 /** Freeing the blocks of a larger file can hold a thread for long. */

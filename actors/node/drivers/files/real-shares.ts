@@ -66,7 +66,7 @@ export async function shareOf(path: string): Promise<MountEntry | undefined> {
   return share;
 }
 
-/** Whether each share answers, while it is being asked or counts as hung. By device, which bind mounts have in common. */
+/** Whether each share answers, while it is being asked or counts as hung. By device, to include bind mounts. */
 const verdicts = new Map<string, Promise<boolean>>();
 
 /** Counts the share as hung until the process that waits for it has exited, which even SIGKILL cannot always force. */

@@ -2,8 +2,8 @@
 // in the process of its share. Each can fail with a HungShare.
 import fs, { type MakeDirectoryOptions, type Stats, type StatsFs, type WriteFileOptions } from 'node:fs';
 import { promisify } from 'node:util';
-import { ShareProcess } from './share-process.ts';
-import { shareOf } from './shares.ts';
+import { ShareProcess } from './real-share-process.ts';
+import { shareOf } from './real-shares.ts';
 
 /** As in `node:fs`. */
 interface PathCalls {

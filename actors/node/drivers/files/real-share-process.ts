@@ -2,7 +2,7 @@
 // use, and is killed if a call takes too long.
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { MountEntry } from '../runtime/mount-table.ts';
-import { HungShare, isAnswering, markHung, SHARE_LIMITS } from './shares.ts';
+import { HungShare, isAnswering, markHung, SHARE_LIMITS } from './real-shares.ts';
 
 /** Long enough that the steps of a pod's start use the same process. */
 const IDLE_MS = 2_000;
