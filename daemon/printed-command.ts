@@ -27,3 +27,8 @@ export function clusterFlags(
   const name = cluster === (env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER) ? '' : ` --cluster ${cluster}`;
   return name + directoryFlag(directory, { ...env, TROUPE_CLUSTER: cluster });
 }
+
+/** Like {@link directoryFlag}, for a command that connects to the running cluster. */
+export function contextFlag(directory: string, env: Parameters<typeof defaultStateDirectory>[1]): string {
+  return directoryFlag(directory, env) && ` --context-file ${shellWord(resolve(directory, 'context.json'))}`;
+}

@@ -31,6 +31,8 @@ const PLAN = 'up.json';
 export const ERASING_PLAN = 'up.json.erasing';
 /** Exists while `troupe restore` creates the store. */
 export const FIRST_RESTORE = 'nats/first-restore';
+/** The folder in which a restore saves the store that it replaces. */
+export const REPLACED_STORES = 'replaced-stores';
 
 const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
 const HOST = fileNames('host-context.json kubeconfig api.port api.key', processFiles('host'));
@@ -62,7 +64,7 @@ function plannedFiles({ joined }: ComputerMembership): RegExp[] {
 /** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
-  const found = [STORAGE];
+  const found = [STORAGE, fileNames(REPLACED_STORES)];
   if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
   if (has('node.ready')) found.push(AGENT);
   if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));

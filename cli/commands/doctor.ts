@@ -5,8 +5,9 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { realProbe } from '../../daemon/checks/probe.ts';
 import { chooseContext, contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
 import type { CommandDefinition } from '../command.ts';
-import { givenConnectionFlag } from '../connection-flags.ts';
+import { givenConnectionFlag, printedConnectionFlags } from '../connection-flags.ts';
 import { allChecksPass, formatChecks, runDoctorChecks } from '../doctor/doctor.ts';
 import { installMissingPackages } from '../doctor/fix.ts';
 import { localStoreChecks } from '../doctor/local-store-checks.ts';
@@ -50,10 +51,13 @@ export const command: CommandDefinition<DoctorFlags> = {
     const isChosen = isRemote || globals.server || givenConnectionFlag(globals);
     const local = fix ? undefined : chooseLocalStore(globals, env, flags.directory);
     const chosen = isChosen ? await chooseContext({ ...globals, contextFile }, env) : undefined;
+    const named = globals.cluster ? ` --cluster ${shellWord(globals.cluster)}` : '';
+    const clientFlags =
+      (contextFile ? ` --context-file ${shellWord(contextFile)}` : named) + printedConnectionFlags(globals);
     const input = { cluster, directory, contextFile, explicitContext: chosen, env, clock, signal, fix };
     const checks = local
       ? await localStoreChecks(realProbe(), { ...local, env, clock })
-      : await runDoctorChecks(realProbe(), input);
+      : await runDoctorChecks(realProbe(), { ...input, clientFlags });
     const passed = allChecksPass(checks);
     io.stdout.write(
       format === 'json'

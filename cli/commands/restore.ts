@@ -30,16 +30,17 @@ import { withConnection } from '../../daemon/store/maintenance.ts';
 import { clusterKey, existingBucket } from '../../daemon/store/object-stream.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
-import { type SavedStream, streamList, streamSummary } from '../../daemon/store/saved-stream.ts';
+import { type SavedStream, streamSummary } from '../../daemon/store/saved-stream.ts';
 import { isStandalone, loadSnapshot, refuseRunningHosts } from '../../daemon/store/snapshot.ts';
 import { readSavedSettings } from '../../messaging/nats-server/configuration.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { confirm, isInteractive } from '../confirm.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { restoreNamespace } from '../namespace-restore/command.ts';
+import { Replacement } from '../restore/replacement.ts';
+import { restoreTarget } from '../restore/target.ts';
 import type { Session } from '../session.ts';
 import { openBackup } from '../up/backup-source.ts';
 import { type LostNodes, offerToRemoveNodes } from '../up/lost-nodes.ts';
@@ -68,13 +69,12 @@ export const command: CommandDefinition<RestoreFlags> = {
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file')
-      .option('-y, --yes', 'do not ask: confirm on a member, and keep the old Nodes on a new machine'),
+      .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine'),
   run: async (session, [wanted], flags) => {
     if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
-    const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams, yes } = flags;
+    const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams } = flags;
     if (replaceStreams && withStreams === false)
       throw new UsageError('--replace-streams cannot be used with --no-streams', 'restore');
-    const keepsLiveStreams = !replaceStreams;
     const { globals, io, clock } = session;
     const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
     const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
@@ -112,40 +112,44 @@ export const command: CommandDefinition<RestoreFlags> = {
     if (replaceStreams && streams.length === 0)
       session.warn(`WARNING: ${file} has no streams, so none is replaced`);
     const membership = external ? undefined : readMembership(paths.nats);
+    const replaced = restoreTarget(session, paths, cluster, { external, membership });
+    const replacement = new Replacement(session, replaced, snapshot, { ...flags, key, source: wanted! });
     if (membership?.replicated) {
       const store = { directory: paths.nats, cluster, clock, signal: io.signal };
       await checkQuorum(store, membership);
-      if (!yes) await confirmRestore(session, cluster, replaceStreams ? streams : []);
+      await replacement.confirm();
       streams = await withTransfer(session, 'restoring on all members', (transfer) =>
-        restoreMembers(store, membership, snapshot, { ...transfer, keepsLiveStreams }),
+        restoreMembers(store, membership, snapshot, replacement.restoreOptions(transfer)),
       );
       if (keys) await applyKeys(session, paths, cluster, keys);
-      return report('the members are starting their hosts again');
+      report('the members are starting their hosts again');
+      return replacement.finish();
     }
     let lost: LostNodes | undefined;
     if (external) {
-      ({ streams, lost } = await restoreExternal(session, external, snapshot, plan, flags));
+      ({ streams, lost } = await restoreExternal(session, external, snapshot, plan, flags, replacement));
       if (keys) await applyApiKey(session, paths, cluster, keys);
     } else {
-      ({ streams, lost } = await restorePrivate(session, paths, { ...snapshot, keys }, flags));
+      ({ streams, lost } = await restorePrivate(session, paths, { ...snapshot, keys }, flags, replacement));
     }
-    // "troupe up" would adopt the store of an application, which cannot be undone.
-    const isApplication = external && isStandalone(snapshot);
-    const needsServer = !!external && !plan?.servers;
-    report(
-      `start ${isApplication ? "your application's replicas" : startAdvice(session, cluster, paths, needsServer)}`,
-    );
+    report(`start ${startAdvice(session, snapshot, paths, !!external, plan)}`);
     // Standard error, so that the output for scripts stays as it is.
     for (const line of lost?.summary ?? []) session.warn(line);
+    await replacement.finish();
   },
 };
 
 function startAdvice(
   { globals, io }: Session,
-  cluster: string,
+  backup: Backup,
   paths: StateDirectory,
-  needsServer: boolean,
+  isExternal: boolean,
+  plan: ClusterPlan | undefined,
 ): string {
+  // "troupe up" would adopt the store of an application, which cannot be undone.
+  if (isExternal && isStandalone(backup)) return "your application's replicas";
+  const { cluster } = backup;
+  const needsServer = isExternal && !plan?.servers;
   const connection = needsServer ? printedConnectionFlags(globals) : '';
   const login = needsServer && globals.server?.includes('@') ? ', and add the login to its URL' : '';
   return `the cluster with "troupe up${clusterFlags(cluster, paths.directory, io.env)}${connection}"${login}`;
@@ -162,10 +166,12 @@ async function restorePrivate(
   paths: StateDirectory,
   { keys, ...backup }: Backup,
   flags: RestoreFlags,
+  replacement: Replacement,
 ): Promise<Restored> {
-  const { encryptionKeyFile, replaceStreams } = flags;
+  const { encryptionKeyFile } = flags;
   const plan = readPlan(paths);
   const store = await stoppedStore(session, paths, backup.cluster);
+  const yes = (await replacement.confirm()) || flags.yes;
   const mark = join(paths.directory, FIRST_RESTORE);
   const isNew = namesIn(paths.nats).length === 0 || (!plan && existsSync(mark));
   if (isNew) {
@@ -177,10 +183,10 @@ async function restorePrivate(
   const canRevoke = isNew || !existsSync(serverPaths(paths.nats).creds('admin'));
   const lost = plan
     ? undefined
-    : await offerToRemoveNodes(session, backup, { ...flags, canRevoke, hasKeys: !!keys });
+    : await offerToRemoveNodes(session, backup, { ...flags, yes, canRevoke, hasKeys: !!keys });
   if (keys) await applyKeys(session, paths, backup.cluster, keys);
   const streams = await withTransfer(session, 'restoring', (transfer) =>
-    restoreStore(store, lost?.backup ?? backup, { ...transfer, keepsLiveStreams: !replaceStreams }),
+    restoreStore(store, lost?.backup ?? backup, replacement.restoreOptions(transfer)),
   );
   await rm(mark, { force: true });
   return { streams, lost };
@@ -192,6 +198,7 @@ function restoreExternal(
   backup: Backup,
   plan: ClusterPlan | undefined,
   flags: RestoreFlags,
+  replacement: Replacement,
 ): Promise<Restored> {
   return withConnection({ cluster: backup.cluster, clock: session.clock }, external, async (access) => {
     await refuseRunningHosts(access).catch((error: unknown) => {
@@ -200,11 +207,17 @@ function restoreExternal(
       throw new TroupeError('SETUP', `a program serves the actors in ${local}: stop it first`);
     });
     // An interrupted restore leaves a bucket without the cluster record.
-    const isNew = !plan && !(await (await existingBucket(access))?.get(clusterKey(backup.cluster)));
+    const isIncomplete = !(await (await existingBucket(access))?.get(clusterKey(backup.cluster)));
+    const isNew = !plan && isIncomplete;
+    if (!isNew && (await replacement.confirm())) await refuseRunningHosts(access);
     const lost = isNew ? await offerToRemoveNodes(session, backup, flags) : undefined;
     await using accounts = new BackupAccounts(access, external, plan?.natsSigner);
-    const restored = await withTransfer(session, 'restoring', (transfer) =>
-      restoreMissingStreams(accounts, lost?.backup ?? backup, transfer),
+    const restored = await withTransfer(session, 'restoring', async (transfer) =>
+      restoreMissingStreams(
+        accounts,
+        await replacement.save(lost?.backup ?? backup, isIncomplete, transfer),
+        transfer,
+      ),
     );
     await loadSnapshot(access, restored, plan?.replicas);
     return { streams: restored.streams ?? [], lost };
@@ -240,18 +253,6 @@ async function applyApiKey(
     await applyKeys(session, createStateDirectory(paths.directory), cluster, keys);
   else if (!readSeeds(paths.nats))
     session.print('the keys were not restored: the target is not a private nats-server');
-}
-
-async function confirmRestore(
-  { io }: Session,
-  cluster: string,
-  streams: readonly SavedStream[],
-): Promise<void> {
-  const more = streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
-  const effect = `this replaces all objects of the running cluster "${cluster}"${more}`;
-  if (!isInteractive(io)) throw new UsageError(`${effect}: pass --yes`, 'restore');
-  if (!(await confirm(io, `Warning: ${effect}. Continue?`)))
-    throw new TroupeError('SETUP', 'nothing was restored');
 }
 
 async function applyKeys(

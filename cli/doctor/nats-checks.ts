@@ -18,6 +18,7 @@ import { withoutSecrets } from '../errors.ts';
 import { accountChecks } from './account-checks.ts';
 import { expiryChecks } from './expiry-checks.ts';
 import { lostQuorum, quorumChecks } from './quorum-check.ts';
+import { recoveryChecks } from './recovery-checks.ts';
 import { retentionChecks } from './retention-checks.ts';
 import { streamChecks } from './stream-checks.ts';
 
@@ -33,6 +34,8 @@ export interface NatsInput {
   readonly contextFile?: string;
   /** The servers that flags or the environment select, in place of the context file. */
   readonly explicitContext?: Context;
+  /** The flags with which an advised command reaches the same cluster. */
+  readonly clientFlags?: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -105,14 +108,16 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
         ...(await quorumChecks(context!, natsDirectory, clock)),
       ];
       if (checks.some(({ verdict }) => verdict === 'missing')) return checks;
-      const store = await storeChecks(world, context!.cluster).catch((error: Error) => {
-        if (
-          nats.advertised().length === 0 ||
-          !(isFailoverError(error) || hasCode(error, 'UNAVAILABLE', 'TIMEOUT'))
-        )
-          throw error;
-        return [lostQuorum(`JetStream has no leader: ${error.message}`, natsDirectory)];
-      });
+      const store = await storeChecks(world, context!.cluster, input.clientFlags ?? '').catch(
+        (error: Error) => {
+          if (
+            nats.advertised().length === 0 ||
+            !(isFailoverError(error) || hasCode(error, 'UNAVAILABLE', 'TIMEOUT'))
+          )
+            throw error;
+          return [lostQuorum(`JetStream has no leader: ${error.message}`, natsDirectory)];
+        },
+      );
       return [...checks, ...store];
     } finally {
       await nats.close();
@@ -123,7 +128,7 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
 }
 
 /** Checks the store. Reading its settings needs permissions that a node's credential lacks. */
-async function storeChecks(world: World, cluster: string): Promise<Check[]> {
+async function storeChecks(world: World, cluster: string, clientFlags: string): Promise<Check[]> {
   try {
     const durability = await world.store.durability(Object.values(bucketsOf(cluster)));
     const { objects } = bucketsOf(cluster);
@@ -137,6 +142,7 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
       ...(exists ? await expiryChecks(world, cluster) : []),
       ...(await streamChecks(world.bus, cluster)),
       await consumerCheck(world, cluster),
+      ...(exists ? await recoveryChecks(await world.store.bucket(objects), clientFlags) : []),
     ];
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error;

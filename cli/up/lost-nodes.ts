@@ -1,6 +1,6 @@
 // After a restore into an empty store, the Nodes of other machines may never return. Offers to leave them out.
-import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { directoryFlag, shellWord } from '../../daemon/printed-command.ts';
+import { defaultStateDirectory } from '../../daemon/context.ts';
+import { contextFlag, directoryFlag, shellWord } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
@@ -74,8 +74,7 @@ export async function offerToRemoveNodes(
   if (revoked.length > 0) summary.push(`revoked the credentials ${credentialNames(revoked).join(' ')}`);
   if (hasKeys && revoked.some(({ signs }) => signs))
     summary.push(...rotationAdvice('A removed member or host', where));
-  const usual = defaultStateDirectory(session.io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER, session.io.env);
-  const location = paths.directory === usual ? '' : ` --context-file ${shellWord(paths.context)}`;
+  const location = contextFlag(paths.directory, session.io.env);
   if (kept.length > 0) {
     summary.push(
       `${intro}. If their machines are gone, remove them once the cluster runs:`,
@@ -97,7 +96,7 @@ export async function offerToRemoveNodes(
   const guarded = withReadOnlyRepositories(left);
   if (guarded !== left)
     summary.push(
-      'This cluster takes and deletes no snapshots of local volumes. If its original is gone, allow that again:',
+      'New snapshots of local volumes fail, and none is deleted. If the original cluster is gone, allow both:',
       `  troupe annotate volumesnapshotclasses --all troupe.dev/read-only-${location}`,
     );
   return { backup: withoutCredentials(guarded, revoked, session.clock.now()), summary };

@@ -3,8 +3,9 @@ import { volumeMismatch } from '../../actors/volume/fit.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import { homeOf, LOCAL_PATH } from '../../schemas/volume/local-path.ts';
+import { FORMER_CLAIM, homeOf, LOCAL_PATH, PROVISIONED_BY } from '../../schemas/volume/local-path.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
+import { decodeManifest } from '../../schemas/volume/snapshot-tags.ts';
 import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { Session } from '../session.ts';
 import { type CatalogEntry, objectNameOf, readCatalog } from './catalog.ts';
@@ -78,6 +79,10 @@ export async function planClaim(session: Session, name: string, wanted: Wanted):
     );
   if (ownerReferences?.some(({ kind }) => kind === 'Pod'))
     throw refusal(`claim ${pathOf(claim)} would be deleted with its pod`);
+  if (!uid && 'volume' in wanted) {
+    const former = await formerClaim(session, claim, wanted.volume);
+    return { claim: former, place: '<deleted>', isLost: false, ...(await resolve(session, former, wanted)) };
+  }
   const chosen = await resolve(session, claim, wanted);
   if (!uid) {
     const manifest = chosen.source?.snapshot?.manifest;
@@ -125,19 +130,28 @@ async function locate(session: Session, name: string | undefined) {
   return { volume, home: volume && homeOf(volume, nodes) };
 }
 
+/** The claim that a volume had when a restore of the cluster released it, or else one that fits the volume. */
+async function formerClaim(session: Session, claim: VolumeClaim, volume: string): Promise<VolumeClaim> {
+  const { metadata, spec } = (await find<PersistentVolume>(session, VOLUMES, volume)) ?? {};
+  const id = { namespace: session.namespace, name: claim.metadata.name };
+  const { accessModes, volumeMode, capacity, storageClassName = '' } = spec ?? {};
+  const fitting = { accessModes, volumeMode, storageClassName, resources: { requests: capacity } };
+  return decodeManifest(metadata?.annotations?.[FORMER_CLAIM] ?? '', id) ?? { ...claim, spec: fitting };
+}
+
 async function checkVolume(session: Session, claim: VolumeClaim, name: string): Promise<void> {
-  if (!claim.spec) throw refusal(`claim ${pathOf(claim)} does not exist: create it first`);
   const { volume, home } = await locate(session, name);
-  if (!volume || !home || !isVolumeOf(volume, claim))
+  if (!volume?.metadata.annotations?.[PROVISIONED_BY] || !isVolumeOf(volume, claim))
     throw refusal(
-      `"${name}" is not a volume of ${LOCAL_PATH} that claim ${pathOf(claim)} has had: see "troupe get pv"`,
+      `"${name}" is not a volume that was provisioned for claim ${pathOf(claim)}: see "troupe get pv"`,
     );
   const isReclaimed =
     volume.status?.phase !== 'Bound' && volume.spec?.persistentVolumeReclaimPolicy === 'Delete';
   if (volume.metadata.deletionTimestamp || isReclaimed) throw refusal(`volume ${name} is being deleted`);
-  const loss = home.loss ?? (await missingData(session, claim, home.name, name));
+  const loss =
+    home && (home.loss ?? (claim.metadata.uid && (await missingData(session, claim, home.name, name))));
   if (loss) throw refusal(`volume ${name} is on node ${home.name}, which ${loss}`);
-  const mismatch = volumeMismatch(volume.spec!, claim.spec);
+  const mismatch = volumeMismatch(volume.spec!, claim.spec!);
   if (mismatch) throw refusal(`volume ${name} does not fit claim ${pathOf(claim)}: ${mismatch}`);
 }
 

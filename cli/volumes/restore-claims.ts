@@ -58,6 +58,7 @@ async function prepareSource(session: Session, { claim, source }: ClaimRestore):
 /** Restores a deleted or `Pending` claim. Resolves to false if the claim has a volume, or gets one meanwhile. */
 async function restoreUnbound(session: Session, restore: ClaimRestore): Promise<boolean> {
   const { claim, source } = restore;
+  if (!claim.metadata.uid) await reserveVolume(session, restore);
   const isCreated = !claim.metadata.uid && (await createClaim(session, restore));
   const { metadata, spec, status } = await read(session, claim);
   if (metadata.managedFields?.some(({ manager }) => manager === CREATOR))

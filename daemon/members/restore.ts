@@ -49,7 +49,7 @@ export async function restoreMembers(
       return list.restoring;
     });
   const servers = { url: urls.join(','), credentials: credentialsFor(directory, urls, 'admin') };
-  let { streams = [] } = snapshot;
+  let { records, streams = [] } = snapshot;
   await using accounts = new StoreAccounts(store, urls);
   const omitLiveStreams = async () => {
     if (!transfer.keepsLiveStreams || streams.length === 0) return;
@@ -66,6 +66,8 @@ export async function restoreMembers(
     await retry(unlessRefused(clock, HOSTS_MS), signal, () =>
       withConnection(store, servers, refuseRunningHosts),
     );
+    if (transfer.beforeReplace)
+      ({ records } = await transfer.beforeReplace(snapshot, Boolean(wasInterrupted)));
   } catch (cause) {
     if (!wasInterrupted) await mark(undefined);
     if (signal.aborted || !hasCode(cause, 'CONFLICT')) throw cause;
@@ -77,7 +79,7 @@ export async function restoreMembers(
     await omitLiveStreams();
     const aligned = await replaceStreams(
       accounts,
-      { ...snapshot, streams },
+      { ...snapshot, records, streams },
       membership.list.members.length,
       transfer,
     );

@@ -34,6 +34,8 @@ const MAX_FILE_BYTES = 2 ** 31 - 1;
 export interface Backup extends Snapshot {
   readonly keys?: BackupKeys;
   readonly streams?: readonly SavedStream[];
+  /** The names of the imported images that the cluster kept. */
+  readonly images?: readonly string[];
 }
 
 export type Append = FrameWriter['append'];
@@ -165,17 +167,22 @@ export async function isBackup(path: string): Promise<boolean> {
 const jsonLine = (value: object): Buffer => Buffer.from(`${JSON.stringify(value)}\n`);
 const checksumOf = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
 
-function encodeBackup({ cluster, revision, records, keys }: Backup, key: EncryptionKey | undefined): Buffer {
+function encodeBackup(
+  { cluster, revision, records, keys, images }: Backup,
+  key: EncryptionKey | undefined,
+): Buffer {
   checkComplete(cluster, records);
   const nonce = randomBytes(NONCE_BYTES);
   const encryption = key && { fingerprint: key.fingerprint, nonce: nonce.toString('hex') };
   const troupeBackup = keys ? FORMAT_WITH_KEYS : FORMAT;
   const header = jsonLine({ troupeBackup, cluster, revision, records: records.length, encryption });
-  const lines = records.map((record) =>
+  const lines = records.map((record, at) =>
     jsonLine({
       key: record.key,
       revision: record.revision,
       value: Buffer.from(record.value).toString('base64'),
+      // The header is not encrypted, and earlier releases ignore a further field, but not a further line.
+      images: at === 0 ? images : undefined,
     }),
   );
   let body = gzipSync(Buffer.concat(keys ? [jsonLine(keys), ...lines] : lines));
@@ -212,7 +219,8 @@ function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Backup {
   if (records.length !== count || !Number.isSafeInteger(revision))
     throw new Error('its header does not match its contents');
   checkComplete(cluster, records);
-  return { cluster, revision, records, keys };
+  const { images } = JSON.parse(lines.toString('utf8', keysEnd, lines.indexOf('\n', keysEnd)));
+  return { cluster, revision, records, keys, ...(Array.isArray(images) && { images: images.map(String) }) };
 }
 
 /** A restore writes these paths, so only known ones are accepted. */

@@ -15,8 +15,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { RESERVED_NAME } from '../../schemas/jetstream/reach.ts';
 import { connectAdmin } from '../members/list-store.ts';
-import { readSeeds, startNatsServer } from '../nats-server/index.ts';
-import type { PrivateStore } from './maintenance.ts';
+import { readSeeds } from '../nats-server/index.ts';
+import { type PrivateStore, startMaintenanceServer } from './maintenance.ts';
 
 const ACCOUNTS = ['Cluster', 'Application'] as const;
 
@@ -199,9 +199,7 @@ export async function withStoreAccounts<T>(
   store: PrivateStore,
   work: (accounts: StoreAccounts) => Promise<T>,
 ): Promise<T> {
-  const { directory, cluster, clock, environment } = store;
-  const trust = { cluster, members: [] };
-  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
+  const server = await startMaintenanceServer(store);
   try {
     await using accounts = new StoreAccounts(store, [server.url]);
     return await work(accounts);

@@ -43,12 +43,25 @@ export async function withConnection<T>(
   return work({ bus, store, clock, cluster }).finally(close);
 }
 
+export function startMaintenanceServer({
+  directory,
+  cluster,
+  clock,
+  environment,
+}: PrivateStore): Promise<NatsServer> {
+  return startNatsServer({
+    directory,
+    clock,
+    environment,
+    trust: { cluster, members: [] },
+    maintenance: true,
+  });
+}
+
 /** When this resolves, the server has stopped and the stream's files are synced. */
 export async function withMaintenanceServer<T>(store: PrivateStore, work: Work<T>): Promise<T> {
-  const { directory, cluster, clock, environment } = store;
   checkIsStandalone(store);
-  const trust = { cluster, members: [] };
-  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
+  const server = await startMaintenanceServer(store);
   const result = await withConnection(store, server, work).finally(() => server.stop());
   const folder = await streamFolder(store);
   if (folder) await syncTree(folder);

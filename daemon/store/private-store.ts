@@ -34,6 +34,7 @@ import { findLoss } from './damage.ts';
 import { readInventory, StoreAccounts, type StoredStream, withStoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
+import { ReplacedStores } from './replaced-stores.ts';
 import { missingStreams, type RestoreOptions, replaceStreams, verifyStreams } from './restore-streams.ts';
 import { snapshotWithoutRevived } from './revived.ts';
 import type { SavedStream, Transfer } from './saved-stream.ts';
@@ -123,9 +124,12 @@ export async function restoreStore(
       streams = missingStreams(streams, await withoutUnfinished(store, live), [], transfer);
     await verifyStreams(store, streams, live, transfer);
   }
+  const { records } =
+    (await transfer.beforeReplace?.(snapshot, existsSync(journalPath(directory)))) ?? snapshot;
+  const restored = { ...snapshot, records, revision, streams };
   transfer.step?.update(`writing ${journalPath(directory)}`);
-  await writeBackup(journalPath(directory), { ...snapshot, revision, streams }, storeKey(directory));
-  await applyJournal(store, { ...snapshot, revision, streams }, transfer);
+  await writeBackup(journalPath(directory), restored, storeKey(directory));
+  await applyJournal(store, restored, transfer);
   return streams;
 }
 
@@ -203,6 +207,7 @@ function survivingRecords(
 async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
   const { directory } = store;
   await mkdir(directory, { recursive: true, mode: 0o700 });
+  await new ReplacedStores(dirname(directory)).encrypt(key);
   if (streamsOnDisk(directory).length === 0) return recordStoreKey(directory, key);
   const objects = await withMaintenanceServer(store, takeSnapshot);
   await changeStore(store, async (previous) => {

@@ -61,6 +61,11 @@ const isSame = (a: Name, b: Name) => a.account === b.account && a.name === b.nam
 export interface RestoreOptions extends Transfer {
   /** Restores only the {@link missingStreams}. */
   readonly keepsLiveStreams?: boolean;
+  /**
+   * Called when no host runs and the store is still unchanged, unless an earlier restore `wasInterrupted`. Resolves to
+   * the records to restore.
+   */
+  readonly beforeReplace?: (backup: Backup, wasInterrupted: boolean) => Promise<Backup>;
 }
 
 /** The saved streams whose restore deletes no message. Warns of the others. */

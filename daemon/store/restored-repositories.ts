@@ -6,6 +6,17 @@ import { READ_ONLY } from '../../schemas/volume/restic.ts';
 import type { SnapshotClass } from '../../schemas/volume/snapshot-class.ts';
 import type { Backup } from './backup-file.ts';
 import { recordOf } from './publications.ts';
+import { savedObjects } from './saved-objects.ts';
+
+/** True if a restore has made the repositories read-only, and the user has allowed none since. */
+export function hasReadOnlyRepositories(backup: Backup): boolean {
+  const classes = savedObjects<SnapshotClass>(backup, 'volumesnapshotclasses').filter(
+    ({ driver }) => driver === LOCAL_PATH,
+  );
+  return (
+    classes.length > 0 && classes.every(({ metadata }) => metadata.annotations?.[READ_ONLY] === 'restored')
+  );
+}
 
 /** Returns the same backup if it has no VolumeSnapshotClass of the built-in provisioner. */
 export function withReadOnlyRepositories(backup: Backup): Backup {

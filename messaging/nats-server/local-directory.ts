@@ -29,6 +29,8 @@ export function isLocalStore(directory: string): boolean {
   }
 }
 
+export const localStoreFolder = (directory: string): string => join(directory, FOLDER);
+
 /** True for the private folder of a local store. */
 export function isLocalStoreFolder(folder: string): boolean {
   return existsSync(join(folder, MARKER));

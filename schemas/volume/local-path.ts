@@ -12,6 +12,8 @@ export const RESTORE_FROM = 'troupe.dev/restore-from';
 export const REPLACED_VOLUME = 'troupe.dev/replaced-volume';
 /** The annotation that differs for each restore of a claim, so that its new volume never has an earlier one's name. */
 export const RESTORE_ID = 'troupe.dev/restore-id';
+/** The annotation of a volume that a restore of the cluster has released, from which its claim can be created again. */
+export const FORMER_CLAIM = 'troupe.dev/former-claim';
 /** As a volume's `claimRef.uid`, it matches no claim, so the volume is `Released` and its claim is `Lost`. */
 export const RELEASED_FOR_RESTORE = 'released-for-restore';
 

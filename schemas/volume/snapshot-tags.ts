@@ -75,7 +75,7 @@ export function originOf(tags: readonly string[]): SnapshotOrigin {
 }
 
 /** A tag is part of a command line, so a claim with large metadata keeps only its schedule. */
-function encodeManifest({ metadata, spec: given = {} }: VolumeClaim): string {
+export function encodeManifest({ metadata, spec: given = {} }: VolumeClaim): string {
   const { accessModes, resources, storageClassName, volumeMode } = given;
   const spec = { accessModes, resources, storageClassName, volumeMode };
   const encode = (isKept: (key: string) => boolean, labels?: object) => {
@@ -93,7 +93,7 @@ function encodeManifest({ metadata, spec: given = {} }: VolumeClaim): string {
 }
 
 /** Undefined for text that this release cannot read. */
-function decodeManifest(
+export function decodeManifest(
   text: string,
   { namespace, name }: { namespace: string; name: string },
 ): VolumeClaim | undefined {

@@ -81,6 +81,12 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'lab/machines/',
   ],
   '`specs/system/restore-nodes.spec.ts` runs it.': ['cli/up/lost-nodes.ts'],
+  '`specs/system/restore-undo.spec.ts` runs it.': [
+    'cli/doctor/recovery-checks.ts',
+    'cli/restore/losses.ts',
+    'cli/restore/missing-images.ts',
+    'cli/restore/replacement.ts',
+  ],
   '`specs/system/doctor-without-root.spec.ts` runs it.': [
     'cli/doctor/doctor.ts',
     'messaging/nats-server/install-advice.ts',

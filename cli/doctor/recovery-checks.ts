@@ -1,0 +1,101 @@
+// Checks what a backup of the cluster does not hold: the snapshots of volumes, and images.
+import { CHECK_ERROR, DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts';
+import { type Check, warning } from '../../daemon/checks/check.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
+import { savedObjects } from '../../daemon/store/saved-objects.ts';
+import type { Snapshot, StoredRecord } from '../../daemon/store/snapshot.ts';
+import type { Bucket } from '../../messaging/ports.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { READ_ONLY } from '../../schemas/volume/restic.ts';
+import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
+import { pathOf } from '../volumes/objects.ts';
+
+const SNAPSHOTS = 'volume snapshots';
+const PLURALS = ['volumesnapshotclasses', 'volumesnapshots', 'persistentvolumeclaims', 'pods'];
+const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull'];
+const READ_MS = 30_000;
+
+type Records = Pick<Snapshot, 'records'>;
+
+/** Reads the store, so it needs no host. `location` has the flags with which a client reaches the cluster. */
+export async function recoveryChecks(bucket: Bucket, location: string): Promise<Check[]> {
+  const entries = new Map<string, StoredRecord>();
+  const signal = AbortSignal.timeout(READ_MS);
+  for (const plural of PLURALS) {
+    for await (const event of bucket.watch({ filter: `${plural}.>`, signal })) {
+      if (event.type === 'current') break;
+      if (event.entry.operation === 'put') entries.set(event.entry.key, event.entry);
+      else entries.delete(event.entry.key);
+    }
+  }
+  if (signal.aborted)
+    return [warning(SNAPSHOTS, 'not checked, nor images: the store did not respond in time')];
+  const stored = { records: [...entries.values()] };
+  return [...snapshotWarnings(stored, location), ...imageWarnings(stored, location)];
+}
+
+export function snapshotWarnings(stored: Records, location: string): Check[] {
+  return [
+    ...savedObjects(stored, 'volumesnapshotclasses').flatMap((one) => classWarnings(one, location)),
+    ...failedSnapshots(stored).map((snapshot) => {
+      const name = shellWord(snapshot.metadata.name);
+      const namespace = shellWord(snapshot.metadata.namespace ?? '');
+      return warning(
+        SNAPSHOTS,
+        `the last snapshot of claim ${claimOf(snapshot)} failed: ${snapshot.status?.error?.message}`,
+        `correct that, and take another; see "troupe describe volumesnapshot ${name} -n ${namespace}${location}"`,
+      );
+    }),
+  ];
+}
+
+function classWarnings({ metadata }: KubeObject, location: string): Check[] {
+  const { [READ_ONLY]: readOnly, [DAMAGE]: damage, [CHECK_ERROR]: error } = metadata.annotations ?? {};
+  const name = shellWord(metadata.name);
+  const subject = `the repository of VolumeSnapshotClass ${name}`;
+  const checks: Check[] = [];
+  if (readOnly !== undefined) {
+    const command = `"troupe annotate volumesnapshotclass ${name} troupe.dev/read-only-${location}"`;
+    const fix = `unless the original of this cluster still runs, run ${command}`;
+    checks.push(warning(SNAPSHOTS, `new snapshots fail, because ${subject} is read-only`, fix));
+  }
+  if (damage !== undefined) checks.push(warning(SNAPSHOTS, `${subject} is damaged`, damageMessage(damage)));
+  if (error !== undefined)
+    checks.push(
+      warning(SNAPSHOTS, `${subject} could not be checked: ${error}`, 'check its server and its Secret'),
+    );
+  return checks;
+}
+
+const claimOf = ({ metadata, spec }: VolumeSnapshot): string =>
+  `${metadata.namespace}/${spec?.source.persistentVolumeClaimName ?? ''}`;
+
+/** For each claim that exists, its newest snapshot with an outcome, if that is an error. */
+function failedSnapshots(stored: Records): VolumeSnapshot[] {
+  const claims = new Set(savedObjects(stored, 'persistentvolumeclaims').map(pathOf));
+  const createdAt = ({ metadata }: VolumeSnapshot) => Date.parse(metadata.creationTimestamp ?? '');
+  const finished = savedObjects<VolumeSnapshot>(stored, 'volumesnapshots')
+    .filter((one) => claims.has(claimOf(one)) && (one.status?.readyToUse || one.status?.error))
+    .sort((left, right) => createdAt(left) - createdAt(right));
+  return [...groupBy(finished, claimOf).values()]
+    .map((all) => all.at(-1)!)
+    .filter(({ status }) => status?.error);
+}
+
+function imageWarnings(stored: Records, location: string): Check[] {
+  const waiting = savedObjects<Pod>(stored, 'pods').flatMap((pod) =>
+    [...(pod.status?.initContainerStatuses ?? []), ...(pod.status?.containerStatuses ?? [])]
+      .filter(({ state }) => PULL_FAILURES.includes(state?.waiting?.reason ?? ''))
+      .map(({ image }) => ({ image, pod: pathOf(pod) })),
+  );
+  return [...groupBy(waiting, ({ image }) => image)].map(([image, containers]) => {
+    const [first, ...others] = new Set(containers.map(({ pod }) => pod));
+    return warning(
+      'images',
+      `${image} is missing for pod ${first}${others.length > 0 ? ` and ${others.length} more` : ''}`,
+      `if it was imported, run "troupe image import FILE${location}" again; otherwise check its name and registry`,
+    );
+  });
+}

@@ -1,0 +1,91 @@
+// Describes what a whole restore does to the objects and volumes of a store. Pure.
+import { shellWord } from '../../daemon/printed-command.ts';
+import { recordOf } from '../../daemon/store/publications.ts';
+import { isProvisioned, type VolumeChanges } from '../../daemon/store/restored-volumes.ts';
+import type { Snapshot } from '../../daemon/store/snapshot.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import { sameJson } from '../../schemas/json.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
+
+const NAMES_SHOWN = 5;
+/** Volumes have lines of their own, and the other records change without a user. */
+const UNLISTED = /^(persistentvolumes|clusters|compactions|leases|endpoints|endpointslices)\./;
+
+const nameOf = ({ namespace, name }: { namespace?: string; name?: string }): string =>
+  namespace ? `${namespace}/${name}` : `${name}`;
+
+function objectsOf({ records }: Snapshot): Map<string, KubeObject> {
+  const objects = new Map<string, KubeObject>();
+  for (const stored of records) {
+    const object = UNLISTED.test(stored.key) ? undefined : (recordOf(stored)?.object as KubeObject);
+    if (object?.kind && object.metadata.uid) objects.set(stored.key, object);
+  }
+  return objects;
+}
+
+export function objectLosses(current: Snapshot, backup: Snapshot): string[] {
+  const saved = objectsOf(backup);
+  const deleted: KubeObject[] = [];
+  const changed: KubeObject[] = [];
+  for (const [key, object] of objectsOf(current)) {
+    if (!saved.has(key)) deleted.push(object);
+    else if (!sameJson(object, saved.get(key))) changed.push(object);
+  }
+  return [
+    ...byKind('These objects are not in the backup, and will be deleted:', deleted),
+    ...byKind('These objects will lose their later changes:', changed),
+  ];
+}
+
+function byKind(heading: string, objects: readonly KubeObject[]): string[] {
+  const lines = [...groupBy(objects, ({ kind }) => kind)].map(([kind, group]) => {
+    const names = group.map(({ metadata }) => nameOf(metadata)).sort();
+    const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+    return `  ${kind}: ${names.slice(0, NAMES_SHOWN).join(', ')}${more}`;
+  });
+  return lines.length > 0 ? [heading, ...lines.sort()] : [];
+}
+
+const OUTCOMES = {
+  released: 'is kept as Released',
+  bound: 'stays with its claim',
+  removed: 'loses its PersistentVolume, but the restore deletes none of its data',
+};
+
+export function volumeLosses({ claims, newer }: VolumeChanges): string[] {
+  return [
+    ...claims.map(({ claim, from, to, isDeleted }) => {
+      const origin = from ? ` from volume ${from.metadata.name}` : '';
+      const target = to ? `volume ${to}${isDeleted ? ', which has been deleted since' : ''}` : 'Pending';
+      return `Claim ${nameOf(claim.metadata)} goes back${origin} to ${target}.`;
+    }),
+    ...newer.map(({ volume: { metadata, spec }, outcome }) => {
+      const owner = spec?.claimRef?.name ? ` of claim ${nameOf(spec.claimRef)}` : '';
+      return `Volume ${metadata.name}${owner} is newer than the backup, and ${OUTCOMES[outcome]}.`;
+    }),
+  ];
+}
+
+/** `location` has the flags with which a client reaches the cluster. */
+export function volumeAdvice({ claims, newer }: VolumeChanges, location: string): string[] {
+  const isNewer = ({ metadata }: PersistentVolume) =>
+    newer.some(({ volume }) => volume.metadata.name === metadata.name);
+  const commands = [
+    ...claims.flatMap(({ from }) => (from && isProvisioned(from) && !isNewer(from) ? from : [])),
+    ...newer.flatMap(({ volume, outcome }) => (outcome === 'released' ? volume : [])),
+  ].map(({ metadata, spec }) => {
+    const [claim, namespace, volume] = [spec?.claimRef?.name, spec?.claimRef?.namespace, metadata.name].map(
+      (name = '') => shellWord(name),
+    );
+    return `  troupe volume restore ${claim} -n ${namespace} --volume ${volume}${location}`;
+  });
+  const lines =
+    commands.length > 0 ? ['To give a claim its later volume, once the cluster runs:', ...commands] : [];
+  if (claims.some(({ isDeleted }) => isDeleted))
+    lines.push(
+      'To restore the deleted volumes from their snapshots, once the cluster runs:',
+      `  troupe volume restore${location}`,
+    );
+  return lines;
+}

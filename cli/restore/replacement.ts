@@ -1,0 +1,192 @@
+// Protects the store that a whole restore replaces: says what will be lost, asks, saves it, and prints the way back.
+// All of this goes to standard error, because scripts read the standard output.
+import { resolve } from 'node:path';
+import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
+import type { Backup } from '../../daemon/store/backup-file.ts';
+import { withConnection } from '../../daemon/store/maintenance.ts';
+import { clusterKey } from '../../daemon/store/object-stream.ts';
+import { type ReplacedStore, ReplacedStores } from '../../daemon/store/replaced-stores.ts';
+import type { RestoreOptions } from '../../daemon/store/restore-streams.ts';
+import {
+  hasReadOnlyRepositories,
+  withReadOnlyRepositories,
+} from '../../daemon/store/restored-repositories.ts';
+import { type VolumeChanges, volumeChanges, withNewerVolumes } from '../../daemon/store/restored-volumes.ts';
+import { type StreamName, streamList, type Transfer } from '../../daemon/store/saved-stream.ts';
+import { type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
+import { takeBackup } from '../../daemon/store/take-backup.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { confirm, isInteractive } from '../confirm.ts';
+import { snapshotWarnings } from '../doctor/recovery-checks.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { objectLosses, volumeAdvice, volumeLosses } from './losses.ts';
+import { missingImageAdvice } from './missing-images.ts';
+import type { RestoreTarget } from './target.ts';
+
+export interface ReplacementOptions {
+  /** The argument that names the backup. */
+  readonly source: string;
+  /** The key that the backup was read with. */
+  readonly key: EncryptionKey | undefined;
+  readonly replaceStreams?: boolean;
+  readonly yes?: boolean;
+}
+
+export class Replacement {
+  readonly #session: Session;
+  readonly #target: RestoreTarget;
+  readonly #options: ReplacementOptions;
+  readonly #files: ReplacedStores;
+  readonly #key: EncryptionKey | undefined;
+  #backup: Backup;
+  /** True if the user has agreed on the premise that the store is saved. */
+  #mustSave = false;
+  #saved: ReplacedStore | undefined;
+  #volumes: VolumeChanges = { claims: [], newer: [] };
+
+  constructor(session: Session, target: RestoreTarget, backup: Backup, options: ReplacementOptions) {
+    this.#session = session;
+    this.#target = target;
+    this.#backup = backup;
+    this.#options = options;
+    this.#files = new ReplacedStores(target.directory);
+    this.#key = target.storeKey ?? options.key;
+  }
+
+  /** Resolves to true if it has asked, which uses up the standard input. Errors: `SETUP` for a no; a UsageError. */
+  async confirm(): Promise<boolean> {
+    const { io } = this.#session;
+    const { isRunning } = this.#target;
+    const { cluster, streams = [] } = this.#backup;
+    if (this.#options.yes) return false;
+    const more =
+      this.#options.replaceStreams && streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
+    const effect = `this replaces all objects of the ${isRunning ? 'running ' : ''}cluster "${cluster}"${more}`;
+    if (!isInteractive(io)) {
+      if (isRunning) throw new UsageError(`${effect}: pass --yes`, 'restore');
+      return false;
+    }
+    if (await this.#target.isEmpty()) return false;
+    for (const line of await this.#losses()) this.#session.warn(line);
+    if (await confirm(io, `Warning: ${effect}. Continue?`)) return true;
+    throw new TroupeError('SETUP', 'nothing was restored');
+  }
+
+  /** The options with which a restore saves the store before it changes it. */
+  restoreOptions(transfer: Transfer): RestoreOptions {
+    return {
+      ...transfer,
+      keepsLiveStreams: !this.#options.replaceStreams,
+      beforeReplace: (backup, wasInterrupted) => this.save(backup, wasInterrupted, transfer),
+    };
+  }
+
+  /** Call when no host writes to the store. Resolves to what the store gets. */
+  async save(backup: Backup, wasInterrupted: boolean, transfer: Transfer): Promise<Backup> {
+    if (await this.#target.isEmpty()) return backup;
+    // An interrupted restore has left a mixture, so the way back leads to what it has saved.
+    const earlier = wasInterrupted ? await this.#files.unfinished(this.#key) : undefined;
+    try {
+      this.#saved = earlier?.backup.cluster === backup.cluster ? earlier : await this.#takeBackup(transfer);
+      await this.#files.begin(this.#saved.path);
+    } catch (cause) {
+      if (transfer.signal?.aborted) throw this.#session.interrupted();
+      const problem = `the current store could not be saved: ${(cause as Error).message}`;
+      if (this.#mustSave)
+        throw new TroupeError(
+          'SETUP',
+          `nothing was restored, because ${problem}. To restore anyway, pass --yes`,
+        );
+      transfer.warn(`this restore cannot be undone, because ${problem}`);
+      await this.#files.begin(undefined).catch(() => {});
+    }
+    const current = this.#saved?.backup ?? (await this.#read().catch(() => undefined));
+    if (!current) return backup;
+    this.#volumes = volumeChanges(current, backup);
+    // A trial stays a trial, whichever backup of its original it gets.
+    this.#backup = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
+    return withNewerVolumes(this.#backup, current);
+  }
+
+  /** Call when the restore has succeeded. */
+  async finish(): Promise<void> {
+    const { clientFlags } = this.#target;
+    const lines = [
+      ...this.#wayBack(),
+      ...volumeLosses(this.#volumes),
+      ...volumeAdvice(this.#volumes, clientFlags),
+      ...snapshotWarnings(this.#backup, clientFlags).map(({ found, cure }) => `WARNING: ${found}; ${cure}`),
+      ...missingImageAdvice(this.#backup, this.#saved?.backup, clientFlags),
+    ];
+    for (const line of lines) this.#session.warn(line);
+    if (!this.#saved) return;
+    await this.#files
+      .finish(this.#session.clock.now(), [this.#saved.path, resolve(this.#options.source)])
+      .catch(({ message }: Error) => this.#session.warn(`WARNING: cannot delete an old file: ${message}`));
+  }
+
+  async #read(): Promise<Snapshot> {
+    const store = { cluster: this.#backup.cluster, clock: this.#session.clock };
+    const snapshot = await this.#target.open((servers) => withConnection(store, servers, takeSnapshot));
+    if (!snapshot) throw new TroupeError('SETUP', 'its stream is missing or unreadable');
+    return snapshot;
+  }
+
+  async #losses(): Promise<string[]> {
+    const current = await this.#read().catch((error: Error) => error);
+    if (current instanceof Error) return [`The current store cannot be read or saved: ${current.message}.`];
+    this.#mustSave = current.records.some(({ key }) => key === clusterKey(current.cluster));
+    return [
+      ...objectLosses(current, this.#backup),
+      ...volumeLosses(volumeChanges(current, this.#backup)),
+      this.#mustSave
+        ? `The current store is first saved in ${this.#files.folder}.`
+        : 'The current store is incomplete, and cannot be saved.',
+    ];
+  }
+
+  async #takeBackup(transfer: Transfer): Promise<ReplacedStore> {
+    const { cluster, streams = [] } = this.#backup;
+    const replaced = this.#options.replaceStreams ? streams : [];
+    const path = await this.#files.newPath(transfer.clock.now());
+    const live: StreamName[] = [];
+    const options = {
+      ...transfer,
+      warn: (warning: string) => transfer.warn(`while saving the current store: ${warning}`),
+      cluster,
+      encryptionKey: this.#key,
+      acceptsDamage: true,
+      withStreams: replaced.length > 0,
+      selectStreams: <T extends StreamName>(all: readonly T[]) => {
+        const selected = all.filter((one) => includes(replaced, one));
+        live.push(...selected);
+        return selected;
+      },
+    };
+    const saved = await this.#target.open((servers) => takeBackup(path, { ...options, servers }));
+    const lacking = live.filter((one) => !includes(saved.streams, one));
+    if (this.#mustSave && lacking.length > 0)
+      throw new TroupeError('SETUP', `${path} lacks the streams ${streamList(lacking)}`);
+    return { path, backup: saved.backup, hasStreams: saved.streams.length > 0 };
+  }
+
+  #wayBack(): string[] {
+    if (!this.#saved) return [];
+    const { restoreFlags, storeKey, isRunning } = this.#target;
+    const file = shellWord(this.#saved.path);
+    const streams = this.#saved.hasStreams ? ' --replace-streams' : '';
+    const key = this.#key && !storeKey ? ` --encryption-key-file ${shellWord(this.#key.file)}` : '';
+    const location = restoreFlags + streams + key;
+    const when = isRunning ? '' : ' while the store is not in use';
+    const login = this.#session.globals.server?.includes('@') ? ', with the login in its URL' : '';
+    return [
+      `The replaced store was saved. To undo this restore, run this${when}${login}:`,
+      `  troupe restore ${file}${location}`,
+    ];
+  }
+}
+
+const includes = (streams: readonly StreamName[], { account, name }: StreamName): boolean =>
+  streams.some((one) => one.account === account && one.name === name);
