@@ -17,7 +17,7 @@ const PARTS = {
   ),
   nodes: named(
     'system',
-    'up node agent lifecycle machines join run-a-service large-scale restore-nodes emulator',
+    'up node agent lifecycle machines join run-a-service large-scale restore-nodes restore-undo emulator',
   ),
   pods: named(
     'system',

@@ -177,6 +177,7 @@ test("backup and restore work on the user's replicated NATS", async () => {
     TROUPE_USER: credentials.user!,
     TROUPE_PASSWORD: credentials.pass!,
     TROUPE_CLUSTER: 'spec',
+    XDG_STATE_HOME: root,
   };
   const run = (...args: string[]) => troupe([...args, '--directory', join(root, 'state')], undefined, env);
   const remote = (...args: string[]) => troupe(args, undefined, env);
@@ -188,9 +189,13 @@ test("backup and restore work on the user's replicated NATS", async () => {
     await succeeds(remote('delete', 'secret', 'kept'));
     await fails(remote('restore', file), 'a host of cluster "spec" is running');
     await succeeds(run('down', '--keep-data'));
-    await succeeds(remote('restore', file));
+    const said = await succeeds(remote('restore', file));
     await succeeds(run(...UP));
     expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).toBe('secret/kept\n');
+    await succeeds(run('down', '--keep-data'));
+    await succeeds(remote(.../^ {2}troupe (restore .*)/m.exec(said)![1]!.split(' ')));
+    await succeeds(run(...UP));
+    expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).not.toContain('kept');
   } finally {
     await run('down');
     await nats.stop();

@@ -88,6 +88,9 @@ describe('a local store', () => {
     expect(await shell(`${second}troupe restore actors.backup --directory data; ${second}`)).toMatch(
       /^5\n.*\n5\n$/s,
     );
+    const said = await shell('troupe restore actors.backup --directory data 2>&1');
+    expect(await shell(`${/^ {2}troupe restore .*/m.exec(said)![0]}; ${second}`)).toMatch(/\n6\n$/);
+    await shell(`troupe restore actors.backup --directory data; ${second}`);
   });
 
   test('moves to a cluster, which accepts the manifest of init', async () => {

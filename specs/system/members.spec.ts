@@ -195,7 +195,7 @@ test(
 );
 
 test(
-  'one command restores a verified backup on all members',
+  'one command restores a verified backup on all members, and the printed one undoes that',
   async () => {
     const file = join(root, 'members.backup');
     await m2.must(['backup', file]);
@@ -203,11 +203,16 @@ test(
     await write(m1, 'later');
     expect(await m3.run(['restore', file])).toMatchObject(failure('pass --yes'));
 
-    await m3.must(['restore', file, '--yes']);
+    const { code, stderr } = await m3.run(['restore', file, '--yes']);
+    expect([code, stderr]).toEqual([0, expect.not.stringContaining('WARNING')]);
 
     await m1.untilHealthy(3);
     const names = (await objectOn(m1, 'configmaps')).items!.map(({ metadata }) => metadata.name);
     expect([names.includes('before'), names.includes('later')]).toEqual([true, false]);
+
+    await m3.must([.../^ {2}troupe (restore .*)/m.exec(stderr)![1]!.split(' '), '--yes']);
+    await m1.untilHealthy(3);
+    expect((await objectOn(m1, 'configmaps')).items!.map(({ metadata }) => metadata.name)).toContain('later');
   },
   TEST_MS,
 );
