@@ -1,5 +1,5 @@
 // Checks what a backup of the cluster does not hold: the snapshots of volumes, and images.
-import { CHECK_ERROR, DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts';
+import { DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts';
 import { type Check, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
@@ -52,7 +52,7 @@ export function snapshotWarnings(stored: Records, location: string): Check[] {
 }
 
 function classWarnings({ metadata }: KubeObject, location: string): Check[] {
-  const { [READ_ONLY]: readOnly, [DAMAGE]: damage, [CHECK_ERROR]: error } = metadata.annotations ?? {};
+  const { [READ_ONLY]: readOnly, [DAMAGE]: damage } = metadata.annotations ?? {};
   const name = shellWord(metadata.name);
   const subject = `the repository of VolumeSnapshotClass ${name}`;
   const checks: Check[] = [];
@@ -62,10 +62,6 @@ function classWarnings({ metadata }: KubeObject, location: string): Check[] {
     checks.push(warning(SNAPSHOTS, `new snapshots fail, because ${subject} is read-only`, fix));
   }
   if (damage !== undefined) checks.push(warning(SNAPSHOTS, `${subject} is damaged`, damageMessage(damage)));
-  if (error !== undefined)
-    checks.push(
-      warning(SNAPSHOTS, `${subject} could not be checked: ${error}`, 'check its server and its Secret'),
-    );
   return checks;
 }
 

@@ -137,7 +137,6 @@ test('a restore names its losses and asks, and each newer volume comes back with
     expect(refused.text.split('[y/N]')[0]).toContain(part);
   expect([refused.code, fs.existsSync(join(cluster.directory, 'replaced-stores'))]).toEqual([1, false]);
   const { text } = await restoreInTerminal('y');
-  console.log(text); // TMP
   expect(text.split('[y/N]')[1]).toContain(change);
   expect(text).not.toContain('image import');
   await here('up --detach');
@@ -224,7 +223,6 @@ test('on a new machine, restore and doctor name the images and the failing snaps
     async () => /.*app:v1 is missing for pod default\/web.*/s.exec(await doctor())?.[0],
     60_000,
   );
-  console.log(said, found); // TMP
   expect((await must(advised(found, 'describe'))).stdout).toContain('read-only');
   expect(advised(said, 'image')).toBe(advised(found, 'image'));
   await must(advised(said, 'image').replace('FILE', archive));

@@ -1,0 +1,92 @@
+// What a whole restore keeps and says, for each pair of moments in the life of a claim, and which saved stores expire.
+import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
+import { volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
+import { ReplacedStores } from '../../../daemon/store/replaced-stores.ts';
+import { volumeChanges, withNewerVolumes } from '../../../daemon/store/restored-volumes.ts';
+import { savedObjects } from '../../../daemon/store/saved-objects.ts';
+import { LOCAL_PATH, PROVISIONED_BY, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
+
+interface Moment {
+  readonly uid?: string;
+  readonly bound?: string;
+  readonly released?: string;
+}
+
+const MOMENTS: Record<string, Moment> = {
+  absent: {},
+  pending: { uid: 'a' },
+  bound: { uid: 'a', bound: 'pvc-a' },
+  'rolled back': { uid: 'a', bound: 'pvc-a-2', released: 'pvc-a' },
+  'rolled forward': { uid: 'a', bound: 'pvc-a', released: 'pvc-a-2' },
+  'cleaned up': { uid: 'a', bound: 'pvc-a-2' },
+  recreated: { uid: 'b', bound: 'pvc-b' },
+};
+
+function storeOf({ uid, bound, released }: Moment) {
+  const id = { namespace: 'shop', name: 'data', uid };
+  const objects: Record<string, any> = {};
+  if (uid) objects['persistentvolumeclaims.shop.data'] = { metadata: id, spec: { volumeName: bound } };
+  for (const name of [bound, released].filter(Boolean))
+    objects[`persistentvolumes._.${name}`] = {
+      metadata: { name, uid: name, annotations: { [PROVISIONED_BY]: LOCAL_PATH } },
+      spec: { claimRef: id, persistentVolumeReclaimPolicy: name === bound ? 'Delete' : 'Retain' },
+      status: { phase: name === bound ? 'Bound' : 'Released' },
+    };
+  const records = Object.entries(objects).map(([key, object]) => ({
+    key,
+    revision: 1,
+    value: encodeRecord(plainRecord(object)),
+  }));
+  return { cluster: 'dev', revision: 1, records };
+}
+
+const names = Object.keys(MOMENTS);
+test.each(names.flatMap((then, at) => names.slice(at).map((now) => [then, now])))(
+  'a claim that was %s and is now %s keeps its volume, or is told how to get it back',
+  (then, now) => {
+    const saved = MOMENTS[then]!;
+    const { bound } = MOMENTS[now]!;
+    const current = storeOf(MOMENTS[now]!);
+    const changes = volumeChanges(current, storeOf(saved));
+    const text = [...volumeLosses(changes), ...volumeAdvice(changes, '')].join('\n');
+    const volumes = savedObjects<any>(withNewerVolumes(storeOf(saved), current), 'persistentvolumes');
+    const kept = volumes.filter(({ metadata }) => metadata.name === bound);
+    const isChanged = bound !== undefined && bound !== (saved.bound ?? `pvc-${saved.uid}`);
+    expect(kept).toHaveLength(bound ? 1 : 0);
+    expect(text.includes('Claim shop/data goes back')).toBe(isChanged && then !== 'absent');
+    expect(`${text}\n`.includes(`troupe volume restore data -n shop --volume ${bound}\n`)).toBe(isChanged);
+    expect(text.includes('has been deleted since')).toBe(
+      !!saved.bound && !Object.values(MOMENTS[now]!).includes(saved.bound),
+    );
+    if (isChanged) expect(kept[0].spec.persistentVolumeReclaimPolicy).toBe('Retain');
+    else expect(kept[0]?.spec.claimRef.uid).not.toBe(RELEASED_FOR_RESTORE);
+  },
+);
+
+test.each([
+  [
+    [20, 19, 6, 5, 4, 3, 0],
+    [20, 6, 5, 4, 3, 0],
+  ],
+  [
+    [20, 19, 18, 17, 0],
+    [20, 18, 17, 0],
+  ],
+])('of stores that were saved %j days ago, %j stay after a restore of the oldest', async (ages, kept) => {
+  const directory = mkdtempSync('/tmp/troupe-replaced-');
+  const files = new ReplacedStores(directory);
+  const timeOf = (age: number) => (100 - age) * 86_400_000;
+  const paths = new Map<number, string>();
+  for (const age of ages) {
+    paths.set(age, await files.newPath(timeOf(age)));
+    writeFileSync(paths.get(age)!, '');
+    utimesSync(paths.get(age)!, 0, timeOf(age) / 1_000);
+  }
+  writeFileSync(join(files.folder, 'mine.backup'), '');
+  await files.finish(timeOf(0), [paths.get(20)]);
+  const left = readdirSync(files.folder).sort();
+  rmSync(directory, { recursive: true });
+  expect(left).toEqual([...kept.map((age) => basename(paths.get(age)!)), 'mine.backup']);
+});
