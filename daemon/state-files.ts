@@ -35,7 +35,7 @@ export const FIRST_RESTORE = 'nats/first-restore';
 export const REPLACED_STORES = 'replaced-stores';
 
 const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
-const HOST = fileNames('host-context.json kubeconfig api.port api.key', processFiles('host'));
+const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.json', processFiles('host'));
 const NODE = fileNames('node-context.json', processFiles('node'));
 const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes'));
 const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');

@@ -74,7 +74,7 @@ export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { Compactor } from './store/compactor.ts';
-export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
+export { epochIn, epochStartMs, nextEpoch, withEpoch } from './store/epoch.ts';
 export { type Erasure, eraseEntries } from './store/erasure.ts';
 export type { Follower } from './store/followers.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';

@@ -2,7 +2,7 @@
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, type StateDirectory } from '../../daemon/state-directory.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
-import { shortId } from '../../daemon/store/repository/catalogue.ts';
+import { describeEpoch, shortId } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import { BackupRepository } from '../../daemon/store/repository/repository.ts';
 import { downloadBackup } from '../../daemon/store/repository/transfers.ts';
@@ -49,6 +49,14 @@ export async function openBackup(
   const { stored, path, [Symbol.asyncDispose]: dispose } = download;
   const name = `backup ${shortId(stored)}`;
   session.print(`downloaded ${name}, which was taken at ${timestamp(stored.takenAt)}`);
+  // Until the original takes its next backup, the repository cannot show that it still runs.
+  if (source === 'latest' && stored.epoch) {
+    const node = stored.schedule ? ` on node "${stored.schedule}"` : '';
+    session.warn(
+      `It was taken${node} from a store that was ${describeEpoch(stored.epoch)}. ` +
+        'If that was a trial, use an ID from "restic snapshots" instead.',
+    );
+  }
   if (stored.isIncomplete)
     session.warn(`WARNING: ${name} lacks streams or consumers: "restic snapshots" lists the other backups`);
   try {

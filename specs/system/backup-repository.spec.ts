@@ -169,6 +169,35 @@ test('a schedule rotates only its own uploads, and the state directory never has
   );
 });
 
+test('a trial with the same node name makes "latest" ambiguous, and neither cluster rotates the backups of the other', async () => {
+  const trial = at('trial');
+  await must(`backup ${at('trial.backup')}`);
+  await must(`restore ${at('trial.backup')} --yes`, trial);
+  await must(`backup ${at('later.backup')} ${CONFIG}`);
+  await must('stop');
+  const ofOriginal = await listed();
+  try {
+    const schedule = `--backup-interval 12s --backup-retention 1 --backup-repository-config ${at('config')}`;
+    await must(`up -d --runtime simulated --node n1 ${schedule}`, trial);
+    const hasUploaded = () =>
+      fs.readFileSync(join(trial, 'up.log'), 'utf8').includes(' uploaded ') || undefined;
+    await until('the trial uploads', hasUploaded, 120_000);
+  } finally {
+    await must('down', trial);
+  }
+  expect(fs.readdirSync(trial)).toEqual(['backups']);
+  const [ofTrial, ...others] = await listed();
+  expect(others).toEqual(expect.arrayContaining(ofOriginal));
+  expect((await run(`backup verify latest ${CONFIG}`)).stderr).toContain('"latest" is ambiguous');
+  // A restore in place begins an epoch too, and the schedule still owns its earlier uploads.
+  await must(`restore ${at('later.backup')} --yes`);
+  await must('up -d');
+  const uploads = logged(' uploaded ');
+  await until('the original uploads', () => logged(' uploaded ') >= uploads + 2 || undefined, 120_000);
+  const left = (await listed()).filter((name) => name === ofTrial || ofOriginal.includes(name));
+  expect(left).toEqual([ofTrial, 'later.backup', 'büro.backup']);
+});
+
 test('a schedule deletes nothing from a damaged repository, and doctor says so', async () => {
   const packs = fs
     .readdirSync(at('s3/cluster/data'), { recursive: true })

@@ -6,7 +6,15 @@ import { basename, join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state-directory.ts';
 import { backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
-import { chooseBackup, expiredBackups, type StoredBackup } from '../../daemon/store/repository/catalogue.ts';
+import {
+  backupsIn,
+  chooseBackup,
+  expiredBackups,
+  type OwnUploads,
+  type StoredBackup,
+  tagsOf,
+  withUpload,
+} from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import { runUploads } from '../../daemon/store/repository/scheduled-uploads.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
@@ -65,7 +73,7 @@ test('the configuration must be private, and may come from Windows', () => {
 });
 
 function stored(id: string, labels: Partial<StoredBackup> = {}): StoredBackup {
-  return { id, name: id, cluster: 'dev', clusterUid: 'one', schedule: 'n1', takenAt: 0, ...labels };
+  return { id, name: id, cluster: 'dev', clusterUid: 'one', epoch: 0, schedule: 'n1', takenAt: 0, ...labels };
 }
 
 test('"latest" never chooses between two clusters', () => {
@@ -87,10 +95,73 @@ test('a schedule expires only its own backups, and keeps the newest complete one
   );
   const all = [stored('c', { isIncomplete: true }), stored('b'), stored('a'), ...others];
   const expired = (added: StoredBackup, retention: number) =>
-    expiredBackups(all, added, retention).map(({ id }) => id);
+    expiredBackups(all, added, retention, { epochs: [0] }).map(({ id }) => id);
   expect(expired(stored('d'), 2)).toEqual(['b', 'a']);
   expect(expired(stored('d', { isIncomplete: true }), 1)).toEqual(['c', 'a']);
   expect(expired(all[0]!, 3)).toEqual([]);
+});
+
+const HOUR_MS = 3_600_000;
+const epochAt = (hour: number) => hour * HOUR_MS * 1_000;
+
+/** Each word is `HOUR/EPOCH`, where the epoch is the hour of the restore. Without one, 0.8 uploaded the backup. */
+function history(words: string): StoredBackup[] {
+  return backupsIn(
+    words.split(' ').map((id, at) => {
+      const [hour, restoredAt] = id.split('/').map(Number);
+      const labels = stored(id, { epoch: restoredAt && epochAt(restoredAt), schedule: `n${at % 3}` });
+      return { id, takenAt: hour! * HOUR_MS, tags: tagsOf(labels, id) };
+    }),
+  );
+}
+
+test.each([
+  ['members', '1/0 2/0 3/0'],
+  ['two recoveries', '1/0 3/2 4/2 6/5'],
+  ['a recovery from a backup of 0.8', '1 3/2'],
+  ['members during an upgrade', '3 4/2 5 6/2'],
+  ['a trial that ended a day ago', '1/0 3/2 4/0 27/0'],
+  ['a recovery after a trial', '1/0 3/2 4/0 6/5'],
+])('"latest" is the newest backup for %s', (_title, words) => {
+  expect(chooseBackup(history(words), 'latest').id).toBe(words.split(' ').at(-1));
+});
+
+test.each([
+  ['the copy wrote last', '1/0 3/0 4/2', ['4/2', '3/0']],
+  ['the original wrote last', '1/0 3/2 4/0', ['4/0', '3/2']],
+  ['the original was lost during the trial', '3/2 4/0 900/2', ['900/2', '4/0']],
+  ['there are two copies', '1/0 4/2 5/3', ['5/3', '4/2']],
+])('"latest" is ambiguous if %s, and the listed IDs work', (_title, words, ids) => {
+  const all = history(words);
+  expect(() => chooseBackup(all, 'latest', 'dev')).toThrow(
+    new RegExp(`ambiguous.*\\n  ${ids.join(' .*\\n  ')} .*$`),
+  );
+  expect(ids.map((id) => chooseBackup(all, id).id)).toEqual(ids);
+});
+
+test('copies with one node name each rotate their own backups, across repairs and an upgrade', () => {
+  for (let seed = 0; seed < 50; seed += 1) {
+    const random = seededRandom(seed);
+    let all = [2, 1].map((hour) => stored(`${hour}`, { epoch: undefined, takenAt: hour * HOUR_MS }));
+    const writers = [['1', '2'], [], []].map((names, at) => ({
+      names,
+      epoch: epochAt(at * 3),
+      own: { epochs: [] } as OwnUploads,
+    }));
+    for (let hour = 10; hour < 40; hour += 1) {
+      const writer = writers[random.below(3)]!;
+      if (writer.own.epochs.length > 0 && random.below(4) === 0) writer.epoch = epochAt(hour);
+      const added = stored(`${hour}`, { epoch: writer.epoch, takenAt: hour * HOUR_MS });
+      writer.own = withUpload(writer.own, all, added, writer.names.at(-1));
+      writer.names.push(added.name);
+      const expired = expiredBackups(all, added, 2, writer.own);
+      all = [added, ...all.filter((one) => !expired.includes(one))];
+      expect(all.map(({ name }) => name).sort()).toEqual(
+        writers.flatMap(({ names }) => names.slice(-2)).sort(),
+      );
+      expect(writer.own.epochs.length).toBeLessThanOrEqual(3);
+    }
+  }
 });
 
 test('a failed upload is reported and retried each minute, and a successful one is not repeated', async () => {

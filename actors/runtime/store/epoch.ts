@@ -52,3 +52,8 @@ export function nextEpoch(highest: number, nowMs: number, reason: string): Epoch
   const revision = Math.max(Math.floor(nowMs) * REVISIONS_PER_MS, highest + EPOCH_GAP);
   return { revision, offset: 0, reason, time: timestamp(nowMs) };
 }
+
+/** When the epoch with this revision began, or later if the clock was behind that of an earlier epoch. */
+export function epochStartMs(revision: number): number {
+  return Math.floor(revision / REVISIONS_PER_MS);
+}

@@ -1,5 +1,6 @@
 // What the tags of a repository's snapshots say about the backups in them: which one a restore takes, and which have
 // expired. Pure.
+import { epochStartMs } from '../../../actors/runtime/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { StoredSnapshot } from '../../../schemas/volume/snapshot-tags.ts';
@@ -8,11 +9,15 @@ import type { StoredSnapshot } from '../../../schemas/volume/snapshot-tags.ts';
 const BACKUP_TAG = 'troupe-backup';
 const INCOMPLETE_TAG = 'incomplete';
 const MAX_CHOICES = 10;
+/** A copy counts as gone once its original has a backup that is this much newer than the copy's last. */
+const COPY_SILENCE_MS = 24 * 3_600_000;
 
 export interface BackupLabels {
   readonly cluster: string;
   /** A restore keeps it, and a new cluster of the same name has another. */
   readonly clusterUid: string;
+  /** The revision of the store's epoch, which members share and each restore changes. Absent if 0.8 uploaded it. */
+  readonly epoch?: number;
   /** The node whose schedule took the backup. Absent for a manual one. */
   readonly schedule?: string;
   /** True if a scheduled backup lacks streams or consumers that it normally holds. */
@@ -30,10 +35,16 @@ export interface StoredBackup extends BackupLabels {
 export const shortId = ({ id }: Pick<StoredBackup, 'id'>): string => id.slice(0, 8);
 
 export function tagsOf(
-  { cluster, clusterUid, schedule, isIncomplete }: BackupLabels,
+  { cluster, clusterUid, epoch, schedule, isIncomplete }: BackupLabels,
   file?: string,
 ): string[] {
-  const values = Object.entries({ cluster, 'cluster-uid': clusterUid, schedule, file });
+  const values = Object.entries({
+    cluster,
+    'cluster-uid': clusterUid,
+    epoch: epoch?.toString(),
+    schedule,
+    file,
+  });
   const tags = values.flatMap(([key, value]) => (value ? `${key}=${encodeURIComponent(value)}` : []));
   return [BACKUP_TAG, ...tags, ...(isIncomplete ? [INCOMPLETE_TAG] : [])];
 }
@@ -48,6 +59,7 @@ export function backupsIn(snapshots: readonly StoredSnapshot[]): StoredBackup[] 
       name: values.get('file') ?? '',
       cluster: values.get('cluster') ?? '',
       clusterUid: values.get('cluster-uid') ?? '',
+      epoch: values.has('epoch') ? Number(values.get('epoch')) : undefined,
       schedule: values.get('schedule') ?? undefined,
       isIncomplete: tags.includes(INCOMPLETE_TAG),
       takenAt,
@@ -64,28 +76,88 @@ export function chooseBackup(all: readonly StoredBackup[], selector: string, clu
     selector === 'latest'
       ? newest.filter((one) => cluster === undefined || one.cluster === cluster)
       : all.filter(({ id }) => id.startsWith(selector));
-  if (matches.length === 1) return matches[0]!;
+  if (matches.length === 1) {
+    const rivals = selector === 'latest' ? rivalsOf(matches[0]!, all) : [];
+    if (rivals.length === 0) return matches[0]!;
+    const cause = `cluster "${matches[0]!.cluster}" and a restored copy of it both write to this repository`;
+    throw choiceError(`"latest" is ambiguous, because ${cause}. Pass one of these IDs:`, [
+      ...matches,
+      ...rivals,
+    ]);
+  }
   const wanted = selector === 'latest' ? `of cluster "${cluster}"` : selector;
   const problem =
     matches.length === 0
       ? `the repository has no backup ${wanted}. The latest of each cluster is:`
       : `"${selector}" matches the backups of several clusters. Pass one of these IDs:`;
-  const choices = (matches.length === 0 ? newest : matches)
-    .slice(0, MAX_CHOICES)
-    .map((one) => `  ${shortId(one)}  ${timestamp(one.takenAt)}  ${tagsOf(one).slice(1).join(' ')}`);
-  throw new TroupeError('SETUP', [problem, ...choices].join('\n'));
+  throw choiceError(problem, matches.length === 0 ? newest : matches);
+}
+
+function choiceError(problem: string, choices: readonly StoredBackup[]): TroupeError {
+  const lines = choices.slice(0, MAX_CHOICES).map((one) => {
+    const line = `  ${shortId(one)}  ${timestamp(one.takenAt)}  ${tagsOf(one).slice(1).join(' ')}`;
+    return one.epoch ? `${line} (${describeEpoch(one.epoch)})` : line;
+  });
+  return new TroupeError('SETUP', [problem, ...lines].join('\n'));
+}
+
+export const describeEpoch = (epoch: number): string =>
+  `restored or repaired at ${timestamp(epochStartMs(epoch))}`;
+
+/**
+ * The last backup of each other cluster with the origin of `newest`. The epochs of one cluster follow each other. So,
+ * provided that the clocks agree, a backup that was taken after a later epoch began shows that there are two clusters.
+ * An original that has gone silent stays a rival, because its loss is when the choice matters.
+ */
+function rivalsOf(
+  { clusterUid, epoch, takenAt }: StoredBackup,
+  all: readonly StoredBackup[],
+): StoredBackup[] {
+  const related = all.filter((one) => one.clusterUid === clusterUid && one.epoch !== epoch);
+  return [...new Map(related.toReversed().map((one) => [one.epoch, one])).values()].filter((last) => {
+    // A backup without an epoch may be that of a member that is not upgraded yet.
+    if (epoch === undefined || last.epoch === undefined) return false;
+    return last.epoch < epoch ? last.takenAt > epochStartMs(epoch) : takenAt - last.takenAt < COPY_SILENCE_MS;
+  });
 }
 
 export const isSameSchedule = (left: BackupLabels, right: BackupLabels): boolean =>
   left.schedule !== undefined && left.schedule === right.schedule && left.clusterUid === right.clusterUid;
+
+/** Which backups with a schedule's cluster UID and node name are its own. */
+export interface OwnUploads {
+  readonly epochs: readonly number[];
+  /** COMPAT(0.8.0): those without an epoch, up to this time. */
+  readonly untaggedUntil?: number;
+}
+
+/** Adds the epoch of `added`, and drops those without backups. `lastName` is the file that was uploaded before. */
+export function withUpload(
+  own: OwnUploads,
+  all: readonly StoredBackup[],
+  added: BackupLabels,
+  lastName: string | undefined,
+): OwnUploads {
+  const { epoch = 0 } = added;
+  const series = all.filter((one) => isSameSchedule(one, added));
+  const earlier = own.epochs.filter((known) => known !== epoch && series.some((one) => one.epoch === known));
+  const untagged = series.find(
+    (one) => one.epoch === undefined && one.name === lastName && one.takenAt >= epochStartMs(epoch),
+  );
+  return { epochs: [...earlier, epoch], untaggedUntil: untagged?.takenAt ?? own.untaggedUntil };
+}
 
 /** Applies the retention of scheduled files to the schedule of `added`: the newest complete backup always stays. */
 export function expiredBackups(
   all: readonly StoredBackup[],
   added: StoredBackup,
   retention: number,
+  { epochs, untaggedUntil = -1 }: OwnUploads,
 ): StoredBackup[] {
-  const series = [added, ...all.filter((one) => isSameSchedule(one, added) && one.id !== added.id)];
+  const own = all.filter(({ epoch, takenAt }) =>
+    epoch === undefined ? takenAt <= untaggedUntil : epochs.includes(epoch),
+  );
+  const series = [added, ...own.filter((one) => isSameSchedule(one, added) && one.id !== added.id)];
   const complete = series.find(({ isIncomplete }) => !isIncomplete);
   return series.slice(retention).filter((one) => one !== complete);
 }

@@ -17,8 +17,9 @@ import {
   type ScheduleOptions,
 } from '../backup-schedule.ts';
 import type { Transfer } from '../saved-stream.ts';
-import { expiredBackups, isSameSchedule } from './catalogue.ts';
+import { expiredBackups, isSameSchedule, withUpload } from './catalogue.ts';
 import { readRepositoryConfig } from './config.ts';
+import { readOwnUploads, saveOwnUploads } from './own-uploads.ts';
 import { BackupRepository } from './repository.ts';
 import { checkIsPrivate, clusterLabels } from './transfers.ts';
 
@@ -96,10 +97,18 @@ export async function uploadScheduled(
   const isIncomplete = existsSync(omissionsPath(file));
   const labels = { ...clusterLabels(backup), schedule: plan.node, isIncomplete, takenAt };
   const added =
-    backups.find((one) => isSameSchedule(one, labels) && one.name === basename(file)) ??
-    (await repository.upload(file, labels));
+    backups.find(
+      (one) =>
+        isSameSchedule(one, labels) &&
+        one.name === basename(file) &&
+        (one.epoch ?? labels.epoch) === labels.epoch,
+    ) ?? (await repository.upload(file, labels));
+  const { uploaded } = await readUploadStatus(series);
+  const lastName = added.epoch === undefined ? added.name : uploaded && basename(uploaded.path);
+  const own = withUpload(readOwnUploads(paths.directory), backups, labels, lastName);
+  await saveOwnUploads(paths.directory, own);
   try {
-    await repository.expire(expiredBackups(backups, added, series.retention));
+    await repository.expire(expiredBackups(backups, added, series.retention, own));
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
     transfer.warn(`old backups are not being deleted from ${config.repository}: ${error.message}`);

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { epochIn, type RecordOf } from '../../../actors/runtime/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
@@ -12,9 +13,13 @@ import { type BackupLabels, chooseBackup, type StoredBackup } from './catalogue.
 import type { RepositoryConfig } from './config.ts';
 import type { BackupRepository } from './repository.ts';
 
-export function clusterLabels({ cluster, records }: Backup): Pick<BackupLabels, 'cluster' | 'clusterUid'> {
+export function clusterLabels({
+  cluster,
+  records,
+}: Backup): Pick<BackupLabels, 'cluster' | 'clusterUid' | 'epoch'> {
   const stored = records.find(({ key }) => key === clusterKey(cluster))!;
-  return { cluster, clusterUid: recordOf(stored)?.object.metadata.uid ?? cluster };
+  const record = recordOf(stored) as RecordOf<'clusters'> | undefined;
+  return { cluster, clusterUid: record?.object.metadata.uid ?? cluster, epoch: epochIn(record).revision };
 }
 
 /** Every node can read the repositories of volumes. Errors: `SETUP` if that would let it read this one. */
