@@ -30,7 +30,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'restore',
-    summary: 'Replace all objects of a stopped cluster with those of a backup',
+    summary: 'Restore the whole cluster from a backup, or one namespace with -n',
     load: () => import('./commands/restore.ts'),
   },
   {

@@ -68,7 +68,7 @@ export const command: CommandDefinition<RestoreFlags> = {
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
-      .option('--dry-run', 'only verify the file')
+      .option('--dry-run', 'only verify the file; with -n, also show what would be created')
       .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine'),
   run: async (session, [wanted], flags) => {
     if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
