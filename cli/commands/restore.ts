@@ -56,6 +56,14 @@ interface RestoreFlags {
   readonly yes?: boolean;
 }
 
+const EXAMPLES = `
+Examples:
+  # Create the missing objects of one namespace in the running cluster
+  troupe restore dev.backup -n shop
+
+  # Replace the objects of all namespaces: here, -n has no default
+  troupe restore dev.backup`;
+
 export const command: CommandDefinition<RestoreFlags> = {
   declare: (on: Command) =>
     on
@@ -69,7 +77,8 @@ export const command: CommandDefinition<RestoreFlags> = {
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file; with -n, also show what would be created')
-      .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine'),
+      .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine')
+      .addHelpText('after', EXAMPLES),
   run: async (session, [wanted], flags) => {
     if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
     const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams } = flags;
