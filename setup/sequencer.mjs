@@ -25,6 +25,7 @@ const FIRST = [
   'member-damage',
   'member-streams',
   'volume-snapshots',
+  'restore-undo',
   'hosts',
   'sim-command',
   'frameworks',

@@ -256,3 +256,24 @@ test("takes another cluster's snapshot only if that cluster is named without amb
   expect(await restore(`${CLAIM} ${at}`)).toBe('tuesday');
   expect(await restore(`${CLAIM} ${at} --from-cluster ${cluster}`)).toBe('theirs');
 });
+
+test('--volume creates a deleted claim, also for a volume of another provisioner', async () => {
+  await world.create(storageClass('kept', { reclaimPolicy: 'Retain', volumeBindingMode: 'Immediate' }));
+  const annotations = { 'pv.kubernetes.io/provisioned-by': 'disks.example.com' };
+  const volumes: string[] = [];
+  for (let round = 0; round < 2; round += 1) {
+    await world.create(claim('disk', '1Gi', { storageClassName: 'kept' }));
+    await world.advanceSeconds(3);
+    volumes.push((await world.claim('disk')).spec!.volumeName!);
+    await world.patch('persistentvolumes', volumes.at(-1)!, { metadata: { annotations } });
+    await world.remove('persistentvolumeclaims', 'disk');
+    await world.advanceSeconds(3);
+  }
+  for (const name of volumes) {
+    await restore(`disk --volume ${name}`);
+    expect(await world.claim('disk')).toMatchObject({
+      spec: { volumeName: name },
+      status: { phase: 'Bound' },
+    });
+  }
+});
