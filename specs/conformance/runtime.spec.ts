@@ -252,6 +252,9 @@ describe.each(
     const absent = await failure(world.runtime.pullImage('nosuch:1'));
     expect(absent.details).toMatchObject({ kind: 'imageNotFound', grpcCode: 5, call: 'PullImage' });
     expect(absent.message).toContain('nosuch:1');
+    await expect(
+      world.runtime.pullImage('busybox', undefined, undefined, AbortSignal.abort()),
+    ).rejects.toMatchObject({ message: 'the pull was cancelled', details: { kind: 'other' } });
     const misnamed = await failure(world.runtime.pullImage('BAD_NAME:1'));
     expect(misnamed.details).toMatchObject({ kind: 'invalidImageName', grpcCode: 2 });
     const config = pod();

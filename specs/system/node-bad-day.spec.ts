@@ -3,6 +3,7 @@
 // version: `npx jest specs/system/node-bad-day -t 'containerd 2 runtime'`.
 import { startBystander, watchBystander } from '../support/bad-day/bystander.ts';
 import { BadDayNode } from '../support/bad-day/node.ts';
+import { pullFaults } from '../support/bad-day/pull-faults.ts';
 import { runtimeFaults } from '../support/bad-day/runtime-faults.ts';
 
 jest.setTimeout(300_000);
@@ -27,5 +28,6 @@ describe.each([1, 2])('containerd %i', (major) => {
     expect(await node.remove()).toEqual([]);
   });
 
+  describe('pulls', () => pullFaults(node));
   describe('runtime', () => runtimeFaults(node));
 });

@@ -224,6 +224,7 @@ class RunningAgent implements ManagedAgent {
       onDeleted: () => membership.check(),
     });
     this.closers.push(offStatus, () => this.heartbeat?.stop());
+    void this.scope.runtime.watch();
     this.services.start();
     this.adopting = this.adopt();
     this.networking.start(this.adopting);

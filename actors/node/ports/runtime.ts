@@ -178,12 +178,13 @@ export interface Runtime {
   listImages(): Promise<Image[]>;
   /**
    * Returns the image reference for creating containers. `onProgress` is called periodically during the download, if
-   * the runtime reports progress.
+   * the runtime reports progress. Fails with `timeout` if the download stalls, and with `other` if `signal` cancels it.
    */
   pullImage(
     image: string,
     auth?: RegistryAuth,
     onProgress?: (progress: PullProgress) => void,
+    signal?: AbortSignal,
   ): Promise<string>;
   /** Adds the images of an archive, and replaces those with the same names. */
   importImages?(request: ImageImport): Promise<void>;

@@ -9,6 +9,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { waitLimit } from '../load.ts';
 import { type RealCluster, startRealCluster, until } from '../real-cluster.ts';
 import { type FaultyRegistry, startFaultyRegistry } from './registry.ts';
+import { wrapPrograms } from './wrappers.ts';
 
 const CONTAINERD_2 = path.resolve(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
 export const WITHIN = waitLimit(60_000);
@@ -56,6 +57,7 @@ export class BadDayNode {
     this.scratch = await mkdtemp('/tmp/troupe-bad-day-');
     for (const suffix of containerdMajor === 2 ? ['', '-shim-runc-v2'] : [])
       await symlink(CONTAINERD_2 + suffix, `${this.scratch}/containerd${suffix}`);
+    await wrapPrograms(this.scratch);
     const script = 'mount --make-rshared /; echo ready; exec cat';
     const holder = spawn('unshare', ['--mount', '--propagation', 'slave', 'sh', '-ec', script]);
     this.closeNamespace = () => holder.stdin.end();

@@ -7,6 +7,7 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
+import { failedBeforeRunning } from '../../drivers/runtime/cri-errors.ts';
 import { type ContainerStatus, runtimeErrorKind } from '../../ports/runtime.ts';
 import { ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
@@ -20,6 +21,7 @@ import type { ContainerScope } from './scope.ts';
 import { checkSeccompProfile } from './seccomp.ts';
 import { ConfigProblem, checkNotRoot, needsImageUser } from './security.ts';
 import { serviceVariables } from './service-variables.ts';
+import type { StartParams } from './setup-machine.ts';
 import { unsupportedField } from './unsupported.ts';
 
 export async function performContainer(
@@ -33,7 +35,7 @@ export async function performContainer(
     case 'createContainer':
       return createContainer(scope, params);
     case 'startContainer':
-      return startContainer(scope, params.id);
+      return startContainer(scope, params);
     case 'inspect':
       return { type: 'container.observed', ...(await inspectContainer(scope.node, params.id)) };
     case 'stopContainer':
@@ -201,21 +203,48 @@ function createdObservation(scope: ContainerScope, id: string, { attempt, imageR
   return Object.assign({}, BLANK, { id, state: 'created', attempt, image, imageRef } as const);
 }
 
-async function startContainer(scope: ContainerScope, id: string): Promise<ContainerEvent> {
+/**
+ * A start is sent once, because a runtime that went down during it may have left the container half started. If the
+ * container never ran, it is removed, so that the same attempt can be created again.
+ */
+async function startContainer(
+  scope: ContainerScope,
+  { id, isAdopted }: StartParams,
+): Promise<ContainerEvent> {
   const { node, container, recordEvent } = scope;
+  let calls = 0;
+  let failure: string | undefined;
   try {
-    await node.runtime.call((runtime) => runtime.startContainer(id));
+    await node.runtime.call((runtime) => (++calls === 1 ? runtime.startContainer(id) : Promise.resolve()));
   } catch (error) {
-    const { message } = asTroupeError(error);
-    const { observation, at } = await inspectContainer(node, id);
-    if (observation.state === 'running') return { type: 'container.started', observation, at };
-    recordEvent('Warning', 'Failed', `Error: ${message}`);
-    const end =
-      observation.state === 'exited' ? observation : startErrorObservation(observation, at, message);
-    return { type: 'container.startFailed', observation: end, message, at };
+    failure = asTroupeError(error).message;
   }
-  recordEvent('Normal', 'Started', `Started container ${container.name}`);
-  return { type: 'container.started', ...(await inspectContainer(scope.node, id)) };
+  const { observation, at } = await inspectContainer(node, id);
+  // The previous agent may have sent a start for an adopted container.
+  const wasInterrupted = calls > 1 || (isAdopted && observation.state === 'exited');
+  if (wasInterrupted && hasNeverRun(observation)) {
+    await node.runtime.call((runtime) => runtime.removeContainer(id));
+    scope.forgetId(id);
+    recordEvent(
+      'Warning',
+      'StartInterrupted',
+      `The start of container ${container.name} was interrupted, it will be created again`,
+    );
+    return { type: 'container.discarded' };
+  }
+  if (observation.reason === 'StartError') failure ??= observation.message;
+  if (failure === undefined || observation.state === 'running') {
+    recordEvent('Normal', 'Started', `Started container ${container.name}`);
+    return { type: 'container.started', observation, at };
+  }
+  recordEvent('Warning', 'Failed', `Error: ${failure}`);
+  const end = observation.state === 'exited' ? observation : startErrorObservation(observation, at, failure);
+  return { type: 'container.startFailed', observation: end, message: failure, at };
+}
+
+/** A missing start time proves nothing: the runtime records it only after the process has started. */
+function hasNeverRun({ state, reason, message }: Observation): boolean {
+  return state === 'created' || (reason === 'StartError' && failedBeforeRunning(message));
 }
 
 function startErrorObservation(observation: Observation, at: number, message: string): Observation {

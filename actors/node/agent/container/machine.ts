@@ -49,12 +49,13 @@ export const containerMachine = containerSetup.createMachine({
         'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
-    // No container exists yet, so a stop does not wait for the pull. The pull continues for other containers that need
-    // the image.
+    // No container exists yet, so a stop does not wait for the pull. The pull continues only for other containers that
+    // need the image.
     pulling: {
       entry: { type: 'ensureImage', params: ({ context }) => ({ attempt: context.restarts }) },
       after: { slowPull: { actions: 'endReplacement' } },
       on: {
+        'image.changed': { target: 'pulling', reenter: true, actions: 'setImageName' },
         'image.ready': { target: 'creating', actions: 'setImageRef' },
         'image.failed': { target: 'pullBackOff', actions: 'setPullFailure' },
         'container.refused': [
@@ -125,7 +126,10 @@ export const containerMachine = containerSetup.createMachine({
       },
     },
     starting: {
-      entry: { type: 'startContainer', params: ({ context }) => ({ id: context.current!.id }) },
+      entry: {
+        type: 'startContainer',
+        params: ({ context }) => ({ id: context.current!.id, isAdopted: context.isAdopted }),
+      },
       on: {
         'container.started': [
           { guard: 'hasExited', target: 'deciding', actions: ['clearWaiting', 'applyObservation'] },
@@ -135,6 +139,10 @@ export const containerMachine = containerSetup.createMachine({
           { target: 'running', actions: 'applyObservation' },
         ],
         'container.startFailed': { target: 'deciding', actions: ['applyObservation', 'showStartFailure'] },
+        'container.discarded': [
+          { guard: 'isStopRequested', target: 'terminated', actions: 'discardRun' },
+          { target: 'pulling', actions: 'discardRun' },
+        ],
         'container.exited': { actions: 'setExitEvent' },
         'container.stop': { actions: 'setStop' },
         // The container may or may not have started.

@@ -125,6 +125,8 @@ export type ContainerEvent =
   | { type: 'references.changed' }
   | { type: 'container.started'; observation: Observation; at: number }
   | { type: 'container.startFailed'; observation: Observation; message: string; at: number }
+  /** The container was removed after an interrupted start, and never ran. */
+  | { type: 'container.discarded' }
   | { type: 'container.exited' }
   | { type: 'container.observed'; observation: Observation; at: number }
   | { type: 'container.stop'; deadline: number; at: number }

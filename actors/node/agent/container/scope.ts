@@ -21,6 +21,10 @@ export interface ContainerScope {
   recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** Records the ID that the runtime assigned to this container. */
   recordId(id: string): void;
+  /** Forgets a container that never ran, so that it does not displace the previous run. */
+  forgetId(id: string): void;
+  /** Returns a signal that is aborted when the container no longer waits for this image. */
+  beginPull(): AbortSignal;
   /** IDs of earlier runs that can be removed. */
   outdated(): readonly string[];
   /** The ID of another container of the pod, while it runs. */

@@ -42,6 +42,11 @@ export interface CreateContainerParams {
   readonly crashCount: number;
 }
 
+export interface StartParams {
+  readonly id: string;
+  readonly isAdopted: boolean;
+}
+
 export interface WatchParams extends ProbeResults {
   readonly startedAt: number;
   readonly isAdopted: boolean;
@@ -58,7 +63,7 @@ export const containerSetup = setup({
     ensureImage: effect() as (arg: unknown, params: { attempt: number }) => void,
     createContainer: effect() as (arg: unknown, params: CreateContainerParams) => void,
     awaitChange: effect(),
-    startContainer: effect() as (arg: unknown, params: { id: string }) => void,
+    startContainer: effect() as (arg: unknown, params: StartParams) => void,
     inspect: effect() as (arg: unknown, params: { id: string }) => void,
     stopContainer: effect() as (arg: unknown, params: { id: string; graceSeconds: number }) => void,
     runPostStart: effect() as (arg: unknown, params: { id: string }) => void,
@@ -95,6 +100,7 @@ export const containerSetup = setup({
     }),
     setImageRef: assign(({ event }) => ({ imageRef: eventOf(event, 'image.ready').imageRef, pulls: 0 })),
     setCreated: assign(({ event }) => ({ current: eventOf(event, 'container.created').observation })),
+    discardRun: assign({ ...NEW_RUN_FLAGS, ...NOT_WAITING, current: undefined }),
     setRefusal: assign(({ event }) => {
       const { reason, message } = eventOf(event, 'container.refused');
       return { waiting: { reason, message } };

@@ -28,7 +28,7 @@ import { isRunning } from './status.ts';
 
 type UnitOwnedScope = Pick<
   ContainerScope,
-  'recordId' | 'outdated' | 'watch' | 'unwatch' | 'watchReadinessOnly' | 'hook'
+  'recordId' | 'forgetId' | 'beginPull' | 'outdated' | 'watch' | 'unwatch' | 'watchReadinessOnly' | 'hook'
 > & {
   /** The spec that the current run was pulled for, with the resources that it has now. */
   container: Container;
@@ -63,6 +63,7 @@ export class ContainerUnit {
   private readonly hooks = new Map<string, Promise<string | undefined>>();
   private readonly own: UnitOwnedScope;
   private runs: string[] = [];
+  private pull: AbortController | undefined;
 
   constructor(options: UnitOptions) {
     const { node, spec, settings, restarts, last } = options;
@@ -76,6 +77,14 @@ export class ContainerUnit {
       recordId: (id: string) => {
         this.recordRun(id);
         options.onId(id);
+      },
+      forgetId: (id) => {
+        this.runs = this.runs.filter((run) => run !== id);
+      },
+      beginPull: () => {
+        this.endPull();
+        this.pull = new AbortController();
+        return this.pull.signal;
       },
       outdated: () => this.runs.splice(0, this.runs.length - 2),
       watch: (run) => {
@@ -96,7 +105,8 @@ export class ContainerUnit {
         if (effect.type === 'ensureImage') own.container = this.spec;
         return this.perform(effect, Object.assign(options.scope(), own));
       },
-      onChange: () => {
+      onChange: ({ value }) => {
+        if (value !== 'pulling') this.endPull();
         options.onChange();
         this.checkOutdated();
       },
@@ -162,6 +172,13 @@ export class ContainerUnit {
   stop(): void {
     this.probes.stop();
     this.cell.stop();
+    this.endPull();
+  }
+
+  private endPull(): void {
+    // The default reason is an exception, whose stack trace every start would pay for.
+    this.pull?.abort('the image is no longer needed');
+    this.pull = undefined;
   }
 
   /** Performs an effect, and drops its result if another run has started in the meantime. */

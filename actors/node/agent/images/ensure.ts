@@ -18,7 +18,9 @@ export function pullPolicyOf(name: ImageName, policy: string | undefined): strin
   return tag === 'latest' ? 'Always' : 'IfNotPresent';
 }
 
-export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent> {
+/** Resolves to undefined if the container stopped waiting for the image. */
+export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent | undefined> {
+  const signal = scope.beginPull();
   const { container, recordEvent } = scope;
   const image = container.image ?? '';
   const name = parseImageName(image);
@@ -28,14 +30,15 @@ export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent
   try {
     present = await inspectImage(scope);
   } catch (error) {
-    return inspectFailed(scope, image, error);
+    return signal.aborted ? undefined : inspectFailed(scope, image, error);
   }
+  if (signal.aborted) return undefined;
   if (present && policy !== 'Always') {
     recordEvent('Normal', 'Pulled', `Container image "${image}" already present on machine`);
     return ready(scope, present.id);
   }
   if (policy === 'Never') return neverPulled(scope, image);
-  return pull(scope, image, name);
+  return pull(scope, image, name, signal);
 }
 
 /** Returns undefined if the image is not present. */
@@ -43,7 +46,12 @@ export function inspectImage(scope: ContainerScope): Promise<Image | undefined> 
   return scope.node.runtime.call((runtime) => runtime.imageStatus(scope.container.image ?? ''));
 }
 
-async function pull(scope: ContainerScope, image: string, name: ImageName): Promise<ContainerEvent> {
+async function pull(
+  scope: ContainerScope,
+  image: string,
+  name: ImageName,
+  signal: AbortSignal,
+): Promise<ContainerEvent | undefined> {
   const { node, pod, recordEvent } = scope;
   recordEvent('Normal', 'Pulling', `Pulling image "${image}"`);
   const report = new PullProgressReporter(node, pod, image);
@@ -54,7 +62,9 @@ async function pull(scope: ContainerScope, image: string, name: ImageName): Prom
       image,
       credentials,
       onProgress,
+      signal,
     });
+    signal.throwIfAborted();
     report.pulled(sizeBytes);
     const times = `in ${goDuration(pullMs)} (${goDuration(waitedMs)} including waiting)`;
     recordEvent(
@@ -65,7 +75,7 @@ async function pull(scope: ContainerScope, image: string, name: ImageName): Prom
     return ready(scope, imageRef);
   } catch (error) {
     report.failed();
-    return pullFailed(scope, image, error);
+    return signal.aborted ? undefined : pullFailed(scope, image, error);
   }
 }
 

@@ -4,7 +4,8 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { HttpGetAction, Probe } from '../../../../schemas/pod/probe.ts';
 import { type HttpProbeRequest, MAX_PROBE_BODY_BYTES } from '../../ports/prober.ts';
-import { runtimeErrorKind } from '../../ports/runtime.ts';
+import { type ExecResult, type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
+import { answersWithin } from '../runtime/runtime-health.ts';
 import type { NodeScope } from '../scope.ts';
 import type { ProbeEvent } from './machine.ts';
 
@@ -62,19 +63,29 @@ async function runHttpProbe(target: ProbeTarget, request: HttpProbeRequest): Pro
   return { ...success(body), warning: `Probe terminated redirects, Response body: ${body}` };
 }
 
+/** A timeout counts as a failure only if the runtime answered halfway through it and at its end. */
 async function runExecProbe(
   target: ProbeTarget,
   command: readonly string[],
   seconds: number,
 ): Promise<ProbeOutcome> {
+  const { node, containerId } = target;
+  let checks: Promise<boolean>[] = [];
+  const run = (runtime: Runtime) => {
+    checks = [];
+    const check = () => checks.push(answersWithin(runtime, node.clock, Math.max(1_000, seconds * 500)));
+    const timers = [seconds * 500, seconds * 1_000].map((ms) => node.clock.after(ms, check));
+    return runtime.execSync(containerId, command, seconds).finally(() => {
+      for (const timer of timers) timer.cancel();
+    });
+  };
   try {
-    const { exitCode, output } = await runCommand(target, command, seconds);
-    return exitCode === 0 ? success(output) : unhealthy(output);
+    const result = await node.runtime.call(run);
+    return result.exitCode === 0 ? success(outputOf(result)) : unhealthy(outputOf(result));
   } catch (error) {
-    if (runtimeErrorKind(error) === 'timeout') {
-      return unhealthy(`command timed out: "${command.join(' ')}" timed out after ${seconds}s`);
-    }
-    return unknown(asTroupeError(error).message);
+    if (runtimeErrorKind(error) !== 'timeout') return unknown(asTroupeError(error).message);
+    if ((await Promise.all(checks)).includes(false)) return unknown('the container runtime did not answer');
+    return unhealthy(`command timed out: "${command.join(' ')}" timed out after ${seconds}s`);
   }
 }
 
@@ -87,8 +98,11 @@ export async function runCommand(
   seconds: number,
 ): Promise<{ exitCode: number; output: string }> {
   const result = await node.runtime.call((runtime) => runtime.execSync(containerId, command, seconds));
-  const whole = Buffer.concat([result.stdout, result.stderr]).subarray(0, MAX_PROBE_BODY_BYTES);
-  return { exitCode: result.exitCode, output: whole.toString('utf8') };
+  return { exitCode: result.exitCode, output: outputOf(result) };
+}
+
+function outputOf({ stdout, stderr }: ExecResult): string {
+  return Buffer.concat([stdout, stderr]).subarray(0, MAX_PROBE_BODY_BYTES).toString('utf8');
 }
 
 /** Builds the request for an httpGet action, or returns an error message. */

@@ -1,15 +1,19 @@
-// Runs a node's private containerd, and restarts it when it exits. Its containers keep running meanwhile.
+// Runs a node's private containerd, and restarts it when it exits or hangs. Its containers keep running meanwhile.
 
 import { realpathSync } from 'node:fs';
 import type { World } from '../../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../../messaging/retry.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
 import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
+import { connectCri } from '../../drivers/runtime/cri.ts';
 import { readRegistriesFile } from '../../drivers/runtime/registries-file.ts';
+import { watchSilence } from '../runtime/runtime-health.ts';
 import { realNodePaths } from './real-removal.ts';
 
 const FIRST_RESTART_MS = 100;
 const MAX_RESTART_MS = 10_000;
+/** A restart ends every pull and exec session, so it comes later than the node's NotReady. */
+const HUNG_MS = 60_000;
 
 export interface SupervisedContainerd {
   readonly socket: string;
@@ -25,7 +29,7 @@ export interface RegistryOptions {
   readonly sandboxImage?: string;
 }
 
-/** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
+/** Starts containerd, and restarts it with back-off whenever it exits or hangs before `signal` is aborted. */
 export async function superviseContainerd(
   options: RegistryOptions & { readonly world: World; readonly directory: string },
   signal: AbortSignal,
@@ -54,10 +58,26 @@ export async function superviseContainerd(
   void keepRunning({ clock, delayMs, onError }, signal, async (progressed) => {
     if (hasExited) current = await start();
     const since = clock.monotonic();
-    await current.exited;
+    await killIfHung(current, world, signal);
     hasExited = true;
     if (clock.monotonic() - since > MAX_RESTART_MS) progressed();
     if (!signal.aborted) trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
   });
   return { socket: current.socket, release: () => current.release() };
+}
+
+/** Resolves when containerd has exited. */
+async function killIfHung(containerd: Containerd, { clock, trace }: World, stop: AbortSignal): Promise<void> {
+  const runtime = connectCri({ socket: containerd.socket, clock });
+  const exited = new AbortController();
+  const signal = AbortSignal.any([stop, exited.signal]);
+  void watchSilence({ runtime, clock, signal }, (silentMs) => {
+    if (silentMs < HUNG_MS) return;
+    trace.log('error', `containerd has not answered for ${silentMs / 1_000}s: restarting it`, {
+      process: containerd.pid,
+    });
+    containerd.kill();
+  }).finally(() => runtime.close());
+  await containerd.exited;
+  exited.abort();
 }

@@ -36,6 +36,7 @@ import {
 import { runProgram } from './programs.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
 import { hostsFiles, writeHostsFiles } from './registry-hosts.ts';
+import { recordInterruptedStarts } from './unrecorded-starts.ts';
 
 /** A starting containerd logs each step and each recovered container. It is stopped after this long a silence. */
 const STALL_MS = 60_000;
@@ -97,6 +98,8 @@ export interface Containerd {
   enter(command: readonly string[]): string[];
   /** Stops containerd. Containers keep running. */
   stop(): Promise<void>;
+  /** Sends SIGKILL. Unlike `stop`, it cannot make containerd record the starts in progress as failed. */
+  kill(): void;
   /** Stops monitoring containerd and leaves it running. `exited` may then never resolve. */
   release(): void;
   /** Resolves when containerd exits, for any reason. */
@@ -142,7 +145,12 @@ export async function launchContainerd(
 ): Promise<Containerd> {
   const program = await requiredProgram('containerd', 'containerd');
   const shim = shimsOf(paths.socket)[0];
-  if (shim !== undefined) await hideUnifiedCgroups(shim, log);
+  if (shim !== undefined) {
+    await hideUnifiedCgroups(shim, log);
+    await recordInterruptedStarts(paths, clock).catch((error: Error) =>
+      log?.(`cannot record the interrupted starts of containers: ${error.message}`),
+    );
+  }
   const unshare = ['unshare', '-m', '--propagation', 'unchanged', 'sh', '-c', ENTER_SCRIPT, 'sh'];
   const argv =
     shim === undefined
@@ -234,6 +242,9 @@ function handleOf(
     pid,
     ...rest,
     enter: (command) => ['nsenter', '-t', String(pid), '-m', '--', ...command],
+    kill() {
+      if (isContainerd(pid, paths.config)) signalProcess(pid, 'SIGKILL');
+    },
     async stop() {
       await terminateContainerd(paths, pid, clock);
       await rest.exited;

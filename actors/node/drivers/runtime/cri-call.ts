@@ -21,6 +21,8 @@ export interface CriCallOptions {
   readonly deadlineMs?: number;
   /** Strings to redact from errors. */
   readonly secrets?: readonly string[];
+  /** Cancels the call. */
+  readonly signal?: AbortSignal;
 }
 
 /** Treats a not-found error as success, which makes stop and remove calls idempotent. */

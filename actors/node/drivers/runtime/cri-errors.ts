@@ -17,6 +17,7 @@ export const GRPC = {
   notFound: 5,
   alreadyExists: 6,
   unimplemented: 12,
+  internal: 13,
   unavailable: 14,
 } as const;
 
@@ -24,6 +25,10 @@ const RESERVED = /is reserved for "?([0-9a-zA-Z]+)"?/;
 const BAD_IMAGE_NAME = /failed to parse image reference|invalid reference format|couldn't parse image/i;
 const DISK_FULL = /no space left on device|disk quota exceeded/i;
 const WRONG_STATE = /is in CONTAINER_\w+ state|sandbox container .* is not running/;
+/** A runtime that reports this has answered, whatever code its registry client gave to the error. */
+const PULL_FAILED = /failed to pull/;
+/** grpc-js reports some lost connections as internal errors. */
+const CONNECTION_LOST = /^(Received RST_STREAM|Write error)/;
 const MAX_MESSAGE_LENGTH = 2_048;
 
 /** Calls for which "not found" refers to an image. */
@@ -44,7 +49,10 @@ export function runtimeError(
 }
 
 function kindOf(call: string, code: number, text: string): RuntimeErrorKind {
-  if (code === GRPC.unavailable || code === GRPC.cancelled) return 'unavailable';
+  // containerd 1.7 and later cancel a pull that makes no progress.
+  if (code === GRPC.cancelled) return PULL_FAILED.test(text) ? 'timeout' : 'unavailable';
+  if (code === GRPC.unavailable) return PULL_FAILED.test(text) ? 'other' : 'unavailable';
+  if (code === GRPC.internal && CONNECTION_LOST.test(text)) return 'unavailable';
   if (DISK_FULL.test(text)) return 'diskFull';
   if (code === GRPC.deadlineExceeded) return 'timeout';
   if (RESERVED.test(text) || code === GRPC.alreadyExists) return 'alreadyExists';
@@ -53,6 +61,11 @@ function kindOf(call: string, code: number, text: string): RuntimeErrorKind {
   if (call === 'PullImage' && /repository does not exist|not found/i.test(text)) return 'imageNotFound';
   if (call === 'StartContainer' && !WRONG_STATE.test(text)) return 'startError';
   return 'other';
+}
+
+/** Whether the message of a StartError proves that the command never ran. containerd creates a task, then starts it. */
+export function failedBeforeRunning(message: string): boolean {
+  return message.startsWith('failed to create containerd task');
 }
 
 function isAboutImage(call: string, text: string): boolean {

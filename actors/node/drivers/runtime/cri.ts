@@ -89,9 +89,19 @@ function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
     const deadline = clock.now() + (callOptions.deadlineMs ?? DEADLINE_MS.work);
     const stub = name in stubs.image ? stubs.image : stubs.runtime;
     return new Promise((resolve, reject) => {
-      stub[name]!(request, { deadline }, (failure: GrpcFailure | null, response: shapes.Wire) =>
-        failure ? reject(runtimeError(name, failure, callOptions.secrets)) : resolve(response),
+      const { secrets, signal } = callOptions;
+      signal?.throwIfAborted();
+      const cancel = () => sent.cancel();
+      const sent = stub[name]!(
+        request,
+        { deadline },
+        (failure: GrpcFailure | null, response: shapes.Wire) => {
+          signal?.removeEventListener('abort', cancel);
+          if (failure) reject(runtimeError(name, failure, secrets));
+          else resolve(response);
+        },
       );
+      signal?.addEventListener('abort', cancel);
     });
   };
 }

@@ -14,12 +14,14 @@ export async function simulateDownload(
   { pullMs = 0, sizeBytes = DEFAULT_SIZE_BYTES }: SimulatedImage,
   clock: Clock,
   onProgress: Pull[2],
+  signal: Pull[3],
 ): Promise<void> {
-  if (pullMs <= 0) return;
-  for (let step = 1; step <= STEPS; step += 1) {
-    await clock.sleep(pullMs / STEPS);
+  for (let step = 1; pullMs > 0 && step <= STEPS; step += 1) {
+    await clock.sleep(pullMs / STEPS, signal);
+    if (signal?.aborted) break;
     onProgress?.({ bytes: Math.floor((sizeBytes * step) / STEPS), totalBytes: sizeBytes });
   }
+  if (signal?.aborted) throw simulatedError('other', 'PullImage', 'the pull was cancelled');
 }
 
 /** Throws the registry or disk error that the image's description specifies, if any. */

@@ -268,7 +268,7 @@ export class SimulatedRuntime implements Runtime {
     return this.#call('listImages', '', () => this.#images.all());
   }
 
-  pullImage(...[image, auth, onProgress]: Parameters<Runtime['pullImage']>): Promise<string> {
+  pullImage(...[image, auth, onProgress, signal]: Parameters<Runtime['pullImage']>): Promise<string> {
     return this.#call('pullImage', image, async () => {
       const call = 'PullImage';
       const reference = imageReference(image);
@@ -277,7 +277,7 @@ export class SimulatedRuntime implements Runtime {
         throw simulatedError('invalidImageName', call, text);
       }
       const description = this.#images.descriptionOf(reference);
-      await simulateDownload(description, this.#clock, onProgress);
+      await simulateDownload(description, this.#clock, onProgress, signal);
       if (this.#isDown) throw this.#unavailable(call);
       throwIfPullFails(reference, description, auth);
       return this.#images.add(reference).id;

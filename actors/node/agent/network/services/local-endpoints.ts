@@ -96,6 +96,9 @@ export class LocalEndpoints implements ServiceView {
     const isTracked = volumes.isAdopted || state.context.attempt > 0 || this.pods.has(uid);
     if (!isTracked && !this.serving.has(uid)) return;
     const now = isDetached ? undefined : localPodOf(worker);
+    // The slices may have arrived before the pod was adopted.
+    if (volumes.isAdopted && now?.isReady && !this.pods.get(uid)?.isReady)
+      for (const key of this.cluster.keys()) this.noteServing(key);
     if (isTracked) this.track(worker, now);
     if (!now?.isReady) this.serving.delete(uid);
   }
