@@ -220,11 +220,10 @@ export class SimulatedRuntime implements Runtime {
           `timeout ${timeoutSeconds}s exceeded: context deadline exceeded`,
         );
       }
-      const encoder = new TextEncoder();
       return {
         exitCode: result.exitCode,
-        stdout: encoder.encode(result.stdout ?? ''),
-        stderr: encoder.encode(result.stderr ?? ''),
+        stdout: Buffer.from(result.stdout ?? ''),
+        stderr: Buffer.from(result.stderr ?? ''),
       };
     });
   }
