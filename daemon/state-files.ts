@@ -4,6 +4,7 @@
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { removeLocalTree } from '../actors/node/drivers/files/real-remove-tree.ts';
 import { isLocalStore } from '../messaging/nats-server/local-directory.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { directoryFlag } from './printed-command.ts';
@@ -161,7 +162,11 @@ export async function removeStateFiles(
   const paths = stateFiles(directory, plan).managed.filter((path) => !kept.includes(path));
   const isPlan = (path: string) => path === PLAN || path === ERASING_PLAN;
   paths.sort((left, right) => Number(isPlan(left)) - Number(isPlan(right)));
-  for (const path of paths) await rm(join(directory, path), { recursive: true, force: true });
+  for (const path of paths) {
+    // Pods write to the node's folders, so these can be huge.
+    if (path.startsWith('node/')) await removeLocalTree(join(directory, path));
+    else await rm(join(directory, path), { recursive: true, force: true });
+  }
   for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
 }
 
