@@ -2,6 +2,7 @@
 // resolving and passing its probes. Each group of faults is a file in specs/support/bad-day. To run one group on one
 // version: `npx jest specs/system/node-bad-day -t 'containerd 2 runtime'`.
 import { startBystander, watchBystander } from '../support/bad-day/bystander.ts';
+import { fileFaults } from '../support/bad-day/file-faults.ts';
 import { BadDayNode } from '../support/bad-day/node.ts';
 import { pullFaults } from '../support/bad-day/pull-faults.ts';
 import { runtimeFaults } from '../support/bad-day/runtime-faults.ts';
@@ -29,5 +30,6 @@ describe.each([1, 2])('containerd %i', (major) => {
   });
 
   describe('pulls', () => pullFaults(node));
+  describe('files', () => fileFaults(node));
   describe('runtime', () => runtimeFaults(node));
 });
