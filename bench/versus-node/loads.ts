@@ -111,7 +111,7 @@ async function manyPods(cluster: Cluster): Promise<Figure[]> {
   const ms = await medianMs(1, async () => {
     await deploy('web-http', scaled(80), HTTP_PROBE);
     await deploy('web-exec', scaled(20), { exec: { command: ['true'] } });
-    await waitFor(`${count} more pods to be Ready`, () => cluster.readyPods.size === count + 1);
+    await waitFor(`${count} more pods to be Ready`, () => cluster.readyPods.size === count + 1, 50);
   });
   const cpu = cpuSince('pods-100', count, 'pod');
   await inClientPod(cluster, 'rm /tmp/sending');

@@ -1,4 +1,4 @@
-// `turn.js SIDE LOAD…`: the program of the isolated computer. It starts one side, runs the loads and writes the figures.
+// `turn.js SIDE LOAD…`: runs on the isolated computer. It starts one side, runs the loads and writes the figures.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

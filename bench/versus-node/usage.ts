@@ -9,7 +9,7 @@ import { cpuSeconds } from '../process-usage.ts';
 import { STATE_DIRECTORY } from './computer.ts';
 import { CONTROL_PLANE, KUBERNETES_PROGRAMS } from './kubernetes.ts';
 
-/** `node` includes the Service proxy and DNS. `runtime` is the rest: containerd, its shims and plugins, and the pods. */
+/** `node` includes the proxy and DNS. `runtime` is the rest: containerd, its shims and plugins, and the pods. */
 const PARTS = ['control-plane', 'node', 'runtime'] as const;
 const VERSIONED = ['node', 'nats-server', 'etcd', 'kubelet', 'coredns', 'containerd'];
 const MAPPING = /^\S+ \S+ \S+ (\S+ \d+) .*?^Rss: +(\d+).*?^Anonymous: +(\d+)/ms;

@@ -22,9 +22,9 @@ export function untilAccepted<T>(attempt: () => Promise<T>): Promise<T> {
   return retry({ clock: systemClock(), delayMs: 100, withinMs: TIMEOUT_MS }, undefined, attempt);
 }
 
-/** Polls a condition of this process every 2 ms. */
-export async function waitFor(what: string, isMet: () => boolean): Promise<void> {
-  for (const until = performance.now() + TIMEOUT_MS; !isMet(); await sleep(2)) {
+/** Polls a condition of this process. */
+export async function waitFor(what: string, isMet: () => boolean, everyMs = 2): Promise<void> {
+  for (const until = performance.now() + TIMEOUT_MS; !isMet(); await sleep(everyMs)) {
     if (performance.now() > until) throw new Error(`timed out waiting for ${what}`);
   }
 }
