@@ -1,6 +1,8 @@
 // Memory settings for Troupe's own long-running processes. Never used in a program that embeds Troupe.
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { streamTraffic } from '../messaging/stream/traffic.ts';
 
 const CHECK_MS = 5_000;
 const IDLE_UTILIZATION = 0.1;
@@ -12,6 +14,8 @@ const MIN_GROWTH_BYTES = 32 * 2 ** 20;
  * within minutes.
  */
 const MAX_HEAP_BYTES = 256 * 2 ** 20;
+/** Several windows of a stream, so that a buffer in flight seldom survives two collections and is promoted. */
+const STREAM_COLLECTION_BYTES = 4 * 2 ** 20;
 
 export interface HeapUsage {
   /** The time since the event loop was last busy. */
@@ -51,6 +55,28 @@ async function collectGarbage(): Promise<void> {
   session.connect();
   await new Promise((resolve) => session.post('HeapProfiler.collectGarbage', resolve));
   session.disconnect();
+}
+
+/**
+ * Collects the young generation while streams carry much data. Their buffers hardly fill it, so V8 would let 64 MB of
+ * them pile up, and since Node.js 24 then collects the whole heap (nodejs/node#61967). That took half of the CPU time
+ * of a download.
+ */
+export function collectStreamBuffers(): void {
+  let collect: ((options: { type: 'minor' }) => void) | undefined;
+  let carriedBytes = 0;
+  streamTraffic.subscribe((bytes) => {
+    carriedBytes += bytes as number;
+    if (carriedBytes < STREAM_COLLECTION_BYTES) return;
+    carriedBytes = 0;
+    if (!collect) {
+      // Only contexts that are created while the flag is set get the function.
+      setFlagsFromString('--expose-gc');
+      collect = runInNewContext('gc');
+      setFlagsFromString('--no-expose-gc');
+    }
+    collect?.({ type: 'minor' });
+  });
 }
 
 /** Minimizes heap growth, for a mostly idle process such as the supervisor. */

@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { apiAuthoritySecret } from '../../daemon/gateway/certificates.ts';
-import { limitHeapGrowth } from '../../daemon/heap.ts';
+import { collectStreamBuffers, limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
 import { computerName } from '../../daemon/start.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
@@ -84,6 +84,7 @@ export const command: CommandDefinition<HostFlags> = {
     const limits = { ...plan?.clusterLimits, ...parseClusterLimits(flags, 'host') };
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     limitHeapGrowth();
+    collectStreamBuffers();
     await runHost({
       name,
       contextFile,

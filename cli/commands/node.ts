@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
+import { collectStreamBuffers } from '../../daemon/heap.ts';
 import { runNode } from '../../daemon/node-process.ts';
 import { computerName } from '../../daemon/start.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
@@ -54,6 +55,7 @@ export const command: CommandDefinition<NodeFlags> = {
       hasJoinToken(flags, io) || globals.contextFile !== undefined || existsSync(contextFile);
     const given = await givenNodeConnection(session, cluster, hasContext);
     await joinIfNeeded({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
+    collectStreamBuffers();
     await runNode({
       name,
       contextFile,

@@ -9,6 +9,7 @@ import { type Frame, toFrame, toMessage } from './frame.ts';
 import { IncomingChannel } from './incoming.ts';
 import type { StreamLimits } from './limits.ts';
 import { OutgoingChannel } from './outgoing.ts';
+import { streamTraffic } from './traffic.ts';
 
 export interface StreamSettings {
   readonly bus: Bus;
@@ -180,6 +181,7 @@ export class ByteStream {
   receive(message: Message): void {
     if (this.signal.aborted) return;
     this.#lastReceivedAt = this.#settings.clock.monotonic();
+    streamTraffic.publish(message.data.length);
     try {
       this.#read(toFrame(message));
     } catch (error) {
@@ -263,6 +265,7 @@ export class ByteStream {
   #publish(frame: Frame): void {
     if (this.signal.aborted) return;
     const { data, headers } = toMessage(frame);
+    streamTraffic.publish(data.length);
     this.#settings.bus.publish(
       this.#target,
       data,

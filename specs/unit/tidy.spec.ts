@@ -203,6 +203,7 @@ const ENTRY_POINTS = [
   'bench/restate/service.ts',
   'bench/traffic.ts',
   'bench/versus/fake-kubelet.ts',
+  'bench/versus-node/turn.ts',
   'examples/assistant/page.tsx',
   'examples/assistant/server.ts',
   'examples/booking/page.tsx',
@@ -251,6 +252,7 @@ const SPEC_PROGRAMS = [
   'specs/support/storage-process.ts',
   'specs/support/freezing-process.ts',
   'specs/support/late-scope-process.ts',
+  'specs/support/stream-download.ts',
   'specs/support/no-descriptors-process.ts',
 ];
 

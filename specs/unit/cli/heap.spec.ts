@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { isWorthCollecting } from '../../../daemon/heap.ts';
 
 const MB = 2 ** 20;
@@ -16,3 +18,13 @@ test.each([
     );
   },
 );
+
+test('collects the buffers of a stream with the young generation [long]', () => {
+  const hook = join(__dirname, '../../support/typescript-hook.cjs');
+  const output = execFileSync(process.execPath, [hook, './stream-download.ts'], { encoding: 'utf8' });
+  const { bytes, young, full } = JSON.parse(output);
+  expect(bytes).toBe(256 * MB);
+  expect(young).toBeGreaterThan(100);
+  // One can be due from the start of the process.
+  expect(full).toBeLessThanOrEqual(1);
+}, 60_000);

@@ -8,7 +8,7 @@ import { DICTIONARY } from '../../../actors/node/drivers/spdy/dictionary.ts';
 import {
   CONTROL,
   controlFrame,
-  dataFrame,
+  dataFrameHead,
   FrameReader,
   openFrame,
   pingFrame,
@@ -20,6 +20,9 @@ import {
   type SpdyHeaders,
 } from '../../../actors/node/drivers/spdy/headers.ts';
 import type { SpdyStream } from '../../../actors/node/drivers/spdy/stream.ts';
+
+const dataFrame = (stream: number, bytes: Buffer, isLast: boolean) =>
+  Buffer.concat([dataFrameHead(stream, bytes.length, isLast), bytes]);
 
 const reply = (stream: number) => {
   const body = Buffer.alloc(4);
@@ -134,6 +137,63 @@ test('pauses the socket while data is unread, and resumes it when the data is re
   expect(near.isPaused()).toBe(true);
   expect((await readAll(stream)).length).toBe(64 * chunk.length);
   connection.close();
+});
+
+test('a reader gets the frames of one turn as one chunk', async () => {
+  const { socket, connection, stream } = streamOnSlowSocket(setImmediate);
+  const first = stream[Symbol.asyncIterator]().next();
+  await new Promise(setImmediate);
+  for (const letter of 'abcd') {
+    socket.push(dataFrame(1, Buffer.from(letter), false));
+    // Promises settle between the reads of a real socket too.
+    await new Promise(process.nextTick);
+  }
+  expect(String((await first).value)).toBe('abcd');
+  connection.close();
+});
+
+/** An accepted stream on a socket that completes a write when `finish` calls back. */
+function streamOnSlowSocket(finish: (done: () => void) => unknown) {
+  const writes: Buffer[] = [];
+  const socket = new Duplex({
+    read() {},
+    write(chunk: Buffer, _, done) {
+      writes.push(chunk);
+      finish(done);
+    },
+  });
+  const connection = new SpdyConnection(socket, Buffer.alloc(0));
+  const stream = connection.open({ streamtype: 'data' });
+  socket.push(reply(1));
+  return { socket, connection, stream, writes };
+}
+
+test('sends 2 MiB of small frames in order, in a few writes', async () => {
+  const { socket, stream, writes } = streamOnSlowSocket(setImmediate);
+  const chunks = Array.from({ length: 128 }, (_, index) => Buffer.alloc(16 * 1024, index));
+  for (const chunk of chunks) await stream.write(chunk);
+  await stream.end();
+  await new Promise<void>((resolve) => socket.end(resolve));
+  const frames = [...chunks.map((chunk) => dataFrame(1, chunk, false)), dataFrameHead(1, 0, true)];
+  expect(Buffer.concat(writes.slice(1)).equals(Buffer.concat(frames))).toBe(true);
+  expect(writes.length).toBeLessThanOrEqual(11);
+});
+
+test.each([false, true])('a stalled socket holds a sender until it closes (pings: %s)', async (hasPings) => {
+  const { connection, stream } = streamOnSlowSocket(() => {});
+  let acceptedKiB = 0;
+  const send = async () => {
+    for (; acceptedKiB < 4_096; acceptedKiB += 16) {
+      await stream.write(Buffer.alloc(16 * 1024));
+      if (hasPings) connection.ping();
+    }
+  };
+  const sent = send();
+  await new Promise(setImmediate);
+  expect(acceptedKiB).toBeGreaterThan(0);
+  expect(acceptedKiB).toBeLessThanOrEqual(512);
+  connection.close();
+  await sent;
 });
 
 /** Compresses header blocks in one deflate stream, as other clients do. */

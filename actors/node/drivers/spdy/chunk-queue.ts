@@ -1,4 +1,5 @@
 // Buffers received bytes for a reader, and applies backpressure to their source while too much is unread.
+import { setImmediate as endOfTurn } from 'node:timers/promises';
 
 /** The numbers of unread bytes at which the source is paused and resumed. */
 const PAUSE_BYTES = 256 * 1024;
@@ -33,7 +34,10 @@ export class Backlog {
   }
 }
 
-/** A FIFO queue of byte chunks with a single reader. */
+/**
+ * A FIFO queue of bytes with a single reader. The reader gets all that arrived in one turn of the event loop as one
+ * chunk, because peers send small frames, and each chunk costs a NATS message and a write in every process on its way.
+ */
 export class ChunkQueue implements AsyncIterable<Uint8Array> {
   private readonly backlog: Backlog;
   private chunks: Uint8Array[] = [];
@@ -73,7 +77,8 @@ export class ChunkQueue implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
       for (;;) {
-        const chunk = this.chunks.shift();
+        const unread = this.chunks.splice(0);
+        const chunk = unread.length > 1 ? Buffer.concat(unread) : unread[0];
         if (chunk) {
           this.backlog.change(-chunk.length);
           yield chunk;
@@ -84,6 +89,7 @@ export class ChunkQueue implements AsyncIterable<Uint8Array> {
             this.wake = resolve;
           });
           this.wake = undefined;
+          await endOfTurn();
         }
       }
     } finally {

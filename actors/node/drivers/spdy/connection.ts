@@ -3,10 +3,10 @@
 // Invalid data closes the connection and never crashes the process.
 import type { Duplex } from 'node:stream';
 import { Backlog } from './chunk-queue.ts';
+import { FrameWriter } from './frame-writer.ts';
 import {
   CONTROL,
   controlFrame,
-  dataFrame,
   FrameReader,
   openFrame,
   pingFrame,
@@ -29,7 +29,7 @@ export class SpdyConnection {
   private readonly headersIn = new HeaderReader();
   private readonly headersOut = new HeaderWriter();
   private readonly streams = new Map<number, SpdyStream>();
-  private readonly drainWaiters = new Set<() => void>();
+  private readonly writer: FrameWriter;
   private readonly host: StreamHost;
   /** Streams and pings of a client have odd numbers, those of a server even ones. */
   private nextId = 1;
@@ -42,11 +42,12 @@ export class SpdyConnection {
   /** With `onStream`, this is the server side. */
   constructor(socket: Duplex, head: Buffer, onStream?: StreamHandler) {
     this.socket = socket;
+    this.writer = new FrameWriter(socket);
     this.onStream = onStream;
     this.nextPing = onStream ? 2 : 1;
     this.host = {
       backlog: new Backlog(socket),
-      send: (id, bytes, isLast) => this.send(id, bytes, isLast),
+      send: (id, bytes, isLast) => this.writer.data(id, bytes, isLast),
       closed: (id) => void this.streams.delete(id),
       reset: (stream) => this.reset(stream),
     };
@@ -55,7 +56,6 @@ export class SpdyConnection {
       this.reason ??= error;
     });
     socket.on('end', () => socket.destroy());
-    socket.on('drain', () => this.onDrain());
     socket.on('data', (chunk: Buffer) => this.onData(chunk));
     if (head.length > 0) this.onData(head);
   }
@@ -70,29 +70,25 @@ export class SpdyConnection {
       return stream;
     }
     this.streams.set(id, stream);
-    this.socket.write(openFrame(id, this.headersOut.block(headers)));
+    this.writer.control(openFrame(id, this.headersOut.block(headers)));
     return stream;
   }
 
   /** Sends a PING, which the peer must echo. */
   ping(): void {
-    if (!this.socket.destroyed) this.socket.write(pingFrame(this.nextPing));
+    this.writer.control(pingFrame(this.nextPing));
     this.nextPing = (this.nextPing + 2) % 2 ** 31;
   }
 
   close(): void {
+    this.writer.flush();
     this.socket.destroy();
-  }
-
-  private send(id: number, bytes: Uint8Array, isLast: boolean): Promise<void> {
-    if (this.socket.destroyed || this.socket.write(dataFrame(id, bytes, isLast))) return Promise.resolve();
-    return new Promise((resolve) => this.drainWaiters.add(resolve));
   }
 
   private reset(stream: SpdyStream): void {
     if (!this.streams.delete(stream.id)) return;
     stream.finish();
-    if (!this.socket.destroyed) this.socket.write(resetFrame(stream.id));
+    this.writer.control(resetFrame(stream.id));
   }
 
   private onData(chunk: Buffer): void {
@@ -111,7 +107,7 @@ export class SpdyConnection {
     if (type === CONTROL.ping) {
       // Echo the peer's pings. A ping with this side's parity is the reply to our own.
       const isOwn = body.length === 4 && body.readUInt32BE(0) % 2 === this.nextPing % 2;
-      if (body.length === 4 && !isOwn) this.socket.write(controlFrame(type, body));
+      if (body.length === 4 && !isOwn) this.writer.control(controlFrame(type, body));
       return;
     }
     if (type === CONTROL.synStream) this.acceptStream(isLast, body);
@@ -138,26 +134,20 @@ export class SpdyConnection {
     // Always read the headers, because the next block is compressed against this one.
     const headers = this.headersIn.read(body.subarray(10));
     if (this.streams.size >= MAX_STREAMS) {
-      this.socket.write(resetFrame(id));
+      this.writer.control(resetFrame(id));
       return;
     }
     const stream = new SpdyStream(id, this.host);
     this.streams.set(id, stream);
-    this.socket.write(replyFrame(id, this.headersOut.block({})));
+    this.writer.control(replyFrame(id, this.headersOut.block({})));
     stream.reply();
     if (isLast) stream.receive(new Uint8Array(0), true);
     this.onStream(stream, headers);
   }
 
-  private onDrain(): void {
-    for (const resolve of this.drainWaiters) resolve();
-    this.drainWaiters.clear();
-  }
-
   private finish(): Error | undefined {
     for (const stream of this.streams.values()) stream.finish();
     this.streams.clear();
-    this.onDrain();
     return this.reason;
   }
 }

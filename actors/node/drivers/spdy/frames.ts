@@ -14,11 +14,12 @@ export type SpdyFrame =
   | { readonly kind: 'data'; readonly stream: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly kind: 'control'; readonly type: number; readonly isLast: boolean; readonly body: Buffer };
 
-export function dataFrame(stream: number, bytes: Uint8Array, isLast: boolean): Buffer {
+/** What precedes the `length` bytes of a data frame. */
+export function dataFrameHead(stream: number, length: number, isLast: boolean): Buffer {
   const head = Buffer.alloc(HEAD_BYTES);
   head.writeUInt32BE(stream, 0);
-  head.writeUInt32BE(((isLast ? FIN : 0) * 2 ** 24 + bytes.length) >>> 0, 4);
-  return bytes.length === 0 ? head : Buffer.concat([head, bytes]);
+  head.writeUInt32BE(((isLast ? FIN : 0) * 2 ** 24 + length) >>> 0, 4);
+  return head;
 }
 
 /** A SYN_STREAM frame, which opens a stream. `block` comes from {@link HeaderWriter}. */

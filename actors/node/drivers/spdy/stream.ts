@@ -12,7 +12,8 @@ export interface StreamHost {
   reset(stream: SpdyStream): void;
 }
 
-const CHUNK_BYTES = 32 * 1024;
+/** The largest frame. It holds a whole message of a NATS stream, which then takes one write. */
+const CHUNK_BYTES = 128 * 1024;
 
 export class SpdyStream implements AsyncIterable<Uint8Array> {
   readonly id: number;
