@@ -6,6 +6,7 @@ import { fileFaults } from '../support/bad-day/file-faults.ts';
 import { BadDayNode } from '../support/bad-day/node.ts';
 import { pullFaults } from '../support/bad-day/pull-faults.ts';
 import { runtimeFaults } from '../support/bad-day/runtime-faults.ts';
+import { streamFaults } from '../support/bad-day/stream-faults.ts';
 
 jest.setTimeout(300_000);
 
@@ -31,5 +32,6 @@ describe.each([1, 2])('containerd %i', (major) => {
 
   describe('pulls', () => pullFaults(node));
   describe('files', () => fileFaults(node));
+  describe('streams', () => streamFaults(node));
   describe('runtime', () => runtimeFaults(node));
 });
