@@ -108,7 +108,7 @@ export const probeMachine = setup({
       }
     }),
     recordUnknown: enqueueActions(({ event, enqueue }) => {
-      const output = 'output' in event ? event.output : event.message;
+      const output = 'output' in event ? event.output : eventOf(event, 'effect.failed').message;
       enqueue(ownEffect({ type: 'recordFailure', params: { output, isUnknown: true } }));
     }),
   },
