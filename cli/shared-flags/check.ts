@@ -38,7 +38,7 @@ export async function checkSharedFlags(name: string, line: Invocation): Promise<
     else if (flag === 'namespace') text += ', which is not limited to a namespace';
     else if (target && namesTarget) text += `, which acts on ${target.description}`;
     // A script may clean up before its first start, when there is nothing to compare the flag with, or to lose.
-    const isHarmless = !namesTarget || (flag !== 'namespace' && target?.isAbsent);
+    const isHarmless = flag === 'namespace' ? !use.changesAllNamespaces : !namesTarget || target?.isAbsent;
     if (use.isDestructive && !isHarmless) throw new UsageError(`${text}. Nothing was changed`, name);
     warnings.push(`${text}. It is ignored`);
   }

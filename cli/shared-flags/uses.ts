@@ -22,8 +22,13 @@ export interface FlagUse {
   readonly refuses?: readonly SharedFlag[];
   /** Ends the error for one of `refuses`. */
   readonly hint?: string;
-  /** It stops, erases or replaces something, so it refuses a flag that names another target or a smaller one. */
+  /** It stops, erases or replaces something, so it refuses a flag that names another target. */
   readonly isDestructive?: boolean;
+  /**
+   * It changes every namespace, and no argument says so, so it also refuses `--namespace`. Other commands only warn,
+   * because a script may pass that flag to each, as with kubectl.
+   */
+  readonly changesAllNamespaces?: boolean;
   /** What it acts on, if the connection flags do not choose that. `context` is that of `--context-file`, if given. */
   readonly target?: 'directory' | 'context' | 'lab' | 'store';
 }
@@ -68,6 +73,7 @@ const MEMBER: FlagUse = {
 };
 
 const destructive = (use: FlagUse): FlagUse => ({ ...use, isDestructive: true });
+const ofAllNamespaces = (use: FlagUse): FlagUse => ({ ...destructive(use), changesAllNamespaces: true });
 const withNamespace = (use: FlagUse): FlagUse => ({ ...use, uses: [...use.uses, 'namespace'] });
 const each = (names: readonly string[], use: FlagUse, prefix = ''): Record<string, FlagUse> =>
   Object.fromEntries(names.map((name) => [prefix + name, use]));
@@ -79,11 +85,9 @@ export const namesServer = ({ globals, env }: Invocation): boolean =>
 export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
   ...each(['get', 'describe', 'apply', 'create', 'expose', 'scale', 'rollout', 'patch'], NAMESPACED),
   ...each(['label', 'annotate', 'volume', 'logs', 'exec', 'attach', 'cp', 'port-forward'], NAMESPACED),
-  ...each(['history', 'why', 'top', 'events', 'actor'], NAMESPACED),
-  ...each(['cordon', 'uncordon', 'taint', 'image', 'api-resources'], CLUSTER_WIDE),
-  ...each(['drain', 'image remove', 'actor rollback'], destructive(CLUSTER_WIDE)),
-  ...each(['cancel', 'delete', 'edit', 'erase', 'pause'], destructive(NAMESPACED), 'actor '),
-  delete: destructive(NAMESPACED),
+  ...each(['history', 'why', 'top', 'events', 'actor', 'delete'], NAMESPACED),
+  ...each(['cordon', 'uncordon', 'drain', 'taint', 'image', 'api-resources'], CLUSTER_WIDE),
+  'actor rollback': ofAllNamespaces(CLUSTER_WIDE),
   facts: {
     uses: ALL,
     except: ({ args }) => !args[0]?.includes('/') && [['namespace'], 'without the name of an object'],
@@ -95,7 +99,7 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
     uses: ['cluster', ...SERVER],
     except: (line) => !namesServer(line) && [['user'], 'without --server'],
   },
-  ...each(['stop', 'down'], destructive(LOCAL)),
+  ...each(['stop', 'down'], ofAllNamespaces(LOCAL)),
   'systemd-unit': LOCAL,
   doctor: { uses: CONNECTION },
   backup: {
@@ -117,7 +121,8 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
   'credential create': withNamespace(ADMINISTRATOR),
 
   member: MEMBER,
-  ...each(['member remove', 'member reset'], destructive(MEMBER)),
+  'member remove': destructive(MEMBER),
+  'member reset': ofAllNamespaces(MEMBER),
   host: { ...OFFLINE, uses: ['cluster', 'contextFile'] },
   'host join': { ...OFFLINE, uses: ['cluster'] },
   node: { uses: CONNECTION },
@@ -129,7 +134,8 @@ export const FLAG_USES: Readonly<Record<string, FlagUse>> = {
   lab: LAB,
   'lab up': { ...OFFLINE, uses: ['cluster'] },
   'lab run': destructive({ ...LAB, uses: ['cluster', 'namespace'] }),
-  ...each(['down', 'kill', 'pause', 'cut', 'slow', 'disk', 'clock'], destructive(LAB), 'lab '),
+  'lab down': ofAllNamespaces(LAB),
+  ...each(['kill', 'pause', 'cut', 'slow', 'disk', 'clock'], destructive(LAB), 'lab '),
   sim: NONE,
   ...each(['sim check', 'sim operator'], withNamespace(NONE)),
   'sim run': {

@@ -21,19 +21,22 @@ async function commandSection(command: string, help: Help): Promise<string> {
 }
 
 function unusedOptions(): string {
-  const destructive = Object.keys(FLAG_USES).filter((name) => FLAG_USES[name]!.isDestructive);
+  const commandsWith = (trait: 'isDestructive' | 'changesAllNamespaces') =>
+    Object.keys(FLAG_USES)
+      .filter((name) => FLAG_USES[name]![trait])
+      .sort()
+      .map((name) => `\`${name}\``)
+      .join(', ');
   return [
     '### Options that a command does not use\n',
     'A command warns about a global option that it does not use, and continues. Some commands that never connect with the NATS options,',
     'such as `--creds`, refuse those. Only options on the command line count, not environment variables or the settings of a context.\n',
-    'These commands stop, erase or replace something, so they refuse an unused option that names another target or a smaller one, before they act:',
-    `${destructive
-      .sort()
-      .map((name) => `\`${name}\``)
-      .join(', ')}.\n`,
+    'These commands stop, erase or replace something, so they refuse an unused option that names another target, before they act:',
+    `${commandsWith('isDestructive')}.\n`,
+    `These change every namespace, so they refuse \`--namespace\`: ${commandsWith('changesAllNamespaces')}.\n`,
     '`--cluster`, `--server` and `--context-file` are accepted if they name the cluster that the command acts on. They are compared with the files',
     'in its state directory, and host names are not resolved.\n',
-    'As in kubectl, `--namespace` has no effect on a cluster-scoped kind. `delete` warns about that, and refuses it with `--all`.\n',
+    'As in kubectl, `--namespace` has no effect with `--all-namespaces`, or on a cluster-scoped kind. `delete --all` refuses it for such a kind.\n',
   ].join('\n');
 }
 

@@ -89,6 +89,8 @@ const OTHER_TARGETS: Record<string, string> = {
 };
 const DESTRUCTIVE =
   /\b(stop|down|restore|delete|erase|drain|remove|reset|revoke|rotate|retire|rollback|kill)\b/;
+/** Nothing else on these command lines says how much they change. */
+const OF_ALL_NAMESPACES = /^(stop|down|lab down|member reset|actor rollback)\b/;
 /** With these arguments, the command uses every flag that it can. */
 const WIDEST: Record<string, string> = {
   up: ' --server x',
@@ -116,7 +118,10 @@ test.each(COMMANDS)('$name uses, refuses or warns about each shared flag', async
       }
       expect([line, text]).toEqual([line, expect.stringContaining(`${flag} does not apply`)]);
       expect(text).not.toContain('hunter2');
-      if (DESTRUCTIVE.test(form) && flag in OTHER_TARGETS) expect([line, outcome]).toEqual([line, 'refused']);
+      if (flag === '--namespace' && !form.startsWith('sim nats'))
+        expect([line, outcome]).toEqual([line, OF_ALL_NAMESPACES.test(form) ? 'refused' : 'warned']);
+      else if (DESTRUCTIVE.test(form) && flag in OTHER_TARGETS)
+        expect([line, outcome]).toEqual([line, 'refused']);
       if (flag === '--request-timeout' && !form.startsWith('sim nats'))
         expect([line, outcome]).toEqual([line, 'warned']);
     }
@@ -150,8 +155,8 @@ test.each([
   ['keys list --cluster prod --context-file ~/copy.json', 'warned'],
   ['token delete x --context-file ~/other.json --server 127.0.0.1:4302', 'accepted'],
   ['lab down --cluster lab', 'accepted'],
-  ['delete pods --all -A -n shop', 'refused'],
-  ['actor erase orders --all -A -n shop', 'refused'],
+  ['delete pods --all -A -n shop', 'warned'],
+  ['actor erase orders --all -A -n shop', 'warned'],
   ['get pods -A -n shop', 'warned'],
   ['backup x -n shop', 'warned'],
   ['backup verify x --server x', 'warned'],
