@@ -40,7 +40,8 @@ function patchFor(saved: SavedObject): object {
     const labels = (object as Job).spec?.manualSelector ? {} : removing(JOB_UID, LEGACY_JOB_UID);
     const spec = {
       ...(JOB_UID in labels && { selector: null }),
-      ...(isFinishedJob(saved) && { managedBy: FINISHED_JOB_MANAGER }),
+      // A Job may have finished after the backup, and its claims may get snapshots that have its results.
+      ...(isFinishedJob(saved) ? { managedBy: FINISHED_JOB_MANAGER } : { suspend: true }),
       template: { metadata: { labels } },
     };
     return { metadata: { labels }, spec };

@@ -4,6 +4,7 @@
 // UIDs, and gives its fields back to their former managers, such as Helm. In between, its fields belong to the manager
 // `troupe-restore`. A repeated run finishes the objects that have this manager, and changes no other that exists.
 import type { Client } from '../../client/index.ts';
+import { shellWord } from '../../daemon/printed-command.ts';
 import { isCustomPlural } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
@@ -15,6 +16,7 @@ import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
+import type { Job } from '../../schemas/workload/job.ts';
 import type { Session } from '../session.ts';
 import { CLAIMS, find, ignoring } from '../volumes/objects.ts';
 import { awaitedSnapshot, findClaimData } from './claim-data.ts';
@@ -216,10 +218,12 @@ export class NamespaceRestore {
 }
 
 function noteOn(saved: SavedObject): string | undefined {
-  if (saved.plural === 'jobs')
-    return isFinishedJob(saved)
-      ? 'it had finished, and does not run again'
-      : 'it had not finished, and starts again';
+  if (isFinishedJob(saved)) return 'it had finished, and does not run again';
+  if (saved.plural === 'jobs') {
+    const { name, namespace = '' } = saved.object.metadata;
+    const command = `troupe patch job ${shellWord(name)} -n ${shellWord(namespace)} -p '{"spec":{"suspend":false}}'`;
+    return `it is suspended, because it may have finished after the backup. To run it: ${command}`;
+  }
   const { owner, status } = saved.object.metadata.labels ?? {};
   const isPending = owner === 'helm' && status?.startsWith('pending-');
   return isPending ? `the release is ${status}, so Helm refuses upgrades until you roll it back` : undefined;
@@ -227,6 +231,7 @@ function noteOn(saved: SavedObject): string | undefined {
 
 /** Points out what an application that was installed again has replaced, such as a password or a volume. */
 function differenceOf({ plural, object }: SavedObject, live: KubeObject): string | undefined {
+  if (plural === 'jobs' && (live as Job).spec?.suspend) return 'it is suspended';
   if (plural === CLAIMS) {
     const { spec, metadata } = live as VolumeClaim;
     const hasData = spec?.dataSource || spec?.volumeName === (object as VolumeClaim).spec?.volumeName;
