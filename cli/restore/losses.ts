@@ -1,4 +1,4 @@
-// Describes what a whole restore does to the objects and volumes of a store. Pure.
+// Describes what a whole restore does to the objects and volumes of a store.
 import { shellWord } from '../../daemon/printed-command.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
 import { isProvisioned, type VolumeChanges } from '../../daemon/store/restored-volumes.ts';
@@ -74,12 +74,7 @@ export function volumeAdvice({ claims, newer }: VolumeChanges, location: string)
   const commands = [
     ...claims.flatMap(({ from }) => (from && isProvisioned(from) && !isNewer(from) ? from : [])),
     ...newer.flatMap(({ volume, outcome }) => (outcome === 'released' ? volume : [])),
-  ].map(({ metadata, spec }) => {
-    const [claim, namespace, volume] = [spec?.claimRef?.name, spec?.claimRef?.namespace, metadata.name].map(
-      (name = '') => shellWord(name),
-    );
-    return `  troupe volume restore ${claim} -n ${namespace} --volume ${volume}${location}`;
-  });
+  ].map((volume) => `  ${restoreCommand(volume)}${location}`);
   const lines =
     commands.length > 0 ? ['To give a claim its later volume, once the cluster runs:', ...commands] : [];
   if (claims.some(({ isDeleted }) => isDeleted))
@@ -88,4 +83,42 @@ export function volumeAdvice({ claims, newer }: VolumeChanges, location: string)
       `  troupe volume restore${location}`,
     );
   return lines;
+}
+
+/** For the newer volumes that a user has created. `save` writes a manifest, and resolves to its path. */
+export async function ownVolumeAdvice(
+  { claims, newer }: VolumeChanges,
+  location: string,
+  save: (number: number, manifest: PersistentVolume) => Promise<string>,
+): Promise<string[]> {
+  const commands: string[] = [];
+  for (const { volume } of newer) {
+    if (isProvisioned(volume) || volume.metadata.deletionTimestamp) continue;
+    const file = await save(commands.length + 1, reservedManifest(volume));
+    const isReplaced = claims.some(({ from, to }) => to && from?.metadata.name === volume.metadata.name);
+    const next = isReplaced ? ` && ${restoreCommand(volume)}${location}` : '';
+    commands.push(`  troupe apply -f ${shellWord(file)}${location}${next}`);
+  }
+  return commands.length > 0
+    ? ['To create your own PersistentVolumes again, once the cluster runs:', ...commands]
+    : [];
+}
+
+/** A bound volume is reserved for its claim's name. A released one keeps the UID, so that no claim binds it. */
+function reservedManifest({ apiVersion, kind, metadata, spec, status }: PersistentVolume): PersistentVolume {
+  const { name, labels, annotations } = metadata;
+  const claimRef = status?.phase === 'Bound' ? { ...spec?.claimRef, uid: undefined } : spec?.claimRef;
+  return {
+    apiVersion,
+    kind,
+    metadata: { name, labels, annotations },
+    spec: { ...spec, claimRef, persistentVolumeReclaimPolicy: 'Retain' },
+  };
+}
+
+function restoreCommand({ metadata, spec }: PersistentVolume): string {
+  const [claim, namespace, volume] = [spec?.claimRef?.name, spec?.claimRef?.namespace, metadata.name].map(
+    (name = '') => shellWord(name),
+  );
+  return `troupe volume restore ${claim} -n ${namespace} --volume ${volume}`;
 }

@@ -21,7 +21,7 @@ import { confirm, isInteractive } from '../confirm.ts';
 import { snapshotWarnings } from '../doctor/recovery-checks.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { objectLosses, volumeAdvice, volumeLosses } from './losses.ts';
+import { objectLosses, ownVolumeAdvice, volumeAdvice, volumeLosses } from './losses.ts';
 import { missingImageAdvice } from './missing-images.ts';
 import type { RestoreTarget } from './target.ts';
 
@@ -117,6 +117,7 @@ export class Replacement {
       ...this.#wayBack(),
       ...volumeLosses(this.#volumes),
       ...volumeAdvice(this.#volumes, clientFlags),
+      ...(await this.#saveOwnVolumes()),
       ...snapshotWarnings(this.#backup, clientFlags).map(({ found, cure }) => `WARNING: ${found}; ${cure}`),
       ...missingImageAdvice(this.#backup, this.#saved?.backup, clientFlags),
     ];
@@ -125,6 +126,14 @@ export class Replacement {
     await this.#files
       .finish(this.#session.clock.now(), [this.#saved.path, resolve(this.#options.source)])
       .catch(({ message }: Error) => this.#session.warn(`WARNING: cannot delete an old file: ${message}`));
+  }
+
+  async #saveOwnVolumes(): Promise<string[]> {
+    const path = this.#saved?.path;
+    if (!path) return [];
+    return await ownVolumeAdvice(this.#volumes, this.#target.clientFlags, (number, manifest) =>
+      this.#files.saveManifest(path, number, manifest),
+    ).catch(({ message }: Error) => [`WARNING: cannot save the manifests of your own volumes: ${message}`]);
   }
 
   async #read(): Promise<Snapshot> {

@@ -3,7 +3,7 @@ import { volumeMismatch } from '../../actors/volume/fit.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import { FORMER_CLAIM, homeOf, LOCAL_PATH, PROVISIONED_BY } from '../../schemas/volume/local-path.ts';
+import { FORMER_CLAIM, homeOf, LOCAL_PATH } from '../../schemas/volume/local-path.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { decodeManifest } from '../../schemas/volume/snapshot-tags.ts';
 import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
@@ -141,10 +141,8 @@ async function formerClaim(session: Session, claim: VolumeClaim, volume: string)
 
 async function checkVolume(session: Session, claim: VolumeClaim, name: string): Promise<void> {
   const { volume, home } = await locate(session, name);
-  if (!volume?.metadata.annotations?.[PROVISIONED_BY] || !isVolumeOf(volume, claim))
-    throw refusal(
-      `"${name}" is not a volume that was provisioned for claim ${pathOf(claim)}: see "troupe get pv"`,
-    );
+  if (!volume || !isVolumeOf(volume, claim))
+    throw refusal(`"${name}" is not a volume that claim ${pathOf(claim)} has had: see "troupe get pv"`);
   const isReclaimed =
     volume.status?.phase !== 'Bound' && volume.spec?.persistentVolumeReclaimPolicy === 'Delete';
   if (volume.metadata.deletionTimestamp || isReclaimed) throw refusal(`volume ${name} is being deleted`);

@@ -6,6 +6,7 @@ import { previousStoreKey, recordStoreKey, storeKey } from '../nats-server/encry
 import type { StateDirectory } from '../state-directory.ts';
 import { convertedKeyFiles } from '../store/conversion.ts';
 import { checkedPath, externalKey, journalPath } from '../store/private-store.ts';
+import { ReplacedStores } from '../store/replaced-stores.ts';
 import {
   checkRestarted,
   checkSupervised,
@@ -18,7 +19,7 @@ import { type KeysConnection, persist, waitForReplicas } from './requests.ts';
 /** A standalone store is also checked for damage, which reads all of it. */
 const CONVERSION_MS = 600_000;
 
-/** Errors: `SETUP`, with nothing changed; `TIMEOUT` if the server does not start again. */
+/** Errors: `SETUP`, with the store unchanged; `TIMEOUT` if the server does not start again. */
 export async function rotateStoreKey(
   connection: KeysConnection,
   paths: StateDirectory,
@@ -39,6 +40,7 @@ export async function rotateStoreKey(
   checkSupervised(paths);
   await convertedKeyFiles(nats, previous ?? current, next);
   await waitForReplicas(connection);
+  await new ReplacedStores(paths.directory).encrypt(next, previous ?? current);
   await rm(checkedPath(nats), { force: true });
   await recordStoreKey(nats, next, previous ?? current);
   connection.log('restarting the NATS server');

@@ -1,15 +1,19 @@
 // The backups that a restore takes of the store that it replaces.
-import { mkdir, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
 import { namesIn, REPLACED_STORES, removeIfEmpty } from '../state-files.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 
-/** A user who tries one backup after another still needs the first file, so the count alone deletes none. */
-const RETENTION = { count: 3, ms: 7 * 86_400_000 };
+/** A user who tries one backup after another still needs the first file, so each day's first is exempt from `max`. */
+const RETENTION = { min: 3, max: 10, ms: 7 * 86_400_000 };
 const FILE = /^\d{8}T\d{9}Z\.backup$/;
 const PARTIAL_FILE = /^\d{8}T\d{9}Z\.backup\.\d+\.new$/;
+const MANIFEST = /^\d{8}T\d{9}Z\.backup\.\d+\.json$/;
+
+const nameAt = (ms: number): string => `${new Date(ms).toISOString().replaceAll(/[-:.]/g, '')}.backup`;
+const dayOf = (path = ''): string => basename(path).slice(0, 8);
 
 export interface ReplacedStore {
   readonly path: string;
@@ -30,7 +34,7 @@ export class ReplacedStores {
 
   async newPath(nowMs: number): Promise<string> {
     await mkdir(this.folder, { recursive: true, mode: 0o700 });
-    return join(this.folder, `${new Date(nowMs).toISOString().replaceAll(/[-:.]/g, '')}.backup`);
+    return join(this.folder, nameAt(nowMs));
   }
 
   /** Call before the store changes. Without `path`, the store was not saved. */
@@ -49,19 +53,32 @@ export class ReplacedStores {
     }
   }
 
+  /** Writes a manifest that expires with the saved store at `path`. Resolves to its own path. */
+  async saveManifest(path: string, number: number, manifest: object): Promise<string> {
+    const file = `${path}.${number}.json`;
+    await writeDurably(file, JSON.stringify(manifest, undefined, 2));
+    return file;
+  }
+
   /** Call after a successful restore. Deletes the expired files, except `kept`. */
   async finish(nowMs: number, kept: readonly (string | undefined)[]): Promise<void> {
     for (const path of [this.#mark, ...this.#paths(PARTIAL_FILE)]) await rm(path, { force: true });
-    for (const path of this.#paths(FILE).slice(0, -RETENTION.count))
-      if (!kept.includes(path) && (await stat(path)).mtimeMs < nowMs - RETENTION.ms) await rm(path);
+    const all = this.#paths(FILE);
+    for (const [at, path] of all.slice(0, -RETENTION.min).entries()) {
+      const isOld = basename(path) < nameAt(nowMs - RETENTION.ms);
+      const isSurplus = at < all.length - RETENTION.max && dayOf(path) === dayOf(all[at - 1]);
+      if (kept.includes(path) || !(isOld || isSurplus)) continue;
+      for (const file of [...this.#paths(MANIFEST).filter((one) => one.startsWith(path)), path])
+        await rm(file);
+    }
     await removeIfEmpty(this.folder);
   }
 
-  /** Leaves the files that are encrypted already, or unreadable. */
-  async encrypt(key: EncryptionKey): Promise<void> {
+  /** Leaves the files that are unreadable, or encrypted with another key than `previous`. */
+  async encrypt(key: EncryptionKey, previous?: EncryptionKey): Promise<void> {
     for (const path of this.#paths(PARTIAL_FILE)) await rm(path);
     for (const path of this.#paths(FILE)) {
-      const backup = await readBackup(path).catch(() => undefined);
+      const backup = await readBackup(path, previous).catch(() => undefined);
       if (backup) await writeBackup(path, backup, key);
     }
   }

@@ -1,8 +1,11 @@
 // What a whole restore keeps and says, for each pair of moments in the life of a claim, and which saved stores expire.
-import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
 import { volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
+import { readKeyFile } from '../../../daemon/nats-server/encryption.ts';
+import { readBackup, writeBackup } from '../../../daemon/store/backup-file.ts';
+import { clusterKey } from '../../../daemon/store/object-stream.ts';
 import { ReplacedStores } from '../../../daemon/store/replaced-stores.ts';
 import { volumeChanges, withNewerVolumes } from '../../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../../daemon/store/saved-objects.ts';
@@ -74,6 +77,10 @@ test.each([
     [20, 19, 18, 17, 0],
     [20, 18, 17, 0],
   ],
+  [
+    [20, 3, 2.9, 2.8, 2, 1.9, 1.8, 1.7, 1.6, 1.5, 1.4, 1.3, 1.2, 1.1, 1, 0],
+    [20, 3, 2, 1.8, 1.7, 1.6, 1.5, 1.4, 1.3, 1.2, 1.1, 1, 0],
+  ],
 ])('of stores that were saved %j days ago, %j stay after a restore of the oldest', async (ages, kept) => {
   const directory = mkdtempSync('/tmp/troupe-replaced-');
   const files = new ReplacedStores(directory);
@@ -82,11 +89,31 @@ test.each([
   for (const age of ages) {
     paths.set(age, await files.newPath(timeOf(age)));
     writeFileSync(paths.get(age)!, '');
-    utimesSync(paths.get(age)!, 0, timeOf(age) / 1_000);
+    await files.saveManifest(paths.get(age)!, 1, {});
   }
   writeFileSync(join(files.folder, 'mine.backup'), '');
   await files.finish(timeOf(0), [paths.get(20)]);
   const left = readdirSync(files.folder).sort();
   rmSync(directory, { recursive: true });
-  expect(left).toEqual([...kept.map((age) => basename(paths.get(age)!)), 'mine.backup']);
+  expect(left).toEqual([
+    ...kept.map((age) => basename(paths.get(age)!)).flatMap((name) => [name, `${name}.1.json`]),
+    'mine.backup',
+  ]);
+});
+
+test('a saved store follows a change of the encryption key, also a repeated one', async () => {
+  const directory = mkdtempSync('/tmp/troupe-replaced-');
+  const [previous, next] = ['a', 'b'].map((name) => {
+    writeFileSync(join(directory, name), name.repeat(32), { mode: 0o600 });
+    return readKeyFile(join(directory, name));
+  });
+  const files = new ReplacedStores(directory);
+  const path = await files.newPath(0);
+  const records = [{ key: clusterKey('dev'), revision: 1, value: Buffer.from('{}') }];
+  await writeBackup(path, { cluster: 'dev', revision: 1, records }, previous);
+  await files.encrypt(next!, previous);
+  await files.encrypt(next!, previous);
+  const outcomes = await Promise.allSettled([readBackup(path, previous), readBackup(path, next)]);
+  rmSync(directory, { recursive: true });
+  expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
 });

@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import '../../../cli/commands/restore.ts';
 import '../../../cli/commands/volume.ts';
 import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
+import { ownVolumeAdvice } from '../../../cli/restore/losses.ts';
 import { writeBackup } from '../../../daemon/store/backup-file.ts';
+import { volumeChanges } from '../../../daemon/store/restored-volumes.ts';
 import type { Snapshot, StoredRecord } from '../../../daemon/store/snapshot.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -340,6 +342,60 @@ test.each(['Secret', 'PersistentVolumeClaim', 'Database'])(
     expect([await shop.command(), await shop.contents()]).toEqual([ended(0), contents]);
   },
 );
+
+test('a Job that was running at the backup waits for the printed command', async () => {
+  const shop = await new Shop().install();
+  await shop.apply(`---\n{ apiVersion: batch/v1, kind: Job, metadata: { name: migrate },
+    spec: { template: { spec: { restartPolicy: Never, ${POD} } } } }`);
+  await shop.backUp();
+  const { text } = await (await shop.deleteShop()).command();
+  const pods = async () =>
+    (await shop.all('pods')).filter(({ metadata }) => metadata.name.startsWith('migrate'));
+  expect(await pods()).toHaveLength(0);
+  expect(await shop.command(/troupe (patch job.*)/.exec(text)![1]!.replaceAll("'", ''))).toEqual(ended(0));
+  expect(await pods()).toHaveLength(1);
+});
+
+test("a user's own volume that a whole restore removes goes back to its claim", async () => {
+  const shop = await new Shop().install();
+  const spec = { accessModes: ['ReadWriteOnce'], storageClassName: '' };
+  const size = { storage: '1Gi' };
+  const bind = (name: string) =>
+    shop.apply([
+      {
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata: { name },
+        spec: { ...spec, capacity: size, hostPath: { path: `/${name}` } },
+      },
+      {
+        apiVersion: 'v1',
+        kind: 'PersistentVolumeClaim',
+        metadata: { name: 'disk' },
+        spec: { ...spec, volumeName: name, resources: { requests: size } },
+      },
+    ]);
+  await bind('newer');
+  await shop.backUp();
+  const replaced = shop.backup;
+  await shop.command('delete pvc/disk pv/newer');
+  await bind('older');
+  await shop.backUp();
+  const [, line] = await ownVolumeAdvice(
+    volumeChanges(replaced, shop.backup),
+    '',
+    async (_number, manifest) => {
+      await shop.apply(manifest);
+      return 'FILE';
+    },
+  );
+  const [apply, restore] = line!.split(' && troupe ');
+  expect([apply, await shop.command(`${restore} --yes`)]).toEqual(['  troupe apply -f FILE', ended(0)]);
+  expect(await shop.get('pvc', 'disk')).toMatchObject({
+    spec: { volumeName: 'newer' },
+    status: { phase: 'Bound' },
+  });
+});
 
 test('a Service whose address and node port are taken gets others', async () => {
   const shop = await new Shop().install();
