@@ -115,7 +115,7 @@ async function startProxyNode(world: World, node: string, rules: PacketRules, si
   };
   const { clock, trace } = world;
   const scope = { node, services, clock, trace, recordEvent: () => {}, limits, signal };
-  const proxy = new ServiceProxy({ scope, rules: watched, onFailure: () => {} });
+  const proxy = new ServiceProxy({ scope, rules: watched, batchesGrowth: true, onFailure: () => {} });
   signal.addEventListener('abort', () => proxy.stop());
   services.start();
   proxy.open('10.244.1.0/24');

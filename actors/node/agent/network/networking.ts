@@ -33,6 +33,8 @@ import { SavedRoutes } from './saved-routes.ts';
 export interface RealNetworkDrivers {
   /** Serves DNS from a process of its own, instead of through `names`. */
   readonly connectDns?: ConnectDns;
+  /** Each write of `packetRules` starts a program. */
+  readonly hasCostlyRules?: boolean;
 }
 
 export interface NodeNetworkingOptions {
@@ -94,6 +96,7 @@ export class NodeNetworking {
       new ServiceProxy({
         scope,
         rules: packetRules,
+        batchesGrowth: drivers.hasCostlyRules,
         onApplied: (applied) => apiConnections.onRoutes(applied),
         onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });

@@ -264,6 +264,7 @@ async function openNetworkDrivers(
   const parts = {
     podRoutes: network,
     packetRules: new NodeRules(rules, network.masquerade),
+    hasCostlyRules: true,
     firewall: new RealFirewall(bridge),
     pendingConnections: realPendingConnections(),
     announcedAddresses: new RealAnnouncedAddresses({ bridge, cluster, address, natsServers }),

@@ -46,6 +46,7 @@ function setup() {
       signal: controller.signal,
     },
     rules,
+    batchesGrowth: true,
     onFailure: (failure) => errors.push(failure),
   });
   const stop = () => {
@@ -281,6 +282,23 @@ test('an agent routes from its cached Services during a partition, and reports r
   expect(condition()).toMatchObject({ status: 'False', reason: 'RulesKept' });
   await second.stop({ leavePods: true });
   expect(clock.armed).toBe(0);
+});
+
+test('an agent with simulated rules routes to each new endpoint at once', async () => {
+  const { clock, host, start } = agentFixture();
+  const rules = newRules(clock);
+  const metadata = { name: 'web', namespace: 'default' };
+  host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
+  const agent = await start({ packetRules: rules });
+  await clock.advance(1_000);
+  const ips: string[] = [];
+  while (ips.length < 12) {
+    ips.push(`10.244.1.${10 + ips.length}`);
+    host.setServiceObject(sliceOf('web', ips, { ports: PORTS }));
+    await clock.advance(200);
+    expect(targetsIn(rules)['default/web/tcp/80']).toEqual(ips);
+  }
+  await agent.stop({ leavePods: true });
 });
 
 test('an agent that starts during a partition still prefers pods in its zone', async () => {

@@ -29,6 +29,8 @@ const API_SERVICE = 'default/kubernetes';
 export interface ServiceProxyOptions {
   readonly scope: ProxyScope;
   readonly rules: PacketRules;
+  /** Whether further endpoints of a large Service may wait for one write. */
+  readonly batchesGrowth?: boolean;
   /** Called with the reason why Services are not proxied correctly, or with undefined when they are again. */
   readonly onFailure: (failure: string | undefined) => void;
   /** Called after each write of the rules. */
@@ -196,7 +198,7 @@ export class ServiceProxy {
     this.lastWrite = undefined;
     const unapplied = (await this.options.rules.reconcile(this.podCIDR!, routes)).join('; ');
     this.isApplied = true;
-    this.lastWrite = { routes, at: clock.monotonic() };
+    if (this.options.batchesGrowth) this.lastWrite = { routes, at: clock.monotonic() };
     this.options.onApplied?.(routes);
     if (unapplied !== '' && unapplied !== this.lastWarnings)
       this.recordWarning('ServiceRulesIncomplete', unapplied);
