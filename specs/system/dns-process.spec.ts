@@ -42,6 +42,8 @@ test('a process of another version serves until its replacement has the records'
   const { version } = process;
   Object.defineProperty(process, 'version', { value: 'v99.0.0' });
   const next = await connect().finally(() => Object.defineProperty(process, 'version', { value: version }));
+  // An agent sends this until it knows the Services.
+  expect(await next.send({ services: {}, isComplete: false })).toEqual({});
   expect([await resolve(), dnsProcesses(options.bridge).length]).toEqual([['10.96.0.1'], 2]);
   expect(await next.send(records('10.96.0.2'))).toEqual({});
   expect([await resolve(), dnsProcesses(options.bridge).length]).toEqual([['10.96.0.2'], 1]);

@@ -86,6 +86,8 @@ export async function connectDnsProcess(
     }
     if (reply.done) throw await exitError('exited', paths.log);
     if (outdated.length === 0) return JSON.parse(reply.value);
+    // Only a single predecessor is kept, so that an agent that keeps restarting piles up no processes.
+    if (outdated.length === 1 && !update.isComplete) return {};
     await kill(outdated.splice(0), options);
     return send({ services: {}, isComplete: false });
   };
