@@ -6,6 +6,7 @@ import { Forwarder } from '../../actors/node/agent/network/dns/forwarder.ts';
 import { DnsQueryHandler } from '../../actors/node/agent/network/dns/query-handler.ts';
 import type { DnsStatus } from '../../actors/node/agent/network/dns/supervised-server.ts';
 import { Zone } from '../../actors/node/agent/network/dns/zone.ts';
+import { ZoneResponses } from '../../actors/node/agent/network/dns/zone-responses.ts';
 import { ReceivedNames } from '../../actors/node/agent/network/dns/zone-updates.ts';
 import { computerNameServers } from '../../actors/node/agent/real/real-resolver.ts';
 import { DNS_LIMITS as limits } from '../../actors/node/drivers/dns/limits.ts';
@@ -30,8 +31,10 @@ const trace: Pick<Trace, 'log'> = {
     queryError = String(fields?.error);
   },
 };
+const zone = new Zone({ view, domain, random, address: () => address });
 const handler = new DnsQueryHandler({
-  zone: new Zone({ view, domain, random, address: () => address }),
+  zone,
+  responses: new ZoneResponses(zone),
   forwarder: new Forwarder({
     clock,
     random,
@@ -60,7 +63,10 @@ function listen(): Promise<string | undefined> {
   return listening;
 }
 
-/** The port opens only after the first update: a resolver repeats a query that got no answer, but fails on SERVFAIL. */
+/**
+ * The port opens only after the first update: a resolver repeats a query that got no answer, but fails on SERVFAIL. It
+ * also opens if the agent has no records yet, so that outside names are forwarded.
+ */
 async function serveAgent(socket: Socket): Promise<void> {
   socket.on('error', () => socket.destroy());
   for await (const line of linesOf(socket)) {

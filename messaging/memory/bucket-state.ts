@@ -1,6 +1,7 @@
 // The contents of an in-memory bucket: entries by key and by revision, bounded by history and age. It is synchronous
 // and injects no faults. Clients access it through `bucket.ts`.
 import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../buckets.ts';
+import { copyBytes } from '../bytes.ts';
 import type { BucketUsage, Entry, Origin } from '../ports.ts';
 import { matchesAny, SubjectTree, subjectMatches } from './subject-tree.ts';
 
@@ -106,7 +107,7 @@ export class BucketState {
     const revision = this.lastRevision;
     const entry: Entry = {
       key,
-      value: new Uint8Array(value),
+      value: copyBytes(value),
       revision,
       operation,
       createdAt: nowMs,

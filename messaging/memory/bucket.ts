@@ -2,6 +2,7 @@
 // fault `before` simulates a deposed leader, which returns the previous value of a key.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkMarker, filtersOf } from '../buckets.ts';
+import { copyBytes } from '../bytes.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { asVersion, positionOf } from '../copies.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
@@ -200,7 +201,7 @@ export class MemoryBucket implements Bucket {
     for (const { key } of writes) {
       const fate = this.#network.faults.onWrite?.(this.#client.name, this.name, key) ?? 'ok';
       if (fate === 'ok') continue;
-      const copies = writes.map((write) => ({ ...write, value: new Uint8Array(write.value) }));
+      const copies = writes.map((write) => ({ ...write, value: copyBytes(write.value) }));
       return new Promise((resolve, reject) =>
         this.#writeWithFault(fate, key, () => this.#store(copies), resolve, reject),
       );
@@ -270,5 +271,5 @@ function attempt(store: () => number): { revision: number } | { error: unknown }
 }
 
 function copyOf(entry: Entry | undefined): Entry | undefined {
-  return entry && { ...entry, value: entry.value.slice() };
+  return entry && { ...entry, value: copyBytes(entry.value) };
 }

@@ -5,6 +5,7 @@
 // Deliveries wait in one queue that a microtask drains in order, so a program always runs the same way. A delivery
 // never runs inside the call that caused it.
 
+import { asSimulated, copyBytes } from '../bytes.ts';
 import { OWN_MAX_PAYLOAD_BYTES, safeReplySubject } from '../checks.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
@@ -170,8 +171,8 @@ export class MemoryNetwork {
     let receivers = 0;
     let groups: Map<string, Interest[]> | undefined;
     const deliverTo = (to: Interest) => {
-      // Each receiver gets its own copy of the payload, as a Buffer like that of a real connection.
-      const bytes = Buffer.from(data);
+      // Each receiver gets its own copy of the payload.
+      const bytes = asSimulated(pooledCopy(data));
       receivers += 1;
       this.#dispatch(from, to, new MemoryMessage(this, to.client, subject, bytes, headers, reply));
     };
@@ -277,6 +278,14 @@ export class MemoryNetwork {
   }
 }
 
+/** Small copies share Node's buffer pool, which is much cheaper than an allocation each. */
+function pooledCopy(data: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.allocUnsafe(data.length);
+  const copy = new Uint8Array(buffer, byteOffset, length);
+  copy.set(data);
+  return copy;
+}
+
 /** A message in flight to one receiver. */
 export class MemoryMessage implements Message {
   readonly subject: string;
@@ -314,7 +323,7 @@ export class MemoryMessage implements Message {
       this.#network,
       this.#to,
       this.subject,
-      Buffer.from(this.data),
+      copyBytes(this.data),
       this.headers,
       this.reply,
     );

@@ -156,7 +156,7 @@ export class ConsumerState {
       this.#deliveries += 1;
       taken.push({
         ...message,
-        data: new Uint8Array(data),
+        data: data.slice(),
         number: this.#deliveries,
         receipt: `${this.#name}.${sequence}`,
       });

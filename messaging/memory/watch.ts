@@ -3,6 +3,7 @@
 // Like a NATS watch, it fails with GONE if that revision is no longer retained.
 import { TroupeError } from '../../schemas/errors.ts';
 import { filtersOf } from '../buckets.ts';
+import { copyBytes } from '../bytes.ts';
 import type { Entry, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState, Observer } from './bucket-state.ts';
 import { type Client, crashAwareClock } from './client.ts';
@@ -137,7 +138,7 @@ class Watch implements Observer {
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));
     }
     if (this.#input.options.headersOnly) return this.#state.headerOf(entry);
-    const copy = { ...entry, value: entry.value.slice() };
+    const copy = { ...entry, value: copyBytes(entry.value) };
     return this.#input.options.filters || entry.origin
       ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0, pending }
       : copy;

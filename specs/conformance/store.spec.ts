@@ -39,7 +39,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     const value = Buffer.from('abc');
     await bucket.put('a', value);
     value.fill(0);
-    expect((await other.get('a'))!.value).toEqual(text('abc'));
+    expect([...(await other.get('a'))!.value]).toEqual([...text('abc')]);
   });
 
   describe('trim', () => {

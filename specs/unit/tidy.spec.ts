@@ -236,6 +236,7 @@ const USED_BY_SPECS = [
 /** Programs that a spec or an npm script starts as a process, and the setup of Jest. */
 const SPEC_PROGRAMS = [
   'specs/support/register-kinds.ts',
+  'specs/support/real-buffers.ts',
   'specs/support/pod-service.ts',
   'specs/support/nats-programs/actors.ts',
   'specs/support/call-contract/replica.ts',

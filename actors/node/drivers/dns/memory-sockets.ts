@@ -1,5 +1,7 @@
 // In-memory adapter for the DNS sockets port. It does not limit the size of datagrams. `place` is the address and port
 // of a listener, and `way` is the transport, UDP or TCP.
+
+import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type {
@@ -10,7 +12,7 @@ import type {
   DnsSockets,
 } from '../../ports/dns-sockets.ts';
 
-/** One instance is one network, shared by its servers and clients. Like real sockets, it gives Buffers. */
+/** One instance is one network, shared by its servers and clients. */
 export class MemoryDnsSockets implements DnsSockets {
   private readonly clock: Clock;
   private readonly listening = new Map<string, DnsResponder>();
@@ -40,8 +42,8 @@ export class MemoryDnsSockets implements DnsSockets {
     const finished = new AbortController();
     const timeout = this.clock.sleep(timeoutMs, finished.signal).then(() => undefined);
     try {
-      const message = await Promise.race([responder(Buffer.from(bytes), way), timeout]);
-      if (message && isAnswer(message)) return Buffer.from(message);
+      const message = await Promise.race([responder(asSimulated(copyBytes(bytes)), way), timeout]);
+      if (message && isAnswer(message)) return asSimulated(copyBytes(message));
       await timeout;
       throw new TroupeError('TIMEOUT', `the name server ${key} is not responding`);
     } finally {

@@ -1,6 +1,7 @@
 // Operations on the DNS wire format that work for any record type: finding record boundaries, reading and reducing
 // TTLs, and truncating. The functions are pure and throw on a malformed message. In `FLAG`, `desired` and `available`
 // are the recursion flags RD and RA.
+import { copyBytes } from '../../../../messaging/bytes.ts';
 
 export const HEADER_BYTES = 12;
 export const FLAG = {
@@ -122,8 +123,7 @@ export function truncateMessage(message: Uint8Array, maxBytes: number): Uint8Arr
     end = record.end;
     counts[record.section]! += 1;
   }
-  // A Buffer's slice() would not copy.
-  const out = new Uint8Array(message.subarray(0, end));
+  const out = copyBytes(message, 0, end);
   const view = dataViewOf(out);
   counts.forEach((count, section) => {
     view.setUint16(COUNTS_OFFSET + 2 + 2 * section, count);

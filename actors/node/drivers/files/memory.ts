@@ -1,4 +1,6 @@
 // In-memory Files adapter for the simulation and embedded clusters. Validates paths like the real adapter.
+
+import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/computer.ts';
 import { ChangeSignal } from './change-signal.ts';
@@ -20,11 +22,11 @@ export class MemoryFiles implements Files {
 
   async read(path: string): Promise<Uint8Array | undefined> {
     const content = this.contents.get(checkPath(path));
-    return content && Buffer.from(content);
+    return content && asSimulated(copyBytes(content));
   }
 
   async write(path: string, content: Uint8Array): Promise<void> {
-    this.put(checkPath(path), new Uint8Array(content));
+    this.put(checkPath(path), copyBytes(content));
   }
 
   async list(path: string): Promise<string[]> {
@@ -56,7 +58,8 @@ export class MemoryFiles implements Files {
   }
 
   async readRange(path: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    return Buffer.from(this.contents.get(checkPath(path))?.subarray(offset, offset + maxBytes) ?? []);
+    const content = this.contents.get(checkPath(path)) ?? new Uint8Array(0);
+    return asSimulated(copyBytes(content, offset, offset + maxBytes));
   }
 
   async *changes(path: string, signal: AbortSignal): AsyncGenerator<void> {

@@ -1,5 +1,7 @@
 // In-memory PodRequests adapter, in which a function plays the pods. A NATS request reaches it with the method `NATS`
 // and the subject as its path. `ask` sends such a request.
+
+import { asSimulated } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import {
   podTimeoutError,
@@ -21,7 +23,7 @@ export function memoryRequests(clock: Clock, script: PodScript): PodRequests {
     if (takesMs > 0) await clock.sleep(Math.min(takesMs, podRequest.timeoutMs));
     if (takesMs >= podRequest.timeoutMs) throw podTimeoutError(podRequest);
     if (response.body.length > podRequest.maxBytes) throw responseTooLargeError(podRequest);
-    return { ...response, body: Buffer.from(response.body) };
+    return { ...response, body: asSimulated(response.body) };
   };
   return {
     request,

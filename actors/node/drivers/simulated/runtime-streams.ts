@@ -1,6 +1,7 @@
 // Exec, attach and port forwarding in the simulated runtime. A program reads and writes through pipes with the capacity
 // of real ones. It ends when it returns an exit code or its container exits.
 
+import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
 import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
@@ -47,7 +48,7 @@ class Pipe implements AsyncIterable<Uint8Array> {
   async write(chunk: Uint8Array): Promise<void> {
     while (this.bytes >= PIPE_BYTES && !this.isClosed) await this.changed();
     if (this.isClosed) return;
-    this.chunks.push(Buffer.from(chunk));
+    this.chunks.push(asSimulated(copyBytes(chunk)));
     this.bytes += chunk.length;
     this.wake();
   }

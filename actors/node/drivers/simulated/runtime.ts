@@ -2,6 +2,7 @@
 // follow their image's script, and the latency and faults of calls are configurable. The runtime can be killed and
 // revived while its containers keep running. It passes the same conformance spec as containerd.
 
+import { asSimulated } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { TroupeError } from '../../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../../schemas/time.ts';
@@ -220,10 +221,11 @@ export class SimulatedRuntime implements Runtime {
           `timeout ${timeoutSeconds}s exceeded: context deadline exceeded`,
         );
       }
+      const encoder = new TextEncoder();
       return {
         exitCode: result.exitCode,
-        stdout: Buffer.from(result.stdout ?? ''),
-        stderr: Buffer.from(result.stderr ?? ''),
+        stdout: asSimulated(encoder.encode(result.stdout ?? '')),
+        stderr: asSimulated(encoder.encode(result.stderr ?? '')),
       };
     });
   }

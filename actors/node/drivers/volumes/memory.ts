@@ -1,6 +1,7 @@
 // In-memory Volumes adapter for the simulation and embedded clusters. Like a disk, it outlives the agent. It validates
 // as strictly as the real adapter, and lets simulated containers read and write their mounts.
 
+import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { directoryMode, fileMode } from '../../ports/volume-ownership.ts';
 import { checkPayloadPath, subPathComponents, topNames } from '../../ports/volume-paths.ts';
@@ -72,7 +73,7 @@ export class MemoryVolumes implements Volumes {
   }
 
   async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
-    this.tree.put(this.absolute(path), fileOf(new Uint8Array(content), mode));
+    this.tree.put(this.absolute(path), fileOf(copyBytes(content), mode));
   }
 
   async publish(path: string, payload: Payload, group?: number): Promise<boolean> {
@@ -90,7 +91,7 @@ export class MemoryVolumes implements Volumes {
     for (const [name, { content, mode, user }] of payload) {
       this.tree.put(
         `${root}/${next}/${name}`,
-        fileOf(new Uint8Array(content), fileMode(mode, group), group, user),
+        fileOf(copyBytes(content), fileMode(mode, group), group, user),
       );
     }
     this.tree.put(`${root}/${DATA}`, { kind: 'link', target: next });
@@ -143,7 +144,7 @@ export class MemoryVolumes implements Volumes {
 
   async readTail(path: string, maxBytes: number): Promise<Uint8Array> {
     const content = this.content(this.absolute(path)) ?? new Uint8Array(0);
-    return content.subarray(Math.max(0, content.length - maxBytes));
+    return content.slice(Math.max(0, content.length - maxBytes));
   }
 
   async readMachine(path: string): Promise<Uint8Array | undefined> {
@@ -186,7 +187,7 @@ export class MemoryVolumes implements Volumes {
 
   private content(path: string): Uint8Array | undefined {
     const node = this.tree.stat(path);
-    return node?.kind === 'file' ? Buffer.from(node.content) : undefined;
+    return node?.kind === 'file' ? asSimulated(copyBytes(node.content)) : undefined;
   }
 
   private matchesPayload(data: string, payload: Payload, group: number | undefined): boolean {

@@ -7,6 +7,7 @@ import { Forwarder } from '../../../../actors/node/agent/network/dns/forwarder.t
 import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query-handler.ts';
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
+import { ZoneResponses } from '../../../../actors/node/agent/network/dns/zone-responses.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { DnsTransport } from '../../../../actors/node/ports/dns-sockets.ts';
@@ -32,7 +33,12 @@ function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
   const own = () => ['10.244.1.1'];
   const shared = { clock, sockets, servers: () => servers, own, limits: DNS_LIMITS };
   const forwarder = new Forwarder({ ...shared, random: seededRandom('dns') });
-  const handler = new DnsQueryHandler({ zone, forwarder, trace: silentTrace });
+  const handler = new DnsQueryHandler({
+    zone,
+    responses: new ZoneResponses(zone),
+    forwarder,
+    trace: silentTrace,
+  });
   const ask = async (packet: Packet, transport: DnsTransport = 'udp') => {
     const bytes = await clock.until(handler.answer(encode({ type: 'query', id: 7, ...packet }), transport));
     return { bytes: bytes!, ...decode(Buffer.from(bytes!)), code: RCODE[bytes![3]! & 0xf] };

@@ -1,4 +1,6 @@
 // An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
+
+import { copyBytes } from '../../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { cacheLifetimeOf, reduceTtls } from '../../../drivers/dns/wire-format.ts';
 
@@ -39,7 +41,7 @@ export class AnswerCache {
     const now = this.clock.monotonic();
     if (now >= entry.expiresMs) return undefined;
     this.put(key, entry);
-    const message = new Uint8Array(entry.message);
+    const message = copyBytes(entry.message);
     reduceTtls(message, Math.floor((now - entry.storedMs) / 1_000));
     return message;
   }
@@ -52,7 +54,7 @@ export class AnswerCache {
     if (seconds <= 0) return;
     this.drop(key);
     const storedMs = this.clock.monotonic();
-    this.put(key, { message: new Uint8Array(message), storedMs, expiresMs: storedMs + seconds * 1_000 });
+    this.put(key, { message: copyBytes(message), storedMs, expiresMs: storedMs + seconds * 1_000 });
     for (const oldest of this.entries.keys()) {
       if (this.entries.size <= entries && this.bytes <= bytes) return;
       this.drop(oldest);

@@ -14,29 +14,29 @@ import { isTruncated } from '../../../drivers/dns/wire-format.ts';
 import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forwarder.ts';
 import type { Zone } from './zone.ts';
-import { ZoneResponses } from './zone-responses.ts';
+import type { ZoneResponses } from './zone-responses.ts';
 
 /** Zone transfers, which a pod's resolver never needs. */
 const REFUSED_TYPES: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
 
 export interface DnsQueryHandlerOptions {
-  readonly zone: Pick<Zone, 'answer' | 'serial'>;
+  readonly zone: Pick<Zone, 'answer'>;
+  /** Without it, each response is encoded anew. */
+  readonly responses?: ZoneResponses;
   readonly forwarder: Pick<Forwarder, 'forward'>;
   readonly trace: Pick<Trace, 'log'>;
 }
 
 export class DnsQueryHandler {
   private readonly options: DnsQueryHandlerOptions;
-  private readonly responses: ZoneResponses;
 
   constructor(options: DnsQueryHandlerOptions) {
     this.options = options;
-    this.responses = new ZoneResponses(options.zone);
   }
 
   /** Returns the encoded response, or undefined if the message is to be dropped. */
   async answer(bytes: Uint8Array, transport: DnsTransport): Promise<Uint8Array | undefined> {
-    const known = transport === 'udp' && this.responses.get(bytes);
+    const known = transport === 'udp' && this.options.responses?.get(bytes);
     if (known) return known;
     const read = readQuery(bytes);
     if (!read || 'refusal' in read) return read?.refusal;
@@ -60,7 +60,7 @@ export class DnsQueryHandler {
       const response = writeAnswer(query, zoneAnswer, transport);
       // Several records come in another order each time.
       const isConstant = zoneAnswer.isOurs && (zoneAnswer.answers?.length ?? 0) <= 1;
-      if (isConstant && transport === 'udp') this.responses.set(bytes, response);
+      if (isConstant && transport === 'udp') this.options.responses?.set(bytes, response);
       return response;
     }
     return writeAnswer(
