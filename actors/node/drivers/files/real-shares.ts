@@ -83,8 +83,17 @@ export function isAnswering(share: MountEntry, path: string): Promise<boolean> {
   if (known) return known;
   // The kernel answers for a disk without asking its device.
   if (isOnDevice(share)) return Promise.resolve(true);
-  const asking = runProgram('stat', ['--file-system', '--', path], undefined, SHARE_LIMITS.answerMs);
+  const hung = new AbortController();
+  const timer = setTimeout(() => hung.abort(), SHARE_LIMITS.answerMs);
+  const asking = runProgram(
+    'stat',
+    ['--file-system', '--', path],
+    undefined,
+    2 * SHARE_LIMITS.answerMs,
+    hung.signal,
+  );
   const verdict: Promise<boolean> = asking.then(({ exited }) => {
+    clearTimeout(timer);
     if (exited) markHung(share, exited);
     else if (verdicts.get(share.device) === verdict) verdicts.delete(share.device);
     return !exited;
