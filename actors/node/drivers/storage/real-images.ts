@@ -6,7 +6,7 @@ import { removeUnmounted } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { isPresent, rename, stat, writeFile } from '../files/real-user-paths.ts';
 import { isMountedFrom } from '../runtime/mounts.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { KILLED, runProgram } from '../runtime/programs.ts';
 import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';
 import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
 
@@ -43,13 +43,11 @@ export async function enlargeImage(path: string, sizeBytes: number): Promise<voi
 
 /** The loop devices of an image. */
 export async function loopDevices(path: string): Promise<string[]> {
-  const { stdout } = await runOnPath(path, 'losetup', [
-    '--associated',
-    path,
-    '--noheadings',
-    '--output',
-    'NAME',
-  ]);
+  const args = ['--associated', path, '--noheadings', '--output', 'NAME'];
+  const { exitCode, stdout, stderr } = await runOnPath(path, 'losetup', args);
+  // An empty list means that the image is unused, and may be repaired or attached again.
+  if (exitCode === KILLED)
+    throw new Error(`cannot list the loop devices of ${path}: ${stderr.trim() || 'losetup was killed'}`);
   return stdout
     .split('\n')
     .map((line) => line.trim())
