@@ -17,8 +17,8 @@ import { allProcesses, commandLine, processPolling } from './processes.ts';
 /** PF_FORKNOEXEC. The process that crun or runc creates has this flag until it executes the container's command. */
 const HAS_NOT_EXECUTED = 0x40;
 const SETTLE_MS = 10_000;
-/** The status is edited as text, because its nanoseconds do not fit a number. */
-const NOT_STARTED = /"Pid":0,"CreatedAt":(\d+),"StartedAt":0,"FinishedAt":0/;
+/** The status is edited as text, because its nanoseconds do not fit a number. Any other format is left alone. */
+const NOT_STARTED = /(?<=^\{"Version":"v1",)"Pid":0,"CreatedAt":(\d+),"StartedAt":0,"FinishedAt":0/;
 
 /** containerd must not be running. */
 export async function recordInterruptedStarts(paths: ContainerdPaths, clock: Clock): Promise<void> {
@@ -30,7 +30,7 @@ export async function recordInterruptedStarts(paths: ContainerdPaths, clock: Clo
     if (!NOT_STARTED.test(status)) continue;
     // A start is requested only after the OCI runtime has written this file.
     const pid = Number(await read(path.join(bundles, id, 'init.pid')));
-    if (!pid || (await isWaitingForStart(id, pid, clock))) continue;
+    if (!Number.isInteger(pid) || pid <= 0 || (await isWaitingForStart(id, pid, clock))) continue;
     const started = `"Pid":${pid},"CreatedAt":$1,"StartedAt":${Math.floor(clock.now())}000000,"FinishedAt":0`;
     await writeDurably(file, status.replace(NOT_STARTED, started));
   }
