@@ -5,6 +5,7 @@ import { ShareProcess } from '../../actors/node/drivers/files/real-share-process
 import { isPresent } from '../../actors/node/drivers/files/real-user-paths.ts';
 import { isOnThisNode } from '../../actors/node/drivers/network/api-relay.ts';
 import { containerdImport } from '../../actors/node/drivers/runtime/containerd-import.ts';
+import { isContainerd, shimTask } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { reapStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import { runTool } from '../../actors/node/drivers/storage/real-snapshots/tool.ts';
@@ -23,6 +24,8 @@ const CALLS: Record<string, () => Promise<unknown>> = {
   share: () => ShareProcess.use(share, '/', (child) => child.call('/', 'stat', ['/'])),
   path: () => isPresent('/'),
   relay: async () => isOnThisNode('192.0.2.1', '10.0.0.0/24'),
+  containerd: async () => isContainerd(process.pid, socket),
+  task: async () => shimTask(process.pid),
   shims: () =>
     new Promise((log) => {
       void reapStrayShims({ runtime, socket, clock: systemClock(), signal, log, checkIntervalMs: 1 });

@@ -15,6 +15,8 @@ test("without file descriptors, a driver's call fails with the cause, and the pr
     share: cause,
     path: cause,
     relay: false,
+    containerd: cause,
+    task: cause,
     shims: cause,
   });
 });

@@ -76,7 +76,11 @@ async function killIfHung(containerd: Containerd, { clock, trace }: World, stop:
     trace.log('error', `containerd has not answered for ${silentMs / 1_000}s: restarting it`, {
       process: containerd.pid,
     });
-    containerd.kill();
+    try {
+      containerd.kill();
+    } catch (error) {
+      trace.log('error', 'containerd cannot be killed', { error: (error as Error).message });
+    }
   }).finally(() => runtime.close());
   await containerd.exited;
   exited.abort();

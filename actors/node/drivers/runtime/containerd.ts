@@ -222,8 +222,13 @@ function adoptContainerd(paths: ContainerdPaths, pid: number, clock: Clock): Con
   const released = new AbortController();
   const exited = new Promise<void>((resolve) => {
     void (async () => {
+      // Not retry(): it watches for as long as containerd runs.
       while (!released.signal.aborted) {
-        if (hasExited(paths, pid)) return resolve();
+        try {
+          if (hasExited(paths, pid)) return resolve();
+        } catch {
+          // The check needs a file descriptor, and is repeated.
+        }
         await clock.sleep(POLL_MS, released.signal);
       }
     })();

@@ -34,15 +34,26 @@ export async function findProgram(name: string): Promise<string | undefined> {
 /** Returns the arguments of a process, or an empty list if it does not exist or is a zombie. */
 export function commandLine(pid: number): string[] {
   try {
-    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
+    return readCommandLine(pid);
   } catch {
     return [];
   }
 }
 
-/** True while `pid` is the containerd that was started with this configuration. */
+/** Throws without a free file descriptor, so that a running process is not taken for one that has exited. */
+function readCommandLine(pid: number): string[] {
+  try {
+    return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EMFILE' || code === 'ENFILE') throw error;
+    return [];
+  }
+}
+
+/** True while `pid` is the containerd that was started with this configuration. Errors: EMFILE, ENFILE. */
 export function isContainerd(pid: number, configPath: string): boolean {
-  const [program, ...rest] = commandLine(pid);
+  const [program, ...rest] = readCommandLine(pid);
   return program !== undefined && path.basename(program) === 'containerd' && rest.includes(configPath);
 }
 
@@ -54,7 +65,7 @@ export function findContainerd(configPath: string): number | undefined {
 /** The shims that belong to the containerd listening on `socket`. */
 export function shimsOf(socket: string): number[] {
   return allProcesses().filter((pid) => {
-    const [program, ...rest] = commandLine(pid);
+    const [program, ...rest] = readCommandLine(pid);
     if (program === undefined || !path.basename(program).startsWith('containerd-shim')) return false;
     return rest[rest.indexOf('-address') + 1] === socket;
   });
@@ -62,7 +73,7 @@ export function shimsOf(socket: string): number[] {
 
 /** Returns the task ID of a shim, which is the ID of its sandbox. */
 export function shimTask(pid: number): string | undefined {
-  const args = commandLine(pid);
+  const args = readCommandLine(pid);
   return args.includes('-id') ? args[args.indexOf('-id') + 1] : undefined;
 }
 
