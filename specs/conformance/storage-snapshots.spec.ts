@@ -1,6 +1,6 @@
 // Conformance spec for the snapshots of the Storage adapters. The real one needs root and restic.
 import { join } from 'node:path';
-import { LOCAL_PATH } from '../../actors/node/ports/storage.ts';
+import { type InternalStorage, LOCAL_PATH } from '../../actors/node/ports/storage.ts';
 import { PASSWORD } from '../support/restic.ts';
 import { selectSides } from '../support/sides.ts';
 import { type Side, sides } from '../support/storage-sides.ts';
@@ -48,9 +48,10 @@ describe.each(selectSides(Object.keys(sides)))('snapshots: %s', (name) => {
     expect(await provision(LOCAL_PATH, restore)).toEqual(copy);
     expect(await side.read(`${copy.source.local!.path}/file`)).toBe('saved');
     await expect(provision(LOCAL_PATH, { ...restore, name: 'pvc-3' })).rejects.toThrow('has no snapshot');
-    const exists = (path: string) => storage.exists?.(path) ?? !storage.isMissing!(path);
-    expect(await exists(join(file, '../../pvc-2'))).toBe(true);
-    expect(await exists(join(file, '../../pvc-3'))).toBe(false);
+    const isMissing = (path: string) =>
+      (storage as InternalStorage).isMissingAsync?.(path) ?? storage.isMissing!(path);
+    expect(await isMissing(join(file, '../../pvc-2'))).toBe(false);
+    expect(await isMissing(join(file, '../../pvc-3'))).toBe(true);
   }, 120_000);
 
   test('lists a repository, refuses an uncertain choice, and reports damage until it is repaired', async () => {

@@ -5,7 +5,7 @@ import { mount, mountsBelow, unmountAll } from '../../actors/node/drivers/runtim
 import { allProcesses, commandLine } from '../../actors/node/drivers/runtime/processes.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import { type InternalStorage, LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { injectLimits } from '../support/limits.ts';
@@ -16,7 +16,7 @@ const USE = { isReadOnly: false, group: 2000 };
 let root: string;
 let share: Share;
 let volumes: Volumes;
-let storage: Storage;
+let storage: InternalStorage;
 
 beforeEach(async () => {
   root = await mkdtemp('/tmp/troupe-share-');
@@ -73,7 +73,7 @@ test('each call on a hung share fails with the cause, and works when the share r
     stageImage: () => storage.stage(volumeOf('image', image.source)),
     fsGroup: () => storage.publish(local, 'claims/a/data', USE),
     stats: () => storage.stats!(local, 'claims/a/data'),
-    exists: () => storage.exists!(`${path}/missing`),
+    isMissing: () => storage.isMissingAsync!(`${path}/missing`),
     provision: () => storage.provision(requestOf('new', LOCAL_PATH)),
     provisionImage: () => storage.provision(requestOf('new', LOOP)),
     expand: () => storage.expand({ ...requestOf('small', LOOP), sizeBytes: 2 ** 25 }),

@@ -118,8 +118,6 @@ export interface Storage {
   checkRepository?(request: CheckRepository): Promise<string | undefined>;
   /** True if the computer lacks this directory of a local-path volume. Default: false. */
   isMissing?(path: string): boolean;
-  /** Takes the place of `isMissing` in an adapter whose paths can hang. */
-  exists?(path: string): Promise<boolean>;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: NodeVolume): string | undefined;
   /** True if the volume must be attached through a VolumeAttachment. Default: false. */
@@ -140,4 +138,10 @@ export interface Storage {
   /** Releases the volume from the node after the last pod. Never deletes its data. */
   unstage(volume: NodeVolume): Promise<void>;
   close(): void;
+}
+
+/** Adds what only Troupe's own adapters implement. It is not public. */
+export interface InternalStorage extends Storage {
+  /** Takes the place of `isMissing` in an adapter whose paths can hang. */
+  isMissingAsync?(path: string): Promise<boolean>;
 }

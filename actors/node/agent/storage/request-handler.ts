@@ -3,6 +3,7 @@
 // deleted. An operation counts as slow after `storageReplyMs`, and at most `maxStorageOperations` run concurrently.
 import type { Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { InternalStorage } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import {
   readCheck,
@@ -89,9 +90,9 @@ export class StorageRequestHandler {
 
   private async measure(name: string, localPath: string | undefined): Promise<object> {
     const { storage } = this.node;
-    const { driver } = storage;
+    const driver: InternalStorage = storage.driver;
     const isMissing =
-      localPath && (driver.exists ? !(await driver.exists(localPath)) : driver.isMissing?.(localPath));
+      localPath && (await (driver.isMissingAsync?.(localPath) ?? driver.isMissing?.(localPath)));
     return isMissing ? { isMissing } : storage.measure(name);
   }
 

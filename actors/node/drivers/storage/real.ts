@@ -25,6 +25,7 @@ import type { References } from '../../ports/references.ts';
 import { pauseNothing } from '../../ports/snapshot-rules.ts';
 import {
   BUILT_IN_TOPOLOGY_KEYS,
+  type InternalStorage,
   LOCAL_PATH,
   LOOP,
   type NodeVolume,
@@ -91,7 +92,7 @@ export async function openStorage(options: RealStorageOptions): Promise<Storage>
 
 const BUILT_IN = Object.keys(BUILT_IN_TOPOLOGY_KEYS);
 
-class RealStorage implements Storage {
+class RealStorage implements InternalStorage {
   private readonly directory: string;
   private readonly folder: string | undefined;
   private readonly volumes: Volumes;
@@ -224,8 +225,8 @@ class RealStorage implements Storage {
     return this.snapshots.check(request);
   }
 
-  exists(path: string): Promise<boolean> {
-    return userPaths.isPresent(path);
+  async isMissingAsync(path: string): Promise<boolean> {
+    return !(await userPaths.isPresent(path));
   }
 
   nameFor({ source, driverSettings }: NodeVolume): string | undefined {
