@@ -59,7 +59,12 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
   return startManagedAgent(upgradeOptions(options));
 }
 
-export function startManagedAgent(options: AgentOptions & RealNetworkDrivers): ManagedAgent {
+interface ManagedAgentOptions extends AgentOptions, RealNetworkDrivers {
+  /** True if the node restarts its runtime when it exits. */
+  readonly isRuntimeSupervised?: boolean;
+}
+
+export function startManagedAgent(options: ManagedAgentOptions): ManagedAgent {
   const agent = new RunningAgent(options);
   agent.start();
   return agent;
@@ -92,8 +97,8 @@ class RunningAgent implements ManagedAgent {
   private resolveReady!: () => void;
   private rejectReady!: (error: unknown) => void;
 
-  constructor(options: AgentOptions) {
-    const { world, cluster, node, runtime, files, prober, capacity, shards, addresses } = options;
+  constructor(options: ManagedAgentOptions) {
+    const { world, cluster, node, files, prober, capacity, shards, addresses } = options;
     const { bus, clock, random, trace } = world;
     this.options = options;
     this.node = node;
@@ -109,7 +114,6 @@ class RunningAgent implements ManagedAgent {
     options.storage.readSecretsFrom(this.references);
     this.services = new ServiceInformer({ world, subjects: client.subjects, node, files, limits, signal });
     const services = new LocalEndpoints(this.services, () => this.podWorkers.isSuspended);
-    const onFailure = (failure: string | undefined) => this.registration.setRuntimeFailure(failure);
     const own = { node, clock, files, limits, signal, trace: trace.with({ node }) };
     const { levels, evictionHard = DEFAULT_EVICTION_HARD, reserved } = options;
     const allocatable = allocatableOf(capacity, levels ? evictionHard : [], reserved);
@@ -117,7 +121,7 @@ class RunningAgent implements ManagedAgent {
       ...own,
       cluster,
       hostIP: addresses.find(({ type }) => type === 'InternalIP')?.address ?? '',
-      runtime: new RuntimeLink({ runtime: this.telemetry.traced(runtime), clock, limits, signal, onFailure }),
+      runtime: this.newRuntimeLink(options),
       volumes: options.volumes,
       storage: new Attachments({ ...own, driver: options.storage, client }),
       references: this.references,
@@ -160,6 +164,17 @@ class RunningAgent implements ManagedAgent {
     });
     // Avoids an unhandled rejection if the caller never awaits `ready`.
     this.ready.catch(() => {});
+  }
+
+  private newRuntimeLink({ world, runtime, isRuntimeSupervised }: ManagedAgentOptions): RuntimeLink {
+    return new RuntimeLink({
+      runtime: this.telemetry.traced(runtime),
+      clock: world.clock,
+      limits: this.limits,
+      signal: this.shutdown.signal,
+      isSupervised: isRuntimeSupervised,
+      onFailure: (failure) => this.registration.setRuntimeFailure(failure),
+    });
   }
 
   private newRegistration(allocatable: NodeCapacity): Registration {

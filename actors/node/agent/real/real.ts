@@ -142,6 +142,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     cluster,
     node,
     runtime,
+    isRuntimeSupervised: containerd !== undefined,
     ...disk,
     ...containerClients(clock),
     shards,

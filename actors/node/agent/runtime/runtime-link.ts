@@ -12,7 +12,7 @@ import { answersWithin, watchSilence } from './runtime-health.ts';
 
 /** A runtime is unavailable after this long a silence. */
 const MAX_SILENCE_MS = 30_000;
-/** Services stop using the pods of a node that is not ready, so a quick restart of the runtime is not reported. */
+/** Services stop using the pods of a node that is not ready, so a supervised runtime has this long to restart. */
 const RESTART_GRACE_MS = 10_000;
 /** A call that times out after this long a silence failed because of the runtime, and not because of its pod. */
 const SUSPECT_SILENCE_MS = 15_000;
@@ -25,6 +25,7 @@ export interface RuntimeLinkOptions {
   readonly clock: Clock;
   readonly limits: AgentLimits;
   readonly signal: AbortSignal;
+  readonly isSupervised?: boolean;
   readonly onFailure: (failure: RuntimeFailure) => void;
 }
 
@@ -51,7 +52,7 @@ export class RuntimeLink {
 
   /** Retries while the runtime is unavailable, then returns its result or error. Rejects when the agent stops. */
   async call<T>(operation: (runtime: Runtime) => Promise<T>): Promise<T> {
-    const { runtime, signal } = this.options;
+    const { runtime, signal, isSupervised } = this.options;
     // Not retry(): all callers wait for one shared probe, and have no delay of their own.
     for (;;) {
       while (this.recovery && !signal.aborted) await this.recovery;
@@ -63,7 +64,10 @@ export class RuntimeLink {
       } catch (error) {
         const kind = runtimeErrorKind(error);
         if (kind === 'unavailable')
-          this.onUnavailable(asTroupeError(error).message, this.hasAnswered ? RESTART_GRACE_MS : 0);
+          this.onUnavailable(
+            asTroupeError(error).message,
+            isSupervised && this.hasAnswered ? RESTART_GRACE_MS : 0,
+          );
         else if (kind === 'timeout' && this.silentMs >= SUSPECT_SILENCE_MS) this.onSilence();
         else throw error;
       }

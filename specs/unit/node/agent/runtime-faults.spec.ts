@@ -5,10 +5,10 @@ import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const HOUR_MS = 3_600_000;
 
-async function running(runtime: Partial<SimulatedRuntimeOptions>) {
+async function running(runtime: Partial<SimulatedRuntimeOptions>, options: object = {}) {
   const fixture = agentFixture({ runtime });
   const { clock, host } = fixture;
-  const agent = await fixture.start({ limits: { maxParallelPulls: 1, maxQueuedPulls: 1 } });
+  const agent = await fixture.start({ ...options, limits: { maxParallelPulls: 1, maxQueuedPulls: 1 } });
   await clock.until(agent.ready);
   return {
     ...fixture,
@@ -39,8 +39,16 @@ test('an idle node is NotReady while its runtime is silent, and not while it is 
   expect(node.nodeReady().at(-1)).toBe('True');
 });
 
-test('a quick restart of the runtime leaves the node Ready', async () => {
+test('a refused call makes the node NotReady at once', async () => {
   await using node = await running({});
+  node.runtime.kill();
+  await node.clock.until(node.host.run(aPod('web')));
+  await node.clock.advance(1_000);
+  expect(node.nodeReady().at(-1)).toBe('False');
+});
+
+test('a quick restart of a supervised runtime leaves the node Ready', async () => {
+  await using node = await running({}, { isRuntimeSupervised: true });
   const before = node.nodeReady().length;
   node.runtime.kill();
   await node.clock.until(node.host.run(aPod('web')));
