@@ -82,7 +82,9 @@ describe('get', () => {
   test('lists all namespaces with -A', async () => {
     const { out } = await rig.run('get pods -A --show-labels');
     expect(out.split('\n')[0]).toBe('NAMESPACE   NAME   READY   STATUS    RESTARTS   AGE   LABELS');
-    expect(await rig.run('get pods -A -n x -l none=here')).toMatchObject({ err: 'No resources found\n' });
+    expect((await rig.run('get pods -A -n x -l none=here')).err).toMatch(
+      /^Warning: --namespace does not apply .*\nNo resources found\n$/,
+    );
   });
 
   test('-w prints a row for each change', async () => {
