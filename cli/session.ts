@@ -170,6 +170,7 @@ export class Session {
    * at once, and otherwise if no process receives its requests.
    */
   #warnWaiting(reason: TroupeError): void {
+    if (this.io.signal.aborted) return;
     const { isTty } = this.io.stderr;
     const now = this.clock.monotonic();
     this.#unansweredSince = reason.details?.noResponders ? (this.#unansweredSince ?? now) : undefined;

@@ -1,4 +1,7 @@
+import { type CliWorld, Session } from '../../../cli/session.ts';
 import { COMMANDS } from '../../../cli/table.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
 
 let rig: Rig;
@@ -47,6 +50,17 @@ test('Ctrl-C cancels a request in flight', async () => {
   expect(await waiting.printed(/Waiting/)).toBe(notice);
   waiting.stop();
   expect(await waiting.outcome).toEqual({ code: 130, out: '', err: notice });
+});
+
+test.each([
+  ['announces a wait', new AbortController().signal, 1],
+  ['is silent after Ctrl-C', AbortSignal.abort(), 0],
+])('a failed attempt %s', async (_title, signal, lines) => {
+  const [write, connect] = [jest.fn(), jest.fn()];
+  const world = { io: { env: {}, signal, stderr: { isTty: true, write } }, clock: systemClock(), connect };
+  await new Session(world as unknown as CliWorld, { server: 'nats://a:1' }).connection();
+  connect.mock.calls[0][1].onRetry(new TroupeError('UNAVAILABLE', 'the connection is closed'));
+  expect(write).toHaveBeenCalledTimes(lines);
 });
 
 test.each(['why payment a', 'actor stuck'])(
