@@ -243,7 +243,8 @@ async function stoppedStore(
   if (roleProcesses(paths.directory).length > 0)
     throw new TroupeError(
       'SETUP',
-      `cluster "${cluster}" is running: run "troupe stop${directoryFlag(paths.directory)}" first`,
+      `cluster "${cluster}" is running: run "troupe stop${directoryFlag(paths.directory)}" first, ` +
+        'or pass -n to restore only one namespace',
     );
   if (!plan) checkNamesAreFree(paths.directory, {});
   const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };

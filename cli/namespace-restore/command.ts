@@ -59,13 +59,20 @@ async function readNamespace(
 ): Promise<SavedNamespace> {
   const paths = statePaths(directory ?? defaultStateDirectory(session.cluster, session.io.env));
   const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
-  await using source = await openBackup(session, wanted, { repositoryConfig, key, paths });
+  const liveRevision = wanted === 'latest' ? await currentRevision(session) : undefined;
+  await using source = await openBackup(session, wanted, { repositoryConfig, key, paths, liveRevision });
   const { name, backup } = source;
   if (isStandalone(backup))
     throw refusal(`${name} has only actors, which a restore with --namespace leaves out`);
   if (backup.cluster !== session.cluster)
     throw refusal(`${name} is a backup of cluster "${backup.cluster}", not "${session.cluster}"`);
   return new SavedNamespace(backup, session.namespace);
+}
+
+async function currentRevision(session: Session): Promise<number> {
+  const client = await session.client();
+  const { metadata } = await client.list('serviceaccounts', { namespace: session.namespace });
+  return Number(metadata.resourceVersion);
 }
 
 function checkComplete(namespace: string, { failed, waiting }: Outcome): void {

@@ -43,6 +43,9 @@ const isUnfinished = ({ metadata }: KubeObject) =>
 const qualified = (name: string, type: Type) => [name, groupOf(type)].filter(Boolean).join('.');
 const labelOf = (type: Type, name: string) => `${qualified(type.kind.toLowerCase(), type)}/${name}`;
 
+const argumentsFor = ({ metadata: { name, namespace } }: KubeObject) =>
+  `${shellWord(name)}${namespace ? ` -n ${shellWord(namespace)}` : ''}`;
+
 export class NamespaceRestore {
   readonly #session: Session;
   readonly #client: Client;
@@ -105,7 +108,8 @@ export class NamespaceRestore {
     if (live.metadata.deletionTimestamp)
       throw new TroupeError(
         'SETUP',
-        `${labelOf(live, live.metadata.name)} is being deleted: wait until it is gone`,
+        `${labelOf(live, live.metadata.name)} is being deleted: wait until it is gone. ` +
+          `To see what holds it: troupe why ${qualified(live.kind.toLowerCase(), live)} ${argumentsFor(live)}`,
       );
     if (isUnfinished(live)) this.#unfinished.push(saved);
     const awaited = saved.plural === CLAIMS && (await awaitedSnapshot(this.#session, live as VolumeClaim));
@@ -220,8 +224,7 @@ export class NamespaceRestore {
 function noteOn(saved: SavedObject): string | undefined {
   if (isFinishedJob(saved)) return 'it had finished, and does not run again';
   if (saved.plural === 'jobs') {
-    const { name, namespace = '' } = saved.object.metadata;
-    const command = `troupe patch job ${shellWord(name)} -n ${shellWord(namespace)} -p '{"spec":{"suspend":false}}'`;
+    const command = `troupe patch job ${argumentsFor(saved.object)} -p '{"spec":{"suspend":false}}'`;
     return `it is suspended, because it may have finished after the backup. To run it: ${command}`;
   }
   const { owner, status } = saved.object.metadata.labels ?? {};
@@ -237,7 +240,8 @@ function differenceOf({ plural, object }: SavedObject, live: KubeObject): string
     const hasData = spec?.dataSource || spec?.volumeName === (object as VolumeClaim).spec?.volumeName;
     return hasData || metadata.uid === object.metadata.uid
       ? undefined
-      : 'it is newer than the backup, and is not filled';
+      : 'it is newer than the backup, and is not filled. To replace its data with the last snapshot from before it: ' +
+          `troupe volume restore ${argumentsFor(live)} --at ${metadata.creationTimestamp}`;
   }
   if (plural === 'namespaces' && !sameJson(object.metadata.labels, live.metadata.labels))
     return 'differs from the backup in labels';

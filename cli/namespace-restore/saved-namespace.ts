@@ -27,6 +27,7 @@ const ORDER = [
   ...['custom', 'resourcequotas'],
 ];
 
+const MAX_NAMES = 20;
 const ACTORS = 'only a restore of the whole cluster brings back actors and their work';
 const CONTROLLED = 'controllers create new ones';
 const OMITTED_KINDS: Readonly<Record<string, string>> = {
@@ -57,7 +58,11 @@ export class SavedNamespace {
   constructor({ records }: Snapshot, name: string) {
     this.#records = new Map(records.map((record) => [record.key, record]));
     const object = this.find('namespaces', name);
-    if (!object) throw refusal(`the backup has no namespace "${name}": choose one from before its deletion`);
+    if (!object)
+      throw refusal(
+        `the backup has no namespace "${name}", only ${namespacesIn(records)}. ` +
+          'Correct the name, or choose a backup from before the deletion',
+      );
     if (object.metadata.deletionTimestamp)
       throw refusal(`namespace "${name}" was being deleted during the backup: choose an earlier one`);
     this.objects.push({ plural: 'namespaces', object });
@@ -98,6 +103,14 @@ function objectIn(stored: StoredRecord): KubeObject {
   const record = recordOf(stored);
   if (!record) throw refusal(`the record ${stored.key} of the backup is damaged`);
   return record.object;
+}
+
+function namespacesIn(records: readonly StoredRecord[]): string {
+  const names = records
+    .flatMap(({ key }) => (key.startsWith('namespaces.') ? key.split('.')[2]! : []))
+    .sort();
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : '';
+  return names.slice(0, MAX_NAMES).join(', ') + more;
 }
 
 function rankOf(plural: string): number {

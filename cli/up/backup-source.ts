@@ -1,4 +1,5 @@
 // Opens the backup that `troupe restore` or `troupe backup verify` names: a file, or a snapshot in a repository.
+import { existsSync } from 'node:fs';
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, type StateDirectory } from '../../daemon/state-directory.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
@@ -25,16 +26,22 @@ export interface SourceOptions {
   readonly key: EncryptionKey | undefined;
   /** Without `--cluster`, `latest` means the cluster of this directory, if it has one. */
   readonly paths: StateDirectory;
+  /** The current revision of the target, if that runs. */
+  readonly liveRevision?: number;
 }
 
 /** Errors: `SETUP`, or a UsageError. */
 export async function openBackup(
   session: Session,
   source: string,
-  { repositoryConfig, key, paths }: SourceOptions,
+  { repositoryConfig, key, paths, liveRevision }: SourceOptions,
 ): Promise<OpenBackup> {
   const read = (path: string, name: string) =>
     withTransfer(session, `reading ${name}`, () => readBackup(path, key, name));
+  if (repositoryConfig === undefined && SELECTOR.test(source) && !existsSync(source))
+    throw new UsageError(
+      `there is no file "${source}": for a backup in a repository, pass --repository-config`,
+    );
   if (repositoryConfig === undefined)
     return { name: source, backup: await read(source, source), [Symbol.asyncDispose]: async () => {} };
   if (!SELECTOR.test(source))
@@ -42,7 +49,12 @@ export async function openBackup(
   const config = readRepositoryConfig(repositoryConfig);
   const cluster = session.globals.cluster ?? session.io.env.TROUPE_CLUSTER ?? readPlan(paths)?.cluster;
   // /tmp is often in memory.
-  const options = { selector: source, cluster, temporaryDirectory: session.io.env.TMPDIR || '/var/tmp' };
+  const options = {
+    selector: source,
+    cluster,
+    liveRevision,
+    temporaryDirectory: session.io.env.TMPDIR || '/var/tmp',
+  };
   const download = await withTransfer(session, 'downloading', (transfer) =>
     downloadBackup(new BackupRepository(config, transfer), options),
   );

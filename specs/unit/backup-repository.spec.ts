@@ -139,6 +139,13 @@ test.each([
   expect(ids.map((id) => chooseBackup(all, id).id)).toEqual(ids);
 });
 
+test('the running original refuses the backup of a trial as "latest", and a recovered cluster takes its own', () => {
+  const all = history('1/0 3/2');
+  expect(() => chooseBackup(all, 'latest', 'dev', 500)).toThrow(/ambiguous.*\n {2}3\/2 .*\n {2}1\/0 /);
+  expect(chooseBackup(all, '3/2', 'dev', 500).id).toBe('3/2');
+  for (const hour of [2, 4]) expect(chooseBackup(all, 'latest', 'dev', epochAt(hour) + 1).id).toBe('3/2');
+});
+
 test('copies with one node name each rotate their own backups, across repairs and an upgrade', () => {
   for (let seed = 0; seed < 50; seed += 1) {
     const random = seededRandom(seed);

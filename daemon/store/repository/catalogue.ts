@@ -68,8 +68,16 @@ export function backupsIn(snapshots: readonly StoredSnapshot[]): StoredBackup[] 
   return backups.sort((left, right) => right.takenAt - left.takenAt);
 }
 
-/** `selector` is `latest` or the start of an ID. Errors: `SETUP` unless it means exactly one backup. */
-export function chooseBackup(all: readonly StoredBackup[], selector: string, cluster?: string): StoredBackup {
+/**
+ * `selector` is `latest` or the start of an ID. `liveRevision` is the current one of the target, if that runs.
+ * Errors: `SETUP` unless the selector means exactly one backup.
+ */
+export function chooseBackup(
+  all: readonly StoredBackup[],
+  selector: string,
+  cluster?: string,
+  liveRevision = Number.POSITIVE_INFINITY,
+): StoredBackup {
   if (all.length === 0) throw new TroupeError('SETUP', 'the repository has no backup of a cluster');
   const newest = [...new Map(all.toReversed().map((one) => [one.clusterUid, one])).values()];
   const matches =
@@ -77,6 +85,7 @@ export function chooseBackup(all: readonly StoredBackup[], selector: string, clu
       ? newest.filter((one) => cluster === undefined || one.cluster === cluster)
       : all.filter(({ id }) => id.startsWith(selector));
   if (matches.length === 1) {
+    if (selector === 'latest') refuseLaterEpoch(matches[0]!, all, liveRevision);
     const rivals = selector === 'latest' ? rivalsOf(matches[0]!, all) : [];
     if (rivals.length === 0) return matches[0]!;
     const cause = `cluster "${matches[0]!.cluster}" and a restored copy of it both write to this repository`;
@@ -91,6 +100,18 @@ export function chooseBackup(all: readonly StoredBackup[], selector: string, clu
       ? `the repository has no backup ${wanted}. The latest of each cluster is:`
       : `"${selector}" matches the backups of several clusters. Pass one of these IDs:`;
   throw choiceError(problem, matches.length === 0 ? newest : matches);
+}
+
+/** A store's revisions are above all of its epochs, so a backup with a higher epoch is of another store. */
+function refuseLaterEpoch(newest: StoredBackup, all: readonly StoredBackup[], liveRevision: number): void {
+  const isReached = ({ epoch = 0 }: StoredBackup) => epoch <= liveRevision;
+  if (isReached(newest)) return;
+  const earlier = all.filter((one) => one.clusterUid === newest.clusterUid && isReached(one));
+  const cause = `backup ${shortId(newest)} is of a restored copy, not of the running cluster`;
+  throw choiceError(`"latest" is ambiguous, because ${cause}. Pass one of these IDs:`, [
+    newest,
+    ...earlier.slice(0, 1),
+  ]);
 }
 
 function choiceError(problem: string, choices: readonly StoredBackup[]): TroupeError {

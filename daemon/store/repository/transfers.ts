@@ -51,6 +51,7 @@ export interface Download extends AsyncDisposable {
 export interface DownloadOptions {
   /** `latest`, or the start of an ID. */
   readonly selector: string;
+  readonly liveRevision?: number;
   readonly cluster: string | undefined;
   readonly temporaryDirectory: string;
 }
@@ -58,7 +59,7 @@ export interface DownloadOptions {
 /** The file has no name, so a killed command leaves no Secrets on the disk. Errors: `SETUP`. */
 export async function downloadBackup(
   repository: BackupRepository,
-  { selector, cluster, temporaryDirectory }: DownloadOptions,
+  { selector, cluster, liveRevision, temporaryDirectory }: DownloadOptions,
 ): Promise<Download> {
   const { backups, unreadable } = await repository.list();
   const hidden = unreadable.find((id) => selector === 'latest' || selector.startsWith(id));
@@ -67,7 +68,7 @@ export async function downloadBackup(
     const fix = 'repair the repository, or pass another ID from "restic snapshots"';
     throw new TroupeError('SETUP', `snapshot ${hidden} is unreadable${doubt}: ${fix}`);
   }
-  const stored = chooseBackup(backups, selector, cluster);
+  const stored = chooseBackup(backups, selector, cluster, liveRevision);
   const name = join(temporaryDirectory, `troupe-${randomUUID()}`);
   let file: FileHandle | undefined;
   try {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import '../../../cli/commands/restore.ts';
 import '../../../cli/commands/volume.ts';
+import '../../../cli/commands/why.ts';
 import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
 import { ownVolumeAdvice } from '../../../cli/restore/losses.ts';
 import { writeBackup } from '../../../daemon/store/backup-file.ts';
@@ -271,6 +272,18 @@ test('a claim without a snapshot starts empty only after the user deletes it and
   expect((await shop.get('pods', 'db-0')).status.phase).toBe('Running');
 });
 
+test('the printed commands fill a deleted claim that its StatefulSet creates again', async () => {
+  const shop = await new Shop().install();
+  const advice = async () => /: troupe (.*)/.exec((await shop.command()).text)![1]!;
+  await shop.remove('pvc', `shop/${CLAIM}`);
+  expect((await shop.troupe(await advice())).text).toMatch(/pod.* db-0|pvc-protection/);
+  await shop.command('delete pod/db-0');
+  await shop.advanceSeconds(10);
+  const mounted = shop.mounts();
+  expect([await shop.command(`${await advice()} --yes`), [...mounted]]).toEqual([ended(0), ['tuesday']]);
+  expect((await shop.command()).text).not.toContain('is not filled');
+});
+
 const rollBack = (shop: Shop) => shop.command(`volume restore ${CLAIM} --snapshot monday --yes`);
 const HISTORIES: [string, string, (shop: Shop) => Promise<unknown>][] = [
   ['was rolled back after the backup', 'monday', rollBack],
@@ -443,8 +456,12 @@ test('the objects that earlier releases have stored are created', async () => {
 test('a wrong namespace, flag or cluster is refused', async () => {
   const shop = await new Shop().install();
   expect(await shop.troupe('restore nightly -n shoq')).toEqual(
-    ended(1, 'the backup has no namespace "shoq"'),
+    ended(
+      1,
+      'the backup has no namespace "shoq", only default, kube-node-lease, kube-public, kube-system, shop.',
+    ),
   );
+  expect(await shop.command('restore latest')).toEqual(ended(1, 'pass --repository-config'));
   expect(await shop.troupe('restore nightly --namespace=')).toEqual(
     ended(1, 'is not the name of a namespace'),
   );
@@ -452,7 +469,10 @@ test('a wrong namespace, flag or cluster is refused', async () => {
   expect(await shop.command('restore nightly --cluster other')).toEqual(ended(1, ', not "other"'));
   await shop.patch('secrets', 'shop/password', { metadata: { finalizers: ['example.dev/hold'] } });
   await shop.remove('namespaces', 'shop');
-  expect(await shop.command()).toEqual(ended(1, 'namespace/shop is being deleted'));
+  const refused = await shop.command();
+  expect(refused).toEqual(ended(1, 'namespace/shop is being deleted'));
+  await shop.advanceSeconds(60);
+  expect((await shop.troupe(/troupe (why .*)/.exec(refused.text)![1]!)).text).toContain('example.dev/hold');
   await shop.backUp();
   expect(await shop.command()).toEqual(ended(1, 'was being deleted during the backup'));
 });
