@@ -12,6 +12,7 @@ import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { checkSharedFlags } from './shared-flags/check.ts';
 import { unusedFlagsSection, unusedSharedFlags } from './shared-flags/help.ts';
+import { repeatedFlagWarnings } from './shared-flags/repeats.ts';
 import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
 
@@ -117,6 +118,7 @@ async function declareProgram(
       "\nUse 'troupe <command> --help' for more about a command, and 'troupe --version' for the version.",
     );
   addGlobals(program);
+  const repeats = repeatedFlagWarnings(program);
   configureCommand(program, world);
   const grouped = groupCommands(rows).flatMap(([heading, members]) =>
     members.map((row) => ({ heading, row })),
@@ -136,7 +138,7 @@ async function declareProgram(
       const options = { ...parsed.opts(), ...command.opts() };
       const warnings = await checkSharedFlags(row.name, { args, options, globals, env: world.io.env });
       const session = new Session(world, globals);
-      for (const warning of warnings) session.warn(`Warning: ${warning}`);
+      for (const warning of [...repeats, ...warnings]) session.warn(`Warning: ${warning}`);
       outcome.code = await runInSession(session, () => definition.run(session, args, options));
     };
     command.action(() => execute(command.args));

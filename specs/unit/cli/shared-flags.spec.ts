@@ -187,3 +187,11 @@ test('a namespace does not let a command erase what is outside it', async () => 
     await rig.stop();
   }
 });
+
+test('warns about a flag that is given twice with different values, without showing them', async () => {
+  expect(await attempt('-n a restore file -n b')).toEqual({
+    outcome: 'warned',
+    text: 'Warning: --namespace is given more than once. Only its last value is used\n',
+  });
+  expect((await attempt('-n a get pods -n a')).outcome).toBe('accepted');
+});
