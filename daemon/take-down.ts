@@ -10,6 +10,7 @@ import {
   type RemovalOptions,
   realNodePaths,
   removeRealNode,
+  terminateHungContainerd,
   terminateRealPods,
 } from '../actors/node/agent/real/real-removal.ts';
 import {
@@ -128,9 +129,11 @@ async function terminateInOrder({ directory, clock }: StopOptions, supervisorMs:
 
 /**
  * Pods terminate before the processes, because they may need DNS, NATS and the API. Those of an agent that could not be
- * suspended, or was restarted meanwhile, terminate afterwards. Resolves to the checkpoints of all.
+ * suspended, or was restarted meanwhile, terminate afterwards, as do those of a hung containerd.
+ * Resolves to the checkpoints of all.
  */
 async function terminateNode(node: RemovalOptions, options: StopOptions, stopProcesses: () => Promise<void>) {
+  if (await terminateHungContainerd(node, stopProcesses)) return terminateRealPods(node);
   const suspension = openSuspension(statePaths(options.directory), options.clock);
   try {
     const beforeCritical = () => suspension.suspend('critical');

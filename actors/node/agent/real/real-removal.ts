@@ -7,8 +7,13 @@ import { openFiles } from '../../drivers/files/real.ts';
 import { removePodNetwork } from '../../drivers/network/real-network.ts';
 import { realProber } from '../../drivers/probes/real.ts';
 import { removeCgroup } from '../../drivers/runtime/cgroups.ts';
+import { terminateContainerd } from '../../drivers/runtime/containerd.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd-config.ts';
-import { removeContainerd, reviveContainerd } from '../../drivers/runtime/containerd-removal.ts';
+import {
+  hungContainerd,
+  removeContainerd,
+  reviveContainerd,
+} from '../../drivers/runtime/containerd-removal.ts';
 import { connectCri } from '../../drivers/runtime/cri.ts';
 import { thawPods } from '../../drivers/runtime/freezer.ts';
 import { slicePath, systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
@@ -66,6 +71,7 @@ export function realNodePaths(directory: string) {
 export async function removeRealNode(options: RemovalOptions): Promise<void> {
   const { directory, bridge, cgroupRoot, criSocket, clock, log } = options;
   const paths = realNodePaths(directory);
+  await terminateHungContainerd(options);
   await terminateRealPods({ maxGraceSeconds: REMOVAL_GRACE_SECONDS, ...options });
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
@@ -78,6 +84,23 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   await removeCgroup(cgroupRoot);
   await systemdCgroups().remove(cgroupRoot);
   await removeMounts(options);
+}
+
+/**
+ * Terminates the private containerd if it is hung, so that {@link terminateRealPods} starts another. An agent would
+ * start one too, so a running agent needs `stopAgent`. Resolves to true if containerd was hung.
+ */
+export async function terminateHungContainerd(
+  { directory, criSocket, clock, log }: RemovalOptions,
+  stopAgent?: () => Promise<void>,
+): Promise<boolean> {
+  const paths = containerdPaths(realNodePaths(directory).containerd);
+  const pid = criSocket === undefined ? await hungContainerd(paths, clock) : undefined;
+  if (pid === undefined) return false;
+  log?.(`containerd (process ${pid}) is not responding: restarting it`);
+  await stopAgent?.();
+  await terminateContainerd(paths, pid, clock);
+  return true;
 }
 
 /** Unpublishes volumes gracefully where possible, then unmounts whatever remains. */

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { inParallel } from '../../../../messaging/parallel.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
-import type { Runtime } from '../../ports/runtime.ts';
+import { type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
 import { removeLocalTree } from '../files/real-remove-tree.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
@@ -85,6 +85,21 @@ export async function reviveContainerd(
   if (!(await exists(paths.config)) || !(await exists(paths.root))) return false;
   (await launchContainerd(paths, { clock, log })).release();
   return true;
+}
+
+/** Resolves to the PID of a containerd that runs, but does not report its version within the call's deadline. */
+export async function hungContainerd(paths: ContainerdPaths, clock: Clock): Promise<number | undefined> {
+  const pid = await runningContainerd(paths);
+  if (pid === undefined) return undefined;
+  const runtime = connectCri({ socket: paths.socket, clock });
+  try {
+    await runtime.version();
+    return undefined;
+  } catch (error) {
+    return runtimeErrorKind(error) === 'timeout' ? pid : undefined;
+  } finally {
+    runtime.close();
+  }
 }
 
 async function removePod(runtime: Runtime, id: string): Promise<string | undefined> {
