@@ -1,5 +1,5 @@
 // Finds leftovers of earlier runs: processes without a supervisor, containers, mounts, bridges, nftables tables and
-// control groups. Each finding names its state directory, which `troupe down` needs in order to remove it.
+// control groups. Each finding names its state directory, which a command needs in order to remove it.
 
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -74,6 +74,9 @@ function directoryCheck(
   if (found.length === 0) return undefined;
   if (found.length === 1 && resources.liveCgroups.includes(bridge)) return liveCgroupCheck(bridge);
   const description = `${found.join(', ')} of ${directory}, which has no supervisor`;
+  // The cluster may have been stopped with --keep-containers, so the advice must not erase its data.
+  if (plan && !plan.embedded)
+    return warning('leftovers', description, `troupe stop --directory ${shellWord(directory)}`);
   return warning('leftovers', description, `troupe down --directory ${shellWord(directory)}`);
 }
 

@@ -60,7 +60,7 @@ test('finds nothing missing, and reports a running cluster, a world-readable con
     const left = checksNamed((await doctor(directory)).checks, 'leftovers');
     expect(left.find(({ found }) => found.includes(directory))).toMatchObject({
       verdict: 'warning',
-      cure: `troupe down --directory ${directory}`,
+      cure: `troupe stop --directory ${directory}`,
     });
   } finally {
     expect(await cluster.remove()).toEqual([]);

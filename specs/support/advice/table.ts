@@ -121,7 +121,8 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/members/invite.ts: up --detach --join',
     'cli/members/invite.ts: up --systemd --join',
   ],
-  'It would erase other clusters on this computer.': [
+  'It would stop or erase other clusters on this computer.': [
+    'cli/doctor/leftovers.ts: stop --directory ‹directory›',
     'cli/doctor/leftovers.ts: down --directory ‹directory›',
   ],
   'It is printed only on a terminal.': [
