@@ -20,10 +20,10 @@ import type { AuditOptions } from './audit/options.ts';
 import { ERASING_PLAN, stateFiles } from './state-files.ts';
 import type { BackupSchedule } from './store/backup-schedule.ts';
 
-/**
- * containerd's longest socket path below the directory, plus its NUL byte, must fit the kernel's limit of 108 bytes.
- */
-const MAX_DIRECTORY_BYTES = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
+/** containerd limits the path of its longest socket to 104 bytes. */
+export const MAX_CONTAINERD_DIRECTORY_BYTES = 104 - '/node/containerd/containerd.sock.ttrpc'.length;
+/** The limit without a private containerd. */
+export const MAX_DIRECTORY_BYTES = 69;
 
 /** Returns the paths in a state directory. The container runtime's files are below `node`. */
 export function statePaths(directory: string) {
@@ -154,8 +154,9 @@ export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge'
 /** Creates the private state directory. Errors: `SETUP` if that fails, or if its path is too long for sockets. */
 export function createStateDirectory(directory: string): StateDirectory {
   const paths = statePaths(directory);
-  const tooLong = Buffer.byteLength(paths.directory) - MAX_DIRECTORY_BYTES;
-  if (tooLong > 0) {
+  const bytes = Buffer.byteLength(paths.directory);
+  if (bytes > MAX_DIRECTORY_BYTES) {
+    const tooLong = bytes - MAX_CONTAINERD_DIRECTORY_BYTES;
     throw new TroupeError(
       'SETUP',
       `${paths.directory}: the path is too long for sockets by ${tooLong} bytes. Choose a shorter --directory.`,

@@ -1,5 +1,6 @@
 // The summary that `up` prints when the cluster is ready: the node, and suggested next commands.
 import { basename, relative } from 'node:path';
+import { shellWord } from '../../daemon/printed-command.ts';
 import type { StartedCluster } from '../../daemon/start.ts';
 import type { StateDirectory } from '../../daemon/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -36,7 +37,7 @@ export function nextStepHints(
     `  ${command}${context} create deployment web --image=nginx`,
     `  ${command}${context} get pods -o wide`,
     `  ${command}${context} facts`,
-    `  export KUBECONFIG=${kubeconfig}; kubectl get services`,
+    `  export KUBECONFIG=${shellWord(kubeconfig)}; kubectl get services`,
     `  ${command} stop${directory}`,
   ];
 }

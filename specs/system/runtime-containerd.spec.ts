@@ -201,7 +201,7 @@ test(
     await expect(startContainerd({ directory: long, cniConfDir: long, clock })).rejects.toMatchObject({
       code: 'SETUP',
       message: expect.stringMatching(
-        /path is too long for containerd's sockets by 20 bytes\. Choose a shorter/,
+        /path is too long for containerd's sockets by 23 bytes\. Choose a shorter/,
       ),
     });
     const real = await startRealRuntime();

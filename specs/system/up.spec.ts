@@ -248,7 +248,7 @@ test('up reports invalid options with a fix, and leaves nothing behind', async (
   const tooLong = await troupe(['up', '--detach', '--directory', long, '--runtime', 'simulated']);
   expect([tooLong.code, tooLong.stderr.trim()]).toEqual([
     1,
-    `error: ${long}: the path is too long for sockets by 28 bytes. Choose a shorter --directory.`,
+    `error: ${long}: the path is too long for sockets by 31 bytes. Choose a shorter --directory.`,
   ]);
   const unknown = await troupe(['up', '--runtime', 'docker']);
   expect([unknown.code, unknown.stderr.split('\n')[0]]).toEqual([

@@ -3,10 +3,12 @@
 import { bridgeName } from '../../../actors/node/drivers/network/cni.ts';
 import { computerChecks, nodeCheck } from '../../../cli/doctor/computer-checks.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
+import { socketCheck } from '../../../cli/doctor/socket-check.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
-import { commandName } from '../../../cli/up/summary.ts';
+import { commandName, nextStepHints } from '../../../cli/up/summary.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { roleArguments, roleOfCommandLine } from '../../../daemon/roles.ts';
+import { statePaths } from '../../../daemon/state-directory.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
 
@@ -177,4 +179,21 @@ test.each([
 test('only a host starts with a larger young generation', () => {
   expect(roleArguments('host', '/a', [])[0]).toBe('--max-semi-space-size=32');
   expect(roleArguments('node', '/a', [])[0]).toMatch(/main\.js$/);
+});
+
+test('the hint for kubectl quotes a path with a space', () => {
+  expect(nextStepHints('troupe', '', statePaths('/my state'), '')).toContain(
+    "  export KUBECONFIG='/my state/kubeconfig'; kubectl get services",
+  );
+});
+
+test.each([
+  [66, 'ok', 'short enough'],
+  [68, 'warning', 'too long for containerd by 2 bytes'],
+  [70, 'missing', 'too long by 4 bytes'],
+])('doctor reports a state directory of %i bytes as %s', async (bytes, verdict, text) => {
+  expect(await socketCheck('/'.padEnd(bytes, 'a'))).toMatchObject({
+    verdict,
+    found: expect.stringContaining(text),
+  });
 });

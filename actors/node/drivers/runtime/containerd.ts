@@ -46,8 +46,8 @@ const MAX_START_MS = 600_000;
 const STOP_TIMEOUT_MS = 5_000;
 /** Polling interval for an adopted containerd, which is not a child of this process. */
 const POLL_MS = 500;
-/** The kernel's limit on a socket path, including the terminating NUL. */
-const SOCKET_PATH_BYTES = 108;
+/** containerd refuses a longer socket path, although Linux allows 107 bytes. */
+const SOCKET_PATH_BYTES = 104;
 const MAX_LOG_BYTES = 16 * 1024 * 1024;
 const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
@@ -76,7 +76,7 @@ exec "$program" -c "$config"
 `;
 
 export interface ContainerdOptions extends ImageSettings {
-  /** The private directory, created if missing. Keep it short: a socket path is limited to 107 bytes. */
+  /** The private directory, created if missing. Keep it short: a socket path is limited to 104 bytes. */
   readonly directory: string;
   /** Where the agent writes the CNI configuration. */
   readonly cniConfDir: string;
@@ -273,7 +273,7 @@ export async function checkContainerdPrerequisites(): Promise<void> {
 function checkComputer(paths: ContainerdPaths): void {
   if (process.getuid?.() !== 0)
     throw setupError('running containers needs root', 'Run as root, or with sudo.');
-  const longest = Buffer.byteLength(`${paths.socket}.ttrpc`) + 1;
+  const longest = Buffer.byteLength(`${paths.socket}.ttrpc`);
   if (longest > SOCKET_PATH_BYTES) {
     throw setupError(
       `${paths.directory}: the path is too long for containerd's sockets by ${longest - SOCKET_PATH_BYTES} bytes`,
