@@ -6,6 +6,7 @@ import type { Delivery } from './deliveries.ts';
 import { isBurst, type NatsFault } from './faults.ts';
 import type { Instance } from './instance.ts';
 import type { Operation } from './operations.ts';
+import { ReadRounds } from './overlap.ts';
 import { encode, type Frame, NO_RESPONDERS, payloadOf } from './protocol.ts';
 import type { HttpCall } from './real/http-stand-in.ts';
 import type { Link } from './real/proxy.ts';
@@ -62,6 +63,7 @@ export class Injector {
   #delay: { of: unknown; ended: Promise<unknown> } | undefined;
   readonly #run: NatsRun;
   readonly #clock = systemClock();
+  readonly #reads = new ReadRounds();
   #outage: { operation: Operation; endMs: number } | undefined;
   #lostReply: string | undefined;
   #withheld: Delivery | undefined;
@@ -209,6 +211,15 @@ export class Injector {
     this.activityAtDrop = journal.activity;
     journal.event({ actor: 'NATS', peer: instance.name, text: 'replies (lost)', isFault: true });
     return true;
+  }
+
+  /** Sends the reply to a read, which a burst delays. */
+  answerRead(send: () => void): void {
+    const run = this.#run;
+    if (this.fault?.type === 'burst' && this.releaseStep === run.journal.step && !run.isInspected) {
+      const round = this.#reads.add(run, send);
+      if (round) this.#begin(round);
+    } else send();
   }
 
   release(): void {

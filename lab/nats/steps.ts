@@ -1,6 +1,7 @@
 // Takes a run through its steps: the program's start, each input message, the driver and the check.
 import type { Difference, Results } from './expectation.ts';
 import { isBurst, isCoreMessage } from './faults.ts';
+import { untilIdle } from './overlap.ts';
 import type { NatsRun } from './run.ts';
 import { type Reference, Settler } from './settler.ts';
 
@@ -70,6 +71,8 @@ export async function performSteps(
       // A request may read what the messages before it wrote, so a burst has only one sort of message.
       if (step < messages.length && isRequest(step + 1) === isRequest(step)) continue;
       await run.refresh();
+      // The server confirms a message before it delivers it.
+      if (type === 'burst') await untilIdle(run);
       injector.release();
     }
     await settler.settle(references[step], isLast);

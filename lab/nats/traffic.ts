@@ -167,6 +167,7 @@ export class Traffic {
     journal.frames += 1;
     if (message && injector.takesReply(instance, link, frame)) return;
     const asked = message && this.#asked.get(message.subject);
+    const isRead = asked?.event && asked.operation?.verb === 'get';
     if (message && asked?.event && !link.isCut) {
       asked.event.text += outcomeText(asked.operation!, message, scope.values);
       asked.event = undefined;
@@ -174,7 +175,8 @@ export class Traffic {
     const operation = message && !asked ? received(message, scope.values) : undefined;
     if (message?.reply && !operation?.address) remember(this.#toAnswer, message.reply, operation?.place);
     if (!message || !operation) {
-      link.toClient.send(bytes);
+      if (isRead) injector.answerRead(() => link.toClient.send(bytes));
+      else link.toClient.send(bytes);
       return;
     }
     const { address } = operation;

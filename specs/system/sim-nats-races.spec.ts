@@ -33,6 +33,7 @@ const optionsOf = (traits: string, fault: string): NatsTestOptions => ({
 
 test.concurrent.each<[string, string, Options]>([
   ['concurrent', 'burst', {}],
+  ['concurrent staggers', 'burst', {}],
   ['stamps', RACE, {}],
   ['lists conditional', RACE, {}],
   ['plain', RACE, requests],
@@ -45,6 +46,7 @@ test.concurrent.each<[string, string, Options]>([
 });
 
 test.concurrent.each<[string, string, Options]>([
+  ['conditional concurrent staggers', 'burst', {}],
   ['conditional stamps', RACE, {}],
   ['conditional thanks', RACE, requests],
   ['conditional tuple', RACE, {}],

@@ -43,6 +43,7 @@ async function sell(message) {
       invoice: await numberOf('invoice', buyer),
       parcel: await numberOf('parcel', buyer),
     });
+  if (has('staggers') && buyer === 'eve') await new Promise((resolve) => setTimeout(resolve, 25));
   const owner = await ownerOf(seat);
   if (!owner) await seats[has('conditional') ? 'create' : 'put'](has('lists') ? buyer : seat, buyer);
   const sold = (owner ?? buyer) === buyer;
