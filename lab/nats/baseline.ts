@@ -159,10 +159,11 @@ export class Baseline {
   }
 
   /** Finds the differences of a fault run, unless one serial order of the messages explains all of them. */
-  async compare({ checkpoints }: Ending, run: NatsRun): Promise<Comparison> {
+  async compare({ checkpoints, problems }: Ending, run: NatsRun): Promise<Comparison> {
     const step = checkpoints.length - 1;
     const { results } = checkpoints[step]!;
-    const comparison = await this.#compare(results, step, run);
+    const isChecked = run.settings.check !== undefined && problems.length === 0;
+    const comparison = await this.#compare(results, step, run, isChecked);
     if (comparison.differences.length > 0 || !reorders(run.injector.fault)) return comparison;
     // The reply to a repeat may have any value, so it would hide a first reply that was a result.
     const { expectation } = this.references[step]!;
@@ -173,7 +174,7 @@ export class Baseline {
     );
     if (replaced.length === 0) return comparison;
     const entries = results.entries.map((one) => replaced.find(({ place }) => place === one.place) ?? one);
-    const { differences } = await this.#compare({ ...results, entries }, step, run);
+    const { differences } = await this.#compare({ ...results, entries }, step, run, isChecked);
     return differences.length > 0 ? { differences, gap: REPLY_GAP } : comparison;
   }
 
@@ -181,6 +182,7 @@ export class Baseline {
     results: Results,
     step: number,
     { injector, deliveries, settings, client }: NatsRun,
+    isChecked: boolean,
   ): Promise<Comparison> {
     const { type } = injector.fault!;
     const { points, steps } = this.#runs[0]!;
@@ -206,6 +208,7 @@ export class Baseline {
         isRace,
         parallel: settings.parallel,
         mayMix: mayMixOrders(points, steps),
+        isChecked,
       });
     }
     if (comparison.differences.length === 0)

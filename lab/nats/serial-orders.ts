@@ -1,7 +1,7 @@
 // Compares a run in which messages overlapped with serial orders: runs without faults that send one message at a time.
 //
 // The run passes only if its whole result equals that of one order. A comparison field by field would accept a mix of
-// two orders, such as two buyers who both got the last seat.
+// two orders, such as two buyers who both got the last seat. Only the user's check can accept a mix.
 //
 // Another order also gives the messages other sequence numbers, and can have random values in other places. So if every
 // differing field also differs between orders, the orders run again with shifted sequences. What differs between two
@@ -16,7 +16,8 @@ export const MAX_ORDERS = 24;
 const SAMPLED_ORDERS = 8;
 const ORDERS_AT_A_TIME = 3;
 const MIX_GAP =
-  'conditional writes to separate keys can take effect in different orders; use one key, or ignore the fields of one';
+  'conditional writes to separate keys can take effect in different orders; ' +
+  'add a check, use one key, or ignore the fields of one';
 
 /** The indexes of the messages. */
 export type Order = readonly number[];
@@ -62,6 +63,8 @@ interface CompareOptions {
   readonly parallel: number;
   /** Whether a correct program can apply the messages to each of its keys in another order. */
   readonly mayMix?: boolean;
+  /** Whether the user's check has passed, which settles a mix of orders. */
+  readonly isChecked?: boolean;
 }
 
 function* permutations(items: Order): Generator<Order> {
@@ -161,7 +164,7 @@ export class SerialOrders {
   async compare(
     found: Results,
     { orders: [original, ...waiting], isComplete }: Candidates,
-    { run, isRace, parallel, mayMix }: CompareOptions,
+    { run, isRace, parallel, mayMix, isChecked }: CompareOptions,
   ): Promise<Comparison> {
     const trialOf = (order: Order, runs: readonly Results[]): Trial => {
       const expectation = new Expectation(runs, this.#scope, true, this.#varying);
@@ -195,6 +198,14 @@ export class SerialOrders {
       }
     }
     const { order, differences } = nearestFirst(trials)[0]!;
+    const keepsValues = this.keepsValues(found, all);
+    const isMixOfKeys = mayMix && count > 1 && (mayDependOnOrder || keepsValues);
+    // The conditions of writes outside NATS are not visible, so only the values show such a mix.
+    const isMixOfValues =
+      trials.length > 1 &&
+      keepsValues &&
+      (mayDependOnOrder || differences.every(({ type }) => type === 'different-result'));
+    if (isChecked && (isMixOfKeys || isMixOfValues)) return { differences: [] };
     const unfinished = count - trials.length;
     const suffix =
       ` in the nearest serial order (messages ${order.map((index) => index + 1).join(', ')})` +
@@ -203,7 +214,7 @@ export class SerialOrders {
       differences: differences.map((one) => ({ ...one, message: one.message + suffix })),
       // One order alone does not show which fields depend on the order.
       isUndecided: (mayDependOnOrder || trials.length === 1) && (!isComplete || unfinished > 0),
-      ...(mayMix && count > 1 && (mayDependOnOrder || this.keepsValues(found, all)) && { gap: MIX_GAP }),
+      ...(isMixOfKeys && { gap: MIX_GAP }),
     };
   }
 

@@ -50,6 +50,7 @@ test.concurrent.each<[string, string, Options]>([
   ['conditional stamps', RACE, {}],
   ['conditional thanks', RACE, requests],
   ['conditional tuple', RACE, {}],
+  ['conditional counts', 'second-instance:race:put:seats:2', { check: ['true'] }],
   ['conditional persists', 'outage:3s', {}],
 ])('passes the %s seller under %s, strictly', async (traits, fault, options) => {
   const { runs } = await testNats({ ...optionsOf(traits, fault), ...options, strict: true });

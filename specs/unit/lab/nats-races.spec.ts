@@ -23,6 +23,7 @@ function compare(
   program: (order: Order, isShifted: boolean) => object[] | undefined,
   finished: Order = [],
   mayMix = false,
+  isChecked = false,
 ) {
   const count = found.length;
   const undisturbed = [1, 2, 3].map(() => resultsOf(program([...found.keys()], false)!));
@@ -33,7 +34,7 @@ function compare(
   return new SerialOrders(undisturbed, new Scope(settingsOf({ command: ['x'] }))).compare(
     resultsOf(found),
     candidatesOf({ count, start: 0, end: count, isBurst: true, finished }),
-    { run, isRace: true, parallel: 2, mayMix },
+    { run, isRace: true, parallel: 2, mayMix, isChecked },
   );
 }
 
@@ -110,6 +111,17 @@ test('a mix of orders is a gap only for separate keys, and only if it keeps what
     ).gap;
   expect(await gapOf([1, 0], true)).toContain('separate keys');
   expect([await gapOf([1, 0], false), await gapOf([0, 0], true)]).toEqual([undefined, undefined]);
+});
+
+test.each([true, false])('a passing check settles a mix of two counters (in NATS: %s)', async (mayMix) => {
+  const program = (order: Order) => counter(order).map(({ ticket }) => ({ ticket, parcel: ticket }));
+  const mix = [1, 0].map((parcel, ticket) => ({ ticket, parcel }));
+  expect(await compare(mix, program, [], mayMix, true)).toEqual({ differences: [] });
+  expect((await compare(mix, program, [], mayMix)).differences).not.toEqual([]);
+});
+
+test('a passing check does not excuse a ticket that is given out twice', async () => {
+  expect((await compare(tickets(0, 0), counter, [], false, true)).differences).not.toEqual([]);
 });
 
 test.each([
