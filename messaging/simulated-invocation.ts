@@ -53,8 +53,16 @@ export interface WorkNotes {
   handler?: { readonly name: string; readonly lacksInput: boolean; readonly code: unknown };
   /** The handler has awaited something other than `call`. */
   waitsOutside?: boolean;
-  /** For each `call` of the handler so far: whether any code has asked for its outcome. */
-  calls?: () => readonly { readonly label?: { readonly method: string }; readonly isAwaited?: boolean }[];
+  /** Each `call` of the handler so far. */
+  calls?: () => readonly {
+    /** It is the same in each run that repeats the call. */
+    readonly name?: string;
+    readonly label?: { readonly to: string; readonly method: string };
+    readonly isQuery?: boolean;
+    readonly error?: unknown;
+    /** Whether any code has asked for its outcome. */
+    readonly isAwaited?: boolean;
+  }[];
 }
 
 /** A simulation adds the entry: by the `signal` of an invocation, or by the scope of an effect. */

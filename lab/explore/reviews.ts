@@ -1,9 +1,10 @@
 // Turns the calls that the runtime lists for review, and late uses of a handler's scope, into findings.
 import type { ErrorHook } from '../../messaging/error-hook.ts';
+import { fromToken, idOfKey } from '../../messaging/identity.ts';
 import type { WorkNotes } from '../../messaging/simulated-invocation.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
 import type { DeadLetterSpec, NamedCall } from '../../schemas/dead-letter.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { hasInvariant } from './options.ts';
 import type { Finding } from './result.ts';
 import type { RunScope } from './scope.ts';
@@ -14,11 +15,19 @@ export class Reviews {
   readonly #run: RunScope;
   /** By name and label: the runs of each handler that have returned or refused. */
   readonly #handlers = new Map<string, WorkNotes[]>();
+  /** By idempotency key: the latest run of each work. */
+  readonly #latest = new Map<string, WorkNotes>();
+  readonly #previous = new WeakMap<WorkNotes, WorkNotes | undefined>();
   /** The name and label of each function that has thrown or refused. */
   readonly #thrown = new Set<string>();
 
   constructor(run: RunScope) {
     this.#run = run;
+  }
+
+  noteStart(key: string, notes: WorkNotes): void {
+    this.#previous.set(notes, this.#latest.get(key));
+    this.#latest.set(key, notes);
   }
 
   noteHandler(label: string, name: string, notes: WorkNotes): void {
@@ -48,7 +57,9 @@ export class Reviews {
     if (review === 'SkippedCall') {
       const message = `${work} skipped a call of its earlier run, which stays applied: ${names}`;
       // An entry effect also runs again after it has returned, and then need not repeat its calls.
-      if (!runs) this.#warn(subject, message);
+      const mayUndo = (run: WorkNotes) =>
+        changesActorTwice(calls) || this.#callsAgain(run, moreCalls ? undefined : calls);
+      if (!runs?.some(mayUndo)) this.#warn(subject, message);
       else
         this.#report(
           { check: 'repeated-work', subject, code, message },
@@ -85,6 +96,22 @@ export class Reviews {
     });
   };
 
+  /** Whether a run has applied a call to an actor whose earlier call it has skipped. `listed` has the skipped calls. */
+  #callsAgain(last: WorkNotes, listed: readonly NamedCall[] | undefined): boolean {
+    const made = changesOf(last);
+    const names = new Set(made.map(({ name }) => name));
+    const reached = new Set(made.filter(({ error }) => isApplied(error)).map(({ label }) => label!.to));
+    for (let run = this.#previous.get(last); run; run = this.#previous.get(run))
+      for (const { name, label } of changesOf(run))
+        if (
+          !names.has(name) &&
+          reached.has(label!.to) &&
+          (listed?.some((one) => isTo(one, label!.to)) ?? true)
+        )
+          return true;
+    return false;
+  }
+
   /** Only the application knows whether such a call does harm, so its invariants decide if it has any. */
   #report(finding: Finding & { readonly subject: string }, advice: string): void {
     const { app, tell, fail } = this.#run;
@@ -108,6 +135,20 @@ export class Reviews {
     );
   }
 }
+
+const changesOf = ({ calls }: WorkNotes) => (calls?.() ?? []).filter(({ name, isQuery }) => name && !isQuery);
+
+const isApplied = (error: unknown): boolean =>
+  !error || (error instanceof TroupeError && !!error.details.applied);
+
+function isTo({ kind, id }: NamedCall, key: string): boolean {
+  const { plural, name } = idOfKey(key);
+  return kind === fromToken(plural) && id === idOf({ metadata: { name } });
+}
+
+/** Skipped calls of one method count as one, as when each attempt notes its own error. */
+const changesActorTwice = (skipped: readonly NamedCall[]): boolean =>
+  skipped.some((a) => skipped.some((b) => a.kind === b.kind && a.id === b.id && a.method !== b.method));
 
 /** A call with an invalid input has no label, and always fails. */
 function lacksAwait(runs: readonly WorkNotes[], failed: readonly NamedCall[]): boolean {

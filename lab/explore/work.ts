@@ -107,6 +107,7 @@ export class Work {
     const [label, notes] = [labelOf(object), {}];
     const input = readStored(JSON.parse(invocation.input || 'null')) ?? undefined;
     WORK_NOTES.set(signal, notes);
+    this.#reviews.noteStart(invocation.key, notes);
     if (
       [...app.kinds, ...(app.from ?? [])].some(({ kind, handlers }) => handlers && kind.kind === object.kind)
     )

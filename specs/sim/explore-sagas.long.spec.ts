@@ -150,7 +150,15 @@ describe('without an invariant', () => {
   const unawaited = /did not await a call that failed: debit of Wallet w \(.*no funds/;
 
   test.each<[string, Body, string, RegExp]>([
-    ['a skipped call', onlyAtFirst('credit'), 'repeated-work', /skipped a call .*: credit of Wallet w/],
+    [
+      'a skipped call beside a repeated one',
+      (wallet, scope) =>
+        wallet()
+          .credit()
+          .then(() => onlyAtFirst('credit')(wallet, scope)),
+      'repeated-work',
+      /skipped a call .*: credit of Wallet w/,
+    ],
     [
       'an unawaited call that fails after the end',
       async (wallet) => void wallet().debit(),
@@ -230,6 +238,27 @@ describe('without an invariant', () => {
     ],
   ])('%s passes', async (_, body) => {
     expect((await explore(appOf(body), once)).failures).toEqual([]);
+  });
+
+  test.each<[string, Body]>([
+    ['no other call', async () => {}],
+    ['a call to another actor', (wallet) => wallet('v').credit()],
+    ['a query', (wallet) => wallet().balance()],
+    [
+      'a refused call',
+      (wallet) =>
+        wallet()
+          .debit()
+          .catch(() => {}),
+    ],
+    ['a skipped call of the same method', async (wallet, { attempt }) => attempt === 1 && wallet().credit()],
+  ])('a skipped call beside %s is a warning', async (_, before) => {
+    const app = appOf((wallet, scope) =>
+      before(wallet, scope).then(() => onlyAtFirst('credit')(wallet, scope)),
+    );
+    expect((await explore(app, once)).warnings).toContainEqual(
+      expect.stringMatching(/skipped a call .*: credit of Wallet w/),
+    );
   });
 
   test('an exception after an applied call is a warning', async () => {
