@@ -127,9 +127,11 @@ export class ActorRef<
     const called = this.#kind.functions?.get(event?.type);
     const [isQuery, isCall] = [called === 'query', called === 'handler'];
     try {
+      // A machine's query stores nothing either, so NaN may arrive as null.
+      const body = !called && this.#kind.queries?.includes(event?.type) ? taggedJson(event) : event;
       const { value } =
         options?.until === undefined
-          ? await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })
+          ? await this.#rawClient.ask('ask', this.id, { body, options, isQuery, isCall })
           : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
       if (isReply(value) && value.isTicket)
         throw appliedWithoutResult('its first attempt had until; repeat it with that');

@@ -3,7 +3,7 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
-import { eventJson } from '../schemas/custom/tagged-values.ts';
+import { eventJson, taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { isOrdinary } from '../schemas/json.ts';
 import { patchTypeOf } from '../schemas/patch/apply-patch.ts';
@@ -48,7 +48,7 @@ export class RawClient {
     return callApi(this.#requester, {
       verb,
       id,
-      body: needsTags ? eventJson(body) : body,
+      body: needsTags ? (isQuery ? taggedJson : eventJson)(body) : body,
       options,
       isMinimal,
       isQuery,

@@ -68,6 +68,8 @@ export interface Kind<Plural extends string = string, Own = any> {
   readonly hasOpaqueIds?: true;
   /** @internal For a kind from `defineHandlers`: what each type of event calls. */
   readonly functions?: ReadonlyMap<string, 'handler' | 'query'>;
+  /** @internal The types of the events that have a reply and no transition. */
+  readonly queries?: readonly string[];
   /** Sets defaults in place, in the caller's decoded copy. */
   readonly defaults?: (object: Own) => Own;
   /** Reports values that are not allowed. Runs on decoded objects with defaults. An update passes `stored`. */

@@ -4,6 +4,7 @@
 // what clients read, such as a status.
 
 import { TroupeError } from '../errors.ts';
+import { isOrdinary } from '../json.ts';
 
 /** The field that names the type of a tagged value. */
 export const TAG = '$troupe';
@@ -131,19 +132,43 @@ export function taggedJson<T>(value: T): T {
 export function eventJson<T>(event: T): T {
   const copy = copyIfJson(event);
   if (copy !== undefined) return copy;
+  return parsed(
+    checkedText(event, 'event', (problem) => {
+      throw new TroupeError('BAD_REQUEST', `${problem}, which cannot be stored as JSON`);
+    }),
+  );
+}
+
+/** Reports the first NaN or promise in the result of a method. Its caller still gets the result as JSON. */
+export function reportLostValue(
+  result: unknown,
+  method: string,
+  report: ((error: unknown, method: string) => void) | undefined,
+): void {
+  if (!report || isOrdinary(result)) return;
+  let first: string | undefined;
+  checkedText(result, 'result', (problem) => {
+    first ??= problem;
+  });
+  if (first)
+    report(
+      new TroupeError('INVALID', `"${method}" has returned, but ${first}, which JSON cannot carry`),
+      method,
+    );
+}
+
+/** As {@link taggedText}. `onLost` gets the path and the name of each value that JSON would empty. */
+function checkedText(value: unknown, root: string, onLost: (problem: string) => void): string {
   const paths = new Map<unknown, string>();
-  const text = JSON.stringify(event, function (this: Fields, key, json) {
-    const path = paths.has(this) ? paths.get(this) + (Array.isArray(this) ? `[${key}]` : `.${key}`) : 'event';
+  return JSON.stringify(value, function (this: Fields, key, json) {
+    const path = paths.has(this) ? paths.get(this) + (Array.isArray(this) ? `[${key}]` : `.${key}`) : root;
     // An infinite number arrives as null, which receivers use for "no limit".
-    if (Number.isNaN(json) || json?.[Symbol.toStringTag] === 'Promise') {
-      const what = typeof json === 'number' ? json : 'a Promise';
-      throw new TroupeError('BAD_REQUEST', `${path} is ${what}, which cannot be stored as JSON`);
-    }
+    if (Number.isNaN(json)) onLost(`${path} is NaN`);
+    else if (json?.[Symbol.toStringTag] === 'Promise') onLost(`${path} is a Promise`);
     const form = tagged(this[key]) ?? json;
     if (typeof form === 'object') paths.set(form, path);
     return form;
   });
-  return parsed(text);
 }
 
 /** A copy as JSON, with plain forms. A value that has `toJSON`, as a Date and a Buffer do, keeps that form. */

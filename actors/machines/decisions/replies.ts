@@ -1,10 +1,10 @@
-// The reply to an event of a user's actor: its object, a declared reply, or the ticket of an `until`. Pure.
+// The reply to an event of a user's actor: its object, a declared reply, or the ticket of an `until`.
 
 import type { AnyEventObject } from 'xstate';
 import type { Reply } from '../../../messaging/envelope.ts';
 import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { plainJson, reportLostValue, taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import {
@@ -16,6 +16,7 @@ import {
 } from '../../runtime/index.ts';
 import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
 import type { CallNote } from '../definition/outbox-protocol.ts';
+import { reportError } from '../effects/user-code.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { describes } from '../xstate/charts.ts';
@@ -28,16 +29,18 @@ const MAX_TICKET_EVENT_BYTES = 8 * 1024;
 
 type Request = Pick<ActorMessage, 'event' | 'options'> & Partial<Pick<ActorMessage, 'origin'>>;
 
-export function withReply(decision: Decision, { definition, message, before, nowMs }: DurableTurn): Decision {
+export function withReply(decision: Decision, turn: DurableTurn): Decision {
+  const { definition, message, before, nowMs } = turn;
   if (decision.isPending || decision.outcome) return decision;
   // An invocation needs no object, which would end a group commit.
   if (message.origin.type === 'report' && !definition.handlers) return { ...decision, object: undefined };
   const after = decision.record ?? before;
+  const report = (error: unknown, name: string) => reportError(turn, error, { type: 'query', name });
   const value =
     after &&
     (definition.handlers
-      ? atStepTime(nowMs, () => replyTo(definition, message, after))
-      : replyTo(definition, message, after));
+      ? atStepTime(nowMs, () => replyTo(definition, message, after, report))
+      : replyTo(definition, message, after, report));
   return value ? { ...decision, object: undefined, value } : decision;
 }
 
@@ -107,6 +110,7 @@ export function replyTo(
   definition: DurableDefinition,
   { event, options, origin }: Request,
   record: ActorRecord,
+  report?: (error: unknown, method: string) => void,
 ): Reply | undefined {
   if (wantsObject(definition, { event, options })) return undefined;
   if (options?.until) {
@@ -119,6 +123,8 @@ export function replyTo(
     id: idOf(record.object),
     object: record.object,
     event: definition.decodeEvent(event),
+    // A query of `defineHandlers` converts its result itself.
+    ...(definition.handlers && { report }),
   };
   // Only another actor gets the types of values back.
   const toJson = options?.wants ? taggedJson : plainJson;
@@ -126,6 +132,7 @@ export function replyTo(
   const value = options?.caller ? asCaller(options.caller, () => compute(state)) : compute(state);
   const given = { kind: 'Reply', value } as const;
   const reply: Reply = isOrdinary(given) ? JSON.parse(JSON.stringify(given)) : toJson(given);
+  if (!definition.handlers) reportLostValue(value, event.type, report);
   if (!options?.wants || bytesOf(reply.value) <= MAX_REPLY_BYTES) return reply;
   throw new TroupeError('TOO_LARGE', `the reply to "${event.type}" exceeds ${MAX_REPLY_BYTES} bytes`);
 }

@@ -1,6 +1,7 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
 
 import { isReply } from '../../../messaging/envelope.ts';
+import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { CallActor } from '../definition/outbox-protocol.ts';
@@ -31,7 +32,7 @@ export function callsOf(
   let labels: Labels | undefined;
   return async (to, event, wants, invocation, note) => {
     run ??= { id: invocation ?? host.world.random.uuid(), isResumed: invocation !== undefined };
-    const given = eventMessage(to, event, id);
+    const given = eventMessage(to, note?.isQuery ? taggedJson(event) : event, id);
     const name = callName(given);
     const index = counts.get(name) ?? 0;
     const ref = invocationOfRun(run.id);

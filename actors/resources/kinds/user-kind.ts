@@ -87,7 +87,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     ...Object.keys(handlers?.initial ?? {}).sort(),
   ]);
   return {
-    schema: schemaFor(options, crd),
+    schema: withQueries(schemaFor(options, crd), options),
     ...prepared,
     release,
     dataUse: dataUseOf(options, release),
@@ -195,6 +195,11 @@ function wrapUserEffect(
       throw error;
     }
   };
+}
+
+function withQueries(kind: Kind, { machine, replies }: Options): Kind {
+  const isQuery = (type: string) => !machine.events.some((one: string) => describes(one, type));
+  return replies ? { ...kind, queries: Object.keys(replies).filter(isQuery) } : kind;
 }
 
 function repliesFor({ replies }: Options, layout: Layout): ActorDefinition['replies'] {

@@ -1,5 +1,6 @@
 // The exception or the refusal of a handler or a query, as it is stored and as a caller in the library gets it.
 import { type CallEnd, isRefuseAction, Refusal, showStored, toJson } from '../../../actors/machines/index.ts';
+import { plainJson, reportLostValue } from '../../../schemas/custom/tagged-values.ts';
 import { type ErrorCode, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
@@ -74,6 +75,18 @@ export function storedForm(value: unknown, name: string): unknown {
   const bytes = sizeOf(stored);
   if (bytes <= MAX_VALUE_BYTES) return stored;
   throw new TroupeError('TOO_LARGE', `${name} has ${bytes} bytes, and the limit is ${MAX_VALUE_BYTES}`);
+}
+
+/** The result of a call, as it is stored and as its caller gets it. Errors: `TOO_LARGE`. */
+export function storedResult(
+  result: unknown,
+  method: string,
+  report?: (error: unknown, method: string) => void,
+): unknown {
+  const json = plainJson(result);
+  storedForm(json, 'the result');
+  reportLostValue(result, method, report);
+  return json;
 }
 
 function sizeOf(json: unknown): number {

@@ -27,12 +27,11 @@ import {
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
-import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { progressOf } from '../../progress/writer.ts';
 import { OtherActors, warnOfNoMethod } from './context.ts';
-import { checkResult, errorOf, markedIfQuoting, refuse, storedForm } from './errors.ts';
+import { checkResult, errorOf, markedIfQuoting, refuse, storedForm, storedResult } from './errors.ts';
 import { handlerLog } from './log.ts';
 import type { KindCode } from './mutations.ts';
 import { runObserved } from './observed.ts';
@@ -110,8 +109,7 @@ function handlerLogic(code: KindCode) {
     const sends = await others.end(handlers === code.mutations);
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
-    const result = plainJson(output);
-    storedForm(result, 'the result');
+    const result = storedResult(output, event.type, onLateUse);
     watchState?.({ method: event.type, state, onChange: () => ending.lateUse('change its state') });
     return { sends, changes, timers, state, output: result };
   });

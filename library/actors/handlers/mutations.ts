@@ -14,9 +14,8 @@ import {
   withNewFields,
 } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
-import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { sendWith, warnOfNoMethod } from './context.ts';
-import { checkResult, errorOf, refuse, storedForm } from './errors.ts';
+import { checkResult, errorOf, refuse, storedForm, storedResult } from './errors.ts';
 import { handlerLog } from './log.ts';
 import { ScopeEnd } from './scope-end.ts';
 import { namedTimers } from './timers.ts';
@@ -78,8 +77,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     }
     const timers = timed.end();
     if (timers) open().checkTimers(record, timers);
-    const output = plainJson(result);
-    storedForm(output, 'the result');
+    const output = storedResult(result, event.type, run.onLateUse);
     if (unused.count > 0) warnOfNoMethod(code.kind(), event.type);
     const logs = run.failedRun === undefined ? undefined : failedRunIn(run.failedRun).calls;
     const returned = {
