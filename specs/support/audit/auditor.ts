@@ -11,6 +11,8 @@ export const IDLE_MS = 100_000;
 const TAKEOVER_MS = 8_000;
 /** A client makes no further attempt unless it has time for its longest pause and for a reply. */
 const LAST_ATTEMPT_MS = 3_000;
+/** Without a fault, an actor has stored the end of its work within this time. */
+const COMMIT_MS = 2_000;
 const MINUTE_MS = 60_000;
 export const AWAITED = ['call', 'call with a key', 'askActor', 'effect asks', "app's handle"];
 const OWN_TIMERS = ['timer', 'raise'];
@@ -133,16 +135,28 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
 
   /**
    * A failed call ends with its run if the handler has thrown to a waiting caller, or has ended in a run without that
-   * call. Applied calls must still be listed.
+   * call. Applied calls must still be listed, and so must a call that throws after that end.
    */
-  function hasFailedWithCaller({ work, parent, ranUntil }: Piece): boolean {
-    const mayHaveFailed = ranUntil !== undefined && (work.conduct !== 'succeed' || work.body);
-    if (!work.via.startsWith('call') || !mayHaveFailed) return false;
+  function hasFailedWithCaller({ work, parent, runs }: Piece): boolean {
+    const { failedAt, hasRefused } = runs.at(-1) ?? {};
+    if (!work.via.startsWith('call') || kindOf(work.to) === 'Job' || !(failedAt || hasRefused)) return false;
+    const hasFailedBy = (end = Infinity) =>
+      hasRefused || failedAt! <= end + COMMIT_MS || isDisturbed(end, failedAt);
     const caller = journal.find(parent!.token, parent!.to);
-    const [commit] = caller.commits;
-    if (commit) return !commit.version.calls[parent!.token]?.includes(work.token);
-    if (caller.runs.at(-1)?.hasRefused) return !caller.runs.at(-1)!.calls.has(work.token);
-    return caller.answer === 'declined' || caller.wasErrorSeen || hasFailedWithCaller(caller);
+    const version = caller.commits[0]?.version;
+    if (version) return !version.calls[parent!.token]?.includes(work.token) && hasFailedBy(version.at);
+    const run = caller.runs.at(-1);
+    if (run?.hasRefused) return !run.calls.has(work.token) && hasFailedBy(caller.ranUntil);
+    if (caller.answer === 'declined' || caller.wasErrorSeen) return hasFailedBy(caller.answeredAt);
+    return hasFailedWithCaller(caller);
+  }
+
+  /** The dead letter of a timer outlasts `cancel` if its call has failed before, or has found no method. */
+  function hasFailedBeforeCancel({ work: { token, to }, runs }: Piece): boolean {
+    const versions = livesOf(to).flatMap((life) => life.versions);
+    const { at = 0 } = versions.find(({ answers }) => answers[token] === 'cancelled') ?? {};
+    const letter = journal.letters.find((spec) => tokenOf(spec) === token);
+    return letter !== undefined && Math.min(letter.storedAt, runs[0]?.at ?? Infinity) <= at;
   }
 
   const listed = rest.letters
@@ -211,9 +225,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       const isOtherCall = changesIdentity(work) || isForgotten(piece);
       must('work keeps its idempotency key', keys.size <= 1 || isOtherCall, `${name}: ${[...keys]}`);
       if (answer === 'declined') must('declined work is never applied', !commit, name);
-      // The dead letter of a timer that has failed outlasts `cancel`.
-      const hasFailed = () => work.body && journal.letters.some((spec) => tokenOf(spec) === work.token);
-      if (answer === 'cancelled' && work.conduct === 'succeed' && !hasFailed())
+      if (answer === 'cancelled' && work.conduct === 'succeed' && !hasFailedBeforeCancel(piece))
         must('a cancelled timer makes no call', !commit, name);
     }
     if (answer === 'applied')
@@ -223,13 +235,9 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       // A Job's own code, or the operator, can give its invocation up.
       const isGivenUp = livesOf(work.to).some((life) => last(life).answers[work.token] === 'cancelled');
       const hasEnd =
-        isListed(piece) ||
-        piece.wasDiscarded ||
-        isGivenUp ||
-        wasDropped(piece) ||
-        isNamed(piece, 'failed') ||
-        hasFailedWithCaller(piece);
-      must('accepted work has an end that somebody can see', hasEnd, name);
+        isListed(piece) || piece.wasDiscarded || isGivenUp || wasDropped(piece) || isNamed(piece, 'failed');
+      if (!hasEnd && hasFailedWithCaller(piece)) piece.excuse = 'failed with its caller';
+      else must('accepted work has an end that somebody can see', hasEnd, name);
     }
     if (commit && work.via.startsWith('call')) {
       const { commits: returns, runs, error: told } = journal.find(parent!.token, parent!.to);

@@ -83,23 +83,35 @@ export const CALLERS: Record<string, Caller> = {
   'short wait': (service, work) => untilDone(service, work, { withinMs: work.delayMs }),
   'aborted wait': (service, work) => untilDone(service, work, { signal: leaving(service, work) }),
   async 'repeated request ID'(service, work, piece) {
-    const attempt = () => untilDone(service, work, { requestId: work.token, withinMs: 20_000 });
     // A 429 or a 503 says nothing about the other attempt.
     function failed(error: any): Answer {
       if (/TOO_MANY|UNAVAILABLE|NO_HOST/.test(error.code)) return 'unknown';
       if (answerOf(error) === 'declined') piece.wasErrorSeen = true;
       return answerOf(error);
     }
-    const attempts = [attempt(), service.site.clock.sleep(work.delayMs).then(attempt)];
-    const answers = await Promise.all(attempts.map((one) => one.catch(failed)));
-    const order: Answer[] = service.web.program.has('rerunFailed')
+    async function attempt() {
+      const from = service.journal.now();
+      const answer = await untilDone(service, work, { requestId: work.token, withinMs: 20_000 }).catch(
+        failed,
+      );
+      return { answer, from, to: service.journal.now() };
+    }
+    const attempts = await Promise.all([attempt(), service.site.clock.sleep(work.delayMs).then(attempt)]);
+    const told = (answer: Answer) => attempts.find((one) => one.answer === answer);
+    const isRerun = service.web.program.has('rerunFailed');
+    const [accepted, declined] = [told('accepted'), told('declined')];
+    if (isRerun && accepted && declined && kindOf(work.to) === 'Wallet') {
+      // An error ends the work that was accepted before it, and a repeat after it starts that work again.
+      if (accepted.to < declined.to) return 'declined';
+      if (accepted.from > declined.to || !piece.wasErrorSeen) return 'accepted';
+      // The attempt that was waiting may have lost the same error, or may have been accepted as a rerun.
+      piece.excuse = 'overlapping repeats';
+      return 'unknown';
+    }
+    const order: Answer[] = isRerun
       ? ['applied', 'unknown', 'accepted', 'declined']
       : ['declined', 'applied', 'accepted'];
-    const answer = order.find((one) => answers.includes(one)) ?? 'unknown';
-    // The error of a rerun ends the work that the other attempt has started, unless that one has run later.
-    return answer === 'accepted' && answers.includes('declined') && kindOf(work.to) === 'Wallet'
-      ? 'unknown'
-      : answer;
+    return order.find(told) ?? 'unknown';
   },
   async NATS({ site }, work) {
     const subject = `troupe.dev.api.ask.${pluralOf(work.to)}.default.${work.to}`;

@@ -13,6 +13,8 @@ export interface Run {
   /** The tokens of the calls that it has made. */
   readonly calls: Set<string>;
   hasRefused?: boolean;
+  /** When it has thrown, or has returned a state that cannot be stored. */
+  failedAt?: number;
 }
 
 /** One token on its way to one actor. */
@@ -29,6 +31,8 @@ export interface Piece {
   /** Code that was waiting has got its error, although `answer` may not show that. */
   wasErrorSeen?: boolean;
   wasDiscarded?: boolean;
+  /** Why the auditor demands less of it. A range of seeds counts these. */
+  excuse?: 'overlapping repeats' | 'failed with its caller';
   /** The idempotency keys of its runs. Work that has one has begun. */
   readonly keys: Set<string>;
   readonly runs: Run[];
@@ -99,7 +103,7 @@ export class Journal {
   readonly lives: Life[] = [];
   readonly operations: Operation[] = [];
   readonly reads: Read[] = [];
-  /** The spec of every dead letter that was stored. */
+  /** The spec of every dead letter that was stored, with `storedAt`. */
   readonly letters: any[] = [];
   /** The work of one kind that one replica was running whenever more of it started. */
   readonly overlaps: { at: number; running: Work[] }[] = [];
@@ -154,7 +158,7 @@ export class Journal {
     const { metadata, status, spec } = object ?? {};
     if (!id) {
       this.note(`  ${key.split('.').at(-1)}: ${spec ? letterText(spec) : 'deleted'}`);
-      if (spec) this.letters.push(spec);
+      if (spec) this.letters.push({ ...spec, storedAt: at });
       return;
     }
     let life = this.lives.find((one) => one.id === id && one.endedAt === undefined);

@@ -23,18 +23,20 @@ async function main(first = Number.NaN, last = first): Promise<number> {
   const failed = new Set<number>();
   let seed = first;
   let pieces = 0;
+  const excused: Record<string, number> = {};
   const fail = (text: string) => {
     failed.add(seed);
     console.log(`seed ${seed}: ${text}`);
   };
   const summarize = (through: number) =>
     console.log(
-      `seeds ${first} to ${through}: ${pieces} pieces of work, ${cpuMinutes().toFixed(1)} CPU-minutes, ${failed.size} failed`,
+      `seeds ${first} to ${through}: ${pieces} pieces of work, ${cpuMinutes().toFixed(1)} CPU-minutes, ${failed.size} failed, excused: ${JSON.stringify(excused)}`,
     );
   process.on('unhandledRejection', (error) => fail(`unhandled rejection: ${(error as Error).stack}`));
   for (; seed <= last && cpuMinutes() < Number(CPU_MINUTES); seed += 1) {
     const { violations, journal } = await runInMemory(planOf(seed));
     pieces += journal.pieces.length;
+    for (const { excuse } of journal.pieces) if (excuse) excused[excuse] = (excused[excuse] ?? 0) + 1;
     for (const [rule, detail] of new Map(violations.map((one) => [one.rule, one.detail])))
       fail(`${rule}: ${detail}`);
     if (seed % 100 === 0) summarize(seed);

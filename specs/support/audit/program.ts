@@ -185,7 +185,11 @@ export class Program {
       await this.clock.sleep(isSlow ? SLOW_MS : work.ms);
       await this.#bug(conduct, ['throw', 'hang'], id);
       run.hasRefused = conduct === 'refuse';
+      if (conduct === 'unstorable' && !this.outside.isFixed) run.failedAt = journal.now();
       return { answers: body.answers, calls: [...run.calls] };
+    } catch (error) {
+      run.failedAt = journal.now();
+      throw error;
     } finally {
       body.end();
       this.#running.delete(running);
