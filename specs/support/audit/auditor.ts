@@ -175,7 +175,14 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     entriesOf(work).some(({ calls }) => calls) ||
     childrenOf(work).some((call) => call.via.startsWith('call') && hasListedCalls(call));
 
-  /** After the last `retry`, work is kept only if it was refused or reported, or if a call's outcome is lost. */
+  /** A person decides about work whose state has ended with its actor, or that a deletion stopped before any call. */
+  function hasLostActor({ run = '{}', code, final, calls, message }: any): boolean {
+    const { hadState, uid } = JSON.parse(run) ?? {};
+    if (hadState && lives.some((life) => life.uid === uid && life.endedAt !== undefined)) return true;
+    return final === 'Reported' && ((code === 'UNREACHABLE' && !calls) || /actor that is gone/.test(message));
+  }
+
+  /** After the last `retry`, work is kept only if it was refused or reported, or has lost its actor or a call's outcome. */
   function isListed({ work, runs }: Piece): boolean {
     const mayStay =
       work.conduct === 'refuse' ||
@@ -189,7 +196,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return entriesOf(work).some((spec) =>
       spec.review
         ? spec.review === 'PartlyApplied' && needsReview(spec)
-        : mayStay || (spec.final === 'Reported' && hasListedCalls(work)),
+        : mayStay || hasLostActor(spec) || (spec.final === 'Reported' && hasListedCalls(work)),
     );
   }
 
