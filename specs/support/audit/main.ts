@@ -30,7 +30,8 @@ async function main(first = Number.NaN, last = first): Promise<number> {
   };
   const summarize = (through: number) =>
     console.log(
-      `seeds ${first} to ${through}: ${pieces} pieces of work, ${cpuMinutes().toFixed(1)} CPU-minutes, ${failed.size} failed, excused: ${JSON.stringify(excused)}`,
+      `seeds ${first} to ${through}: ${pieces} pieces of work, ${cpuMinutes().toFixed(1)} CPU-minutes,`,
+      `${failed.size} failed, excused: ${JSON.stringify(excused)}`,
     );
   process.on('unhandledRejection', (error) => fail(`unhandled rejection: ${(error as Error).stack}`));
   for (; seed <= last && cpuMinutes() < Number(CPU_MINUTES); seed += 1) {
