@@ -18,6 +18,7 @@ import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 import { workRefOf } from '../invocations/work.ts';
 import { EDITED, isOutdated } from '../lifecycle/release.ts';
 import { RESUME_EFFECTS, upgradeStep } from '../lifecycle/upgrade-record.ts';
+import { runOfInvocation } from '../outbox/runs.ts';
 import { withoutFailedCalls } from '../record/stored-calls.ts';
 import {
   compact,
@@ -31,7 +32,7 @@ import {
 import { releasesIn } from '../releases/kind-releases.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { localEffect, REPORT, RESTORE_RUNS } from '../xstate/protocol.ts';
-import type { Step } from '../xstate/step.ts';
+import type { Effect, Step } from '../xstate/step.ts';
 import { decisionFromStep, noChange, recommitted, storing } from './decide.ts';
 import { beforeFailure } from './decide-failures.ts';
 import type { Commit, DurableTurn } from './turn.ts';
@@ -80,7 +81,18 @@ export function decideRetry(
     deadlines,
     machine: machine?.restarts ? { ...machine, restarts } : machine,
   });
-  return { ...storing(record), effects: [{ type: REPEAT, params }] };
+  const effects = turn.definition.handlers
+    ? causes.flatMap((cause) => failedCallsDropped(before, cause))
+    : [];
+  return { ...storing(record), effects: [...effects, { type: REPEAT, params }] };
+}
+
+/** The attempts of a handler share their calls, so the next one would get the stored exception of a failed call. */
+function failedCallsDropped(record: ActorRecord, { source }: StuckCause): Effect[] {
+  if (source.type !== 'attempts') return [];
+  const run = runOfInvocation(source.ref);
+  const logs = outboxOf(record)?.calls?.[run];
+  return logs ? [{ type: RESTORE_RUNS, params: { calls: { [run]: withoutFailedCalls(logs) } } }] : [];
 }
 
 /** The deadline of a retry machine that waits for its next attempt. */

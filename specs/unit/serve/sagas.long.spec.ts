@@ -341,6 +341,25 @@ describe('the retry of a caller', () => {
     expect([await bank.entries(), reviews]).toEqual([[-30], [true, true]]);
   });
 
+  test.each(['pay', 'note'])('calls %s again while its policy keeps failing', async (type) => {
+    const bank = await sagaBank({
+      retry: { attempts: Infinity, retryIf: ({ code }: any) => code === 'STEP_FAILED' },
+    });
+    bank.code.order = async ({ call }) => {
+      await call(Wallet, 'ada').credit(1);
+      await call(bank.Saga, 'b')[type]();
+    };
+    Object.assign(bank.code, { pay: debitAndFail, note: fail });
+    await bank.send('order');
+    await bank.clock.advance(400_000);
+    await bank.retry();
+    expect(await bank.failures()).toContainEqual(expect.objectContaining({ reason: 'KeepsFailing' }));
+    bank.code.pay = debit;
+    bank.code.note = ({ send }) => debit({ call: send });
+    await bank.retry();
+    expect([await bank.entries(), await bank.failures()]).toEqual([[1, -30], []]);
+  });
+
   test('finishes a callee that has failed after it', async () => {
     const bank = await sagaBank();
     const order = ({ call }: any) => call(bank.Saga, 'b').pay();
