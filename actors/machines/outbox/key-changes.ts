@@ -14,6 +14,8 @@ import { callName } from './calls.ts';
 /** Epoch milliseconds, and the text of a Date. */
 const TIME = /\b\d{13}\b|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g;
 const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi;
+/** An argument `{ key }` in source text, with the method that follows it. */
+const KEY_OPTION = /,\s*\{\s*key\b[^)]*\)(?:\s*\.\w+)?/g;
 /** The `now` of a scope is as old as its run. */
 const RECENT_MS = 600_000;
 /** Without a label, a call with a key can have any receiver and method. */
@@ -32,6 +34,12 @@ export function shapeOf(json: string): string | undefined {
   return rest === json ? undefined : digestOf(rest);
 }
 
+/** See `CallLabel.keys`. */
+export function keysIn(source: string): string | undefined {
+  const options = source.match(KEY_OPTION);
+  return options ? digestOf(options.join().replace(/\s/g, '')) : undefined;
+}
+
 export class KeyChanges {
   private readonly logs: CallLogs;
   private readonly made: ReadonlySet<string>;
@@ -45,13 +53,18 @@ export class KeyChanges {
   private readonly changedMethods = new Set<string>();
   /** True if the earlier calls are known to come from this source of the handler. */
   private readonly isSameCode: boolean;
+  /** True if they come from sources that spell out the same keys as this one. */
+  private readonly hasSameKeys: boolean;
 
   /** `inherited` has the calls that another release may have made. Neither set of logs has packs. */
-  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, code: string) {
+  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, source: string) {
     this.logs = logs;
     this.made = made;
-    const codes = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label?.code]));
-    this.isSameCode = codes[0] === code && codes.every((one) => one === undefined || one === code);
+    const [code, keys] = [digestOf(source), keysIn(source)];
+    const labels = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label]));
+    const sources = labels.filter((label, index) => index === 0 || label?.code);
+    this.isSameCode = sources.length > 0 && sources.every((label) => label?.code === code);
+    this.hasSameKeys = keys !== undefined && sources.every((label) => label?.keys === keys);
     for (const [stored, { label, isQuery, results, count }] of Object.entries(logs).reverse()) {
       const name = stored.replace(FAILED_CALL, '');
       const [first, input] = name.split('.');
@@ -99,7 +112,7 @@ export class KeyChanges {
     if (!this.names.has(match) && (hasKey || !this.keyedMethods.has(method))) return false;
     // A helper can change while the handler's own source stays the same.
     const isAlike = shape !== undefined && this.unrepeated(`${match} like ${shape}`) !== undefined;
-    const isOtherCode = !this.isSameCode || isAlike || this.changedMethods.has(method);
+    const isOtherCode = !(this.isSameCode || this.hasSameKeys) || isAlike || this.changedMethods.has(method);
     if (!this.mayHaveChanged(group, hasKey, isOtherCode)) return false;
     return Boolean(this.unrepeated(match) ?? (!hasKey && this.unrepeated(UNLABELLED)));
   }

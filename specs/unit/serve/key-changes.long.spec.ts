@@ -33,3 +33,21 @@ test.each([
   expect(await bank.entries()).toEqual([-30]);
   expect(await bank.failures()).toMatchObject(others === 'changed' ? [held] : []);
 });
+
+test.each([
+  ['changes no key', 'fail()', '', [-1, -30], 'SkippedCall'],
+  ['adds a second key', ').debit(1)', ", { key: 'fee' }).debit(2)", [-1], 'STEP_FAILED'],
+])('a handler with a call in its catch gets a fix that %s', async (_, from, to, entries, reason) => {
+  const bank = await sagaBank();
+  const source = `async ({ call }) => {
+    try { fail() } catch (error) { await call(Wallet, 'ada').debit(1); throw error }
+    await call(Wallet, 'ada', { key: 'price' }).debit(30);
+  }`;
+  const compile = (text: string) => new Function('Wallet', 'fail', `return ${text}`)(Wallet, fail);
+  bank.code.pay = compile(source);
+  await bank.send();
+  bank.code.pay = compile(source.replace(from, to));
+  await bank.retry();
+  await bank.clock.advance(35_000);
+  expect([await bank.entries(), await bank.failures()]).toMatchObject([entries, [{ reason }]]);
+});
