@@ -34,7 +34,7 @@ export const isTransient = ({ status, applied }: RemoteError): boolean =>
 export const mayBeApplied = ({ status, code }: RemoteError): boolean =>
   status !== 429 && (status !== 503 || code === 'INTERNAL');
 
-/** The errors that the server has marked as the outcome of the event. Any other describes only its own attempt. */
+/** The actor's exceptions, and the errors that the server marks as outcomes. Any other describes only its attempt. */
 export const outcomes = new WeakSet<RemoteError>();
 
 async function errorOf(response: Response): Promise<RemoteError> {
@@ -44,7 +44,7 @@ async function errorOf(response: Response): Promise<RemoteError> {
   const foreign = { code: known[status] ?? 'INTERNAL', message: `the server answered ${status}` };
   if (typeof problem?.code !== 'string') return new RemoteError(status, foreign);
   const error = new RemoteError(status, problem);
-  if (typeof problem.applied === 'boolean') outcomes.add(error);
+  if (typeof problem.applied === 'boolean' || problem.code === 'STEP_FAILED') outcomes.add(error);
   return error;
 }
 

@@ -33,7 +33,8 @@ export function errorResponse(
 ): JsonResponse {
   const { code, message, details } = error instanceof TroupeError ? error : new TroupeError('INTERNAL', '');
   const { http, about } = ERRORS[code];
-  const applied = details.applied === true || (isOutcome ? false : undefined);
+  // A handler that has thrown after calls is partly applied, so neither value would be true.
+  const applied = details.applied === true || (isOutcome && !details.calls ? false : undefined);
   const shown =
     code === 'INTERNAL'
       ? 'an internal error; see the log of the server'

@@ -21,6 +21,12 @@ export const CORRECTED = [
     name: `0.7.0 specs/unit/serve/call-ends.spec.ts: ${title}`,
     reason: 'The handler has applied a call before it throws, which was listed nowhere.',
   })),
+  ...['0.7.0', '0.8.0'].flatMap((version) =>
+    ['with', 'after'].map((when) => ({
+      name: `${version} specs/unit/serve/call-ends.spec.ts: a repeat ${when} a retry gets the error only if that ends the call`,
+      reason: 'The repeat got TIMEOUT although the retried call had ended. It now gets the result.',
+    })),
+  ),
   {
     name: '0.8.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',

@@ -115,9 +115,11 @@ function startedCall({ message, before }: DurableTurn, record: ActorRecord) {
   const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
   const { id, from = 'api', event } = recalled ?? message;
   const isKeyed = recalled ? recalled.cause === 'reusable' : hasKey(message.origin);
-  const sendId = isKeyed && typeof event.call === 'string' ? id : undefined;
   const caller = recalled ? recalled.caller : callerOf(message);
   const notes = recalled ? recalled.notes : notesOf(message);
+  const ownId = isKeyed && typeof event.call === 'string' ? id : undefined;
+  // Only a redelivery has this note. The client's repeat finds the outcome by the key of the dead letter.
+  const sendId = notes?.callerLeft ? from : ownId;
   return { from, caller, event, sendId, notes, run: recalled ? recalled.run : causeOf(message).run };
 }
 
@@ -127,9 +129,12 @@ function newLetter({ message, before }: DurableTurn, thrown?: FailedRun): string
   return appliedCalls(thrown?.calls).length > 0 ? digest + NEEDS_REVIEW : digest;
 }
 
-function repeaterOf({ request, isLimited }: Partial<RunningCall>, { definition }: DurableTurn): Repeater {
+function repeaterOf(
+  { request, isLimited, notes }: Partial<RunningCall>,
+  { definition }: DurableTurn,
+): Repeater {
   if (request?.isFromOutbox) return isLimited ? 'limited' : 'trusted';
-  return request?.hasKey && definition.keyRetention?.rerunFailed ? 'trusted' : 'none';
+  return (request?.hasKey || notes?.callerLeft) && definition.keyRetention?.rerunFailed ? 'trusted' : 'none';
 }
 
 /** Errors: the refusal of a call whose sender waits, so that nothing of it is stored. */
@@ -156,9 +161,10 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
     message.origin.type === 'outbox' &&
     (turn.before?.actor.createdBy ?? message.id) === message.id;
   const withoutRun = isCreator ? EMPTY_RUN : undefined;
-  const details = request
-    ? detailsOfRun(earlier, { error: result.error, letter }, repeaterOf({ request }, turn))
-    : withoutRun;
+  const details =
+    request || (hasThrown && sent.notes?.callerLeft)
+      ? detailsOfRun(earlier, { error: result.error, letter }, repeaterOf(request ? { request } : sent, turn))
+      : withoutRun;
   const end: CallEnd = { output: result.returned?.output, error: result.error, letter, details };
   if (earlier && (!hasThrown || letter)) effects.push(...withdrawalOf(earlier, turn));
   const skipped = earlier && !hasThrown && appliedCalls(earlier.calls, result.repeated);

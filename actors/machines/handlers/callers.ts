@@ -2,6 +2,7 @@
 // This translates that outcome, and gives a caller with `until` its ticket early if the handler takes long.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import {
   appliedWithoutResult,
   asFinal,
@@ -27,7 +28,14 @@ import {
   ticketReply,
   withErrorAsResult,
 } from './call-outcomes.ts';
-import { Confirmations, confirmedBy, failureIdOf, NEEDS_REVIEW, RERUN_OF } from './confirmations.ts';
+import {
+  Confirmations,
+  confirmedBy,
+  failureIdOf,
+  letterIdOf,
+  NEEDS_REVIEW,
+  RERUN_OF,
+} from './confirmations.ts';
 
 /** A call that ends within this time needs no second request and no receipt. */
 const TICKET_DELAY_MS = 100;
@@ -94,12 +102,33 @@ export class Callers {
     });
   }
 
-  private withReruns(message: ActorMessage): ActorMessage {
+  private withReruns(given: ActorMessage): ActorMessage {
+    const message = this.withLastOutcome(given);
     if (!this.owner.definition.keyRetention?.rerunFailed) return message;
     const answer = (reply: ActorReply) =>
       reply.ok || reply.receipt === undefined
         ? message.answer(reply)
         : void this.rerun(message, reply.error, reply.receipt);
+    return this.withLastOutcome({ ...message, answer });
+  }
+
+  /** If an operator has retried the failed call, and that run has ended, its outcome replaces the stored error. */
+  private withLastOutcome(message: ActorMessage): ActorMessage {
+    if (!hasKey(message.origin)) return message;
+    const { actor } = this.owner;
+    const answer = (reply: ActorReply): void => {
+      const letter = reply.ok ? undefined : letterOf(reply.error);
+      if (reply.ok || letter === undefined) return void message.answer(reply);
+      const name = nameOfSend(keyOf(letterIdOf(actor, failureIdOf(letter))));
+      actor.outcomeOf(name, message.event.type).then(
+        (next) => {
+          if (!next) message.answer(reply);
+          else answer(next.ok || next.error.code !== 'STEP_FAILED' ? next : { ...reply, error: next.error });
+        },
+        // The confirmation of this error still finds out whether the call was retried.
+        () => message.answer(reply),
+      );
+    };
     return { ...message, answer };
   }
 

@@ -10,7 +10,7 @@
 // So does that of a run which a deletion has stopped, and that of a call whose rerun the actor has not accepted yet.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
-import { idOfKey } from '../../../messaging/identity.ts';
+import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { letterOf, redeliveredError, withoutLetter } from '../../../messaging/outcome.ts';
 import { WAIT, type WaitRequest } from '../../../messaging/state-wait.ts';
 import { LIST_FOR_REVIEW } from '../../../schemas/dead-letter.ts';
@@ -62,6 +62,11 @@ export function failureIdOf(letter: string): string {
 export function redeliveryMark(from: string): Completion {
   const request = { id: '', type: REDELIVERED, name: idOfKey(from).name, isNameRetained: true } as const;
   return { request, result: { value: { kind: 'Reply', value: true } } };
+}
+
+/** The dead letter of the failure with this ID. */
+export function letterIdOf({ id, key }: DurableOwner['actor'], failureId: string): ActorId {
+  return deadLetterIdOf({ owner: id, id: `${key} ${failureId}` });
 }
 
 /** The `details.letter` that the message confirms. A client sends a `wait`, and an outbox a read. */
@@ -141,7 +146,7 @@ export class Confirmations {
     const message = outboxOf(record)?.messages?.find((one) => 'to' in one && one.failure?.id === id);
     if (message) await storeFailedCall(this.owner, message as EventMessage, record!.object.metadata.uid!);
     else await finishStoring(host, id);
-    const letter = deadLetterIdOf({ owner: actor.id, id: `${actor.key} ${id}` });
+    const letter = letterIdOf(actor, id);
     const event = isRerun || id.endsWith(NEEDS_REVIEW) ? LIST_FOR_REVIEW : { type: DELETE, body: {} };
     try {
       await host.router.ask(letter, { ...event, isWithdrawal: true }, { from: actor.key });

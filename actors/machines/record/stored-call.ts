@@ -148,7 +148,10 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
   readonly isDecoded?: true;
   /** The caller is an actor of another, limited service. */
   readonly isLimited?: true;
-  /** The request ID of a `send`, if its event has `call`. An ask with this ID gets the outcome. */
+  /**
+   * The request ID of a `send`, if its event has `call`. An ask with this ID gets the outcome.
+   * The redelivery of a client's call has the key of its dead letter instead.
+   */
   readonly sendId?: string;
   readonly notes?: CallNotes;
 }

@@ -146,7 +146,11 @@ test.each(['before', 'with', 'after'])(
   'a repeat %s a retry gets the error only if that ends the call',
   async (when) => {
     await using site = await start();
-    const pay = () => site.a.pay(30, { requestId: 'r', withinMs: 200 }).catch((error: any) => error.code);
+    const pay = () =>
+      site.a.pay(30, { requestId: 'r', withinMs: 200 }).then(
+        () => 'paid',
+        (error: any) => error.code,
+      );
     site.hold();
     void pay();
     await site.app.advance('500ms');
@@ -155,8 +159,11 @@ test.each(['before', 'with', 'after'])(
     if (when === 'after') await site.repair();
     const [code] = await Promise.all([pay(), when === 'with' && site.repair()]);
     await site.repair();
-    expect(code).toBe({ before: 'STEP_FAILED', after: 'TIMEOUT' }[when] ?? (await pay()));
-    expect([await site.booked(), await site.listed()]).toEqual([code === 'TIMEOUT' ? [30] : [], []]);
+    expect(
+      { before: ['STEP_FAILED'], with: ['STEP_FAILED', 'TIMEOUT', 'paid'], after: ['paid'] }[when],
+    ).toContain(code);
+    expect(await pay()).toBe(code === 'STEP_FAILED' ? code : 'paid');
+    expect([await site.booked(), await site.listed()]).toEqual([code === 'STEP_FAILED' ? [] : [30], []]);
   },
 );
 

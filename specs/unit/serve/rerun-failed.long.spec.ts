@@ -30,7 +30,7 @@ describe('rerunFailed', () => {
           .pay(undefined, how)
           .catch(({ code }: any) => code);
       const answers = [...(await bank.run(Promise.all([repeat(), repeat()]))), await bank.run(repeat())];
-      expect(answers).toEqual(Array(3).fill(between === 'retried' ? 'TIMEOUT' : 'paid'));
+      expect(answers).toEqual(Array(3).fill('paid'));
       expect([await bank.entries(), await bank.failures(), keys]).toEqual([
         [-30],
         [],
@@ -122,4 +122,33 @@ describe('rerunFailed', () => {
     await expect(ask()).rejects.toThrow('the bank is down');
     for (const _ of [1, 2]) expect((await ask()).status.context.sum).toBe(1);
   });
+});
+
+describe.each([false, true])('a repeat after two retries, with rerunFailed: %s', (rerunFailed) => {
+  const ENDS = { returns: () => 'paid', refuses: ({ refuse }: any) => refuse('no'), throws: fail };
+  const ends = ['returns', 'refuses', 'throws'] as const;
+  test.each((['pay', 'note'] as const).flatMap((type) => ends.map((end) => [type, end] as const)))(
+    'gets the final outcome if %s %s',
+    async (type, end) => {
+      const bank = await sagaBank({ requestIds: { retention: '72h', rerunFailed } });
+      const left = new AbortController();
+      bank.code[type] = () => [left.abort(), fail()];
+      await bank.ask(type, { requestId: 'r', signal: left.signal });
+      await bank.retry();
+      bank.code[type] = ENDS[end];
+      await bank.retry();
+      let reruns = 0;
+      bank.code[type] = () => `rerun ${++reruns}`;
+      const expected = {
+        returns: 'paid',
+        refuses: 'CONFLICT',
+        throws: rerunFailed ? 'rerun 1' : 'STEP_FAILED',
+      };
+      for (const _ of [1, 2]) {
+        const answer = await bank.ask(type, { requestId: 'r' });
+        expect(answer.code ?? answer).toBe(expected[end]);
+      }
+      expect(await bank.failures()).toEqual([]);
+    },
+  );
 });

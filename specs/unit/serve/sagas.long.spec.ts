@@ -176,7 +176,7 @@ test.each(['at once', 'in a late repeat'])(
   },
 );
 
-test('a page does not learn the calls', async () => {
+test('a page does not learn the calls, and is not told that nothing was applied', async () => {
   const Shop = defineHandlers({ kind: 'Shop', state: {}, handlers: { pay: debitAndFail }, ...RERUNS });
   await using app = await serve({ kinds: [Wallet, Shop], time: 'virtual', logger });
   const headers = { 'content-type': 'application/json', 'idempotency-key': 'k' };
@@ -187,7 +187,7 @@ test('a page does not learn the calls', async () => {
   });
   const text = await (await app.handler({ authorize: () => true })(request)).text();
   expect(text).toContain('STEP_FAILED');
-  expect(text).not.toMatch(/debit|ada/);
+  expect(text).not.toMatch(/debit|ada|"applied"/);
 });
 
 test('entries beyond the limit are counted, and so are the calls that an entry does not name', async () => {
