@@ -89,7 +89,7 @@ async function requiredUid(
   if (receiver.type === 'any') return undefined;
   if (receiver.type === 'only') return receiver.uid;
   if (receiver.type === 'unknown') {
-    // Only the operator can tell whether it is from a timer of the deleted actor.
+    // Only the operator can tell whether it was meant for the deleted actor alone.
     if (isRetry) throw cannotRedeliver(id, 'its actor was deleted');
     return undefined;
   }

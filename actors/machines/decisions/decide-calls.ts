@@ -2,6 +2,7 @@
 // pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, type Decision, type FailedRun, hasKey } from '../../runtime/index.ts';
 import { shortMessageOf } from '../effects/user-code.ts';
 import { isOwnCall } from '../failures/dead-letters.ts';
@@ -148,6 +149,7 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   const fits = () => bytesOf([given.record, sent.event]) <= recordLimitsOn(turn.host).maxRecordBytes;
   if (message.options?.callCount) throw forgottenCalls(sent.event.type);
   const earlier = sent.run === undefined ? undefined : orElse(undefined, () => failedRunIn(sent.run!));
+  if (earlier && isAwaited) checkSameActor(earlier, given.record, turn);
   const hasThrown = result.error && !result.error.isRefusal;
   const letter =
     result.error && (isAwaited ? !result.error.isRefusal && fits() : sendId)
@@ -215,6 +217,7 @@ function started(decision: Commit, turn: DurableTurn): Commit {
         ...context.running!,
         ...fields,
         ...(caller && { caller }),
+        ...(!sameJson(context.state, definition.handlers!.initial) && { hadState: true }),
       },
     });
   if (!awaitsHandler(definition, message)) {
@@ -229,6 +232,7 @@ function started(decision: Commit, turn: DurableTurn): Commit {
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
   const input = sent && (bytesOf(sent) <= MAX_SENT_BYTES ? { sent } : { isDecoded: true as const });
   if (message.options!.callCount) checkLateCalls(record, turn);
+  if (run !== undefined) checkSameActor(failedRunIn(run), record, turn);
   const limited = message.user && message.origin.type === 'outbox' && { isLimited: true as const };
   const pending = withRunning({ request: actor.pendingRequest(message), ticket, ...input, ...limited });
   return {
@@ -257,6 +261,17 @@ function checkLateCalls(record: ActorRecord, { before, message }: DurableTurn): 
   const { lateCalls = [] } = outboxOf(before) ?? {};
   const known = lateCalls.filter(({ call, isQuery }) => !isQuery && isRunActive(record, call.run));
   if (known.length < Number(message.options!.callCount)) throw forgottenCalls(message.event.type);
+}
+
+/**
+ * Errors: `CONFLICT` for the repeat of a run whose state has ended with its actor. If the run has applied no call, a
+ * client's repeat is as good as a new request.
+ */
+function checkSameActor(run: FailedRun, record: ActorRecord, { message }: DurableTurn): void {
+  if (!run.hadState || run.uid === record.object.metadata.uid) return;
+  if (message.origin.type !== 'outbox' && appliedCalls(run.calls).length === 0) return;
+  const text = `"${message.event.type}" has started from the state of an actor that is gone, so it does not run again`;
+  throw new TroupeError('CONFLICT', text, { details: { applied: true } });
 }
 
 function forgottenCalls(type: string): TroupeError {
@@ -318,7 +333,10 @@ function deleted(given: Commit, running: RunningCall, turn: DurableTurn): Commit
   const { before, actor } = turn;
   const { request } = running;
   const run = failedRunOf(withHeldCalls(before!, turn));
-  if (isOwnCall(actor.key, running) && appliedCalls(run.calls).length === 0) return given;
+  const hasCalls = appliedCalls(run.calls).length > 0;
+  if (isOwnCall(actor.key, running) && !hasCalls) return given;
+  // Unlike an expiry, a deletion may be meant to cancel the work.
+  const isCancelled = !hasCalls && turn.message.origin.type !== 'timer';
   const letter = newLetter(turn) + NEEDS_REVIEW;
   const isAwaited = request?.isFromOutbox;
   const error = deletedError(
@@ -333,6 +351,7 @@ function deleted(given: Commit, running: RunningCall, turn: DurableTurn): Commit
   const decision = { ...given, record, completes: request && [{ request, result: { error } }] };
   return withFailure(decision, turn, {
     ...sentCallOf(before!, running),
+    ...(isCancelled && { isReported: true }),
     id: failureIdOf(letter),
     isAwaited,
     error,

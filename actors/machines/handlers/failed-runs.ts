@@ -10,7 +10,7 @@ import type { FailedCall } from '../failures/failed-calls.ts';
 import { callsAtFailure } from '../outbox/late-calls.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import { appliedCalls, namedCalls } from '../record/applied-calls.ts';
-import { type CallEnd, HANDLER, type RunningCall } from '../record/stored-call.ts';
+import { type CallEnd, HANDLER, handlersContextOf, type RunningCall } from '../record/stored-call.ts';
 import { withoutFailedCalls, withoutPacks } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
@@ -30,6 +30,7 @@ export function failedRunOf(record: ActorRecord): FailedRun {
   return {
     ref,
     uid: record.object.metadata.uid,
+    hadState: handlersContextOf(record).running?.hadState,
     cause: actors![ref]!.cause,
     calls: calls && withoutFailedCalls(calls),
   };

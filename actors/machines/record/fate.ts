@@ -11,7 +11,7 @@ export type Fate =
   | 'answered'
   /** It is listed, and `retry` applies it. */
   | 'kept'
-  /** It is listed, and `retry` skips it, because its sender may have compensated or sent it again. */
+  /** It is listed, and `retry` skips it, because its sender may have compensated, sent it again or cancelled it. */
   | 'reported'
   /** It is listed, and `retry` skips it, because its receiver has refused it. */
   | 'refused'

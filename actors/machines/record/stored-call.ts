@@ -154,6 +154,8 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
    */
   readonly sendId?: string;
   readonly notes?: CallNotes;
+  /** @internal It has started from a state other than the initial one. */
+  readonly hadState?: true;
 }
 
 export type HandlersContext = {

@@ -32,6 +32,7 @@ import {
 } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { readStorePage } from '../history/store-page.ts';
+import { tieOf } from './letter-receiver.ts';
 
 /** A view with up to `inView` dead letters is searched, and up to `page` are read at once. */
 export const QUEUE_LIMITS = { inView: 64, page: 512 };
@@ -186,11 +187,15 @@ class FirstKeys {
 function queuedLetterOf(letter: DeadLetter, revision: number): QueuedLetter {
   const { metadata } = letter;
   const { kind, origin, code, sender, release, receiver, callerLeft } = letter.spec!;
+  const tie = tieOf(letter.spec!.run);
   return {
     id: { plural, namespace: metadata.namespace ?? '', name: metadata.name },
     order: orderOf({ ...letter, metadata: { ...metadata, resourceVersion: `${revision}` } }),
     isRetried: isRetried(letter),
-    object: { metadata, spec: { kind, origin, code, sender, release, receiver, callerLeft } },
+    object: {
+      metadata,
+      spec: { kind, origin, code, sender, release, receiver, callerLeft, run: tie && JSON.stringify(tie) },
+    },
   };
 }
 

@@ -1,18 +1,20 @@
 // Decides whether a dead letter has ended with its actor. What an actor has sent to itself, such as the call of a timer
 // or of a schedule, is for that actor alone. Any other message is for whichever actor has the ID, and can create one.
+// But if a handler has started from a state that has ended with its actor, only an operator may run it on another.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, type DeadLetterSpec, hasUnknownSender } from '../../../schemas/dead-letter.ts';
+import { orElse } from '../../../schemas/errors.ts';
 import { outboxOf } from '../../machines/index.ts';
-import { recordIn } from '../../runtime/index.ts';
+import { type FailedRun, recordIn } from '../../runtime/index.ts';
 
 export type LetterReceiver =
   | { readonly type: 'any' }
   | { readonly type: 'only'; readonly uid: string | undefined }
   | { readonly type: 'ended' }
-  /** Its actor is gone, and it does not say whether that actor or another one has sent it. */
+  /** Its actor is gone, and it may need that actor's state, or does not say whether that actor has sent it. */
   | { readonly type: 'unknown' };
 
 export function receiverKeyOf({
@@ -21,6 +23,12 @@ export function receiverKeyOf({
   name,
 }: NonNullable<DeadLetterSpec['receiver']>): string {
   return keyOf({ plural: storagePlural(kind), namespace, name });
+}
+
+/** The part of a dead letter's `run` that ties it to one actor, if it has one. */
+export function tieOf(run: string | undefined): Pick<FailedRun, 'uid' | 'hadState'> | undefined {
+  const { uid, hadState }: Partial<FailedRun> = orElse({}, () => JSON.parse(run ?? '{}') ?? {});
+  return hadState ? { uid, hadState } : undefined;
 }
 
 /** Errors: those of the store. */
@@ -32,13 +40,15 @@ export async function receiverOf(
   const { receiver, sender } = spec;
   const key = receiverKeyOf(receiver);
   const mayBeOwn = hasUnknownSender(spec);
-  if (sender !== key && !mayBeOwn) return { type: 'any' };
+  const tie = tieOf(spec.run);
+  if (sender !== key && !mayBeOwn && !tie) return { type: 'any' };
   const entry = await bucket.get(key, { confirmed: true });
   const record = entry && recordIn(entry);
   if (record && !outboxOf(record)?.isDeleted) {
     const { uid, creationTimestamp } = record.object.metadata;
-    const isSame = receiver.uid ? receiver.uid === uid : creationTimestamp! <= metadata.creationTimestamp!;
+    const wanted = tie?.uid ?? receiver.uid;
+    const isSame = wanted ? wanted === uid : creationTimestamp! <= metadata.creationTimestamp!;
     if (isSame) return { type: 'only', uid };
   }
-  return { type: mayBeOwn ? 'unknown' : 'ended' };
+  return { type: sender === key ? 'ended' : 'unknown' };
 }

@@ -350,6 +350,8 @@ export interface FailedRun extends Pick<StoredChild, 'cause'> {
   /** Of the actor on which it has run. */
   readonly uid?: string;
   readonly calls?: Readonly<Record<string, CallLog>>;
+  /** It has started from a state other than the initial one, so no later actor with the same ID continues it. */
+  readonly hadState?: true;
   /** In an error: names the entry that lists the run for review. */
   readonly letter?: string;
   /** In an error without room for `calls`: their number, without queries. */

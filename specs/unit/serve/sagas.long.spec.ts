@@ -247,6 +247,52 @@ describe('a handler whose actor goes away', () => {
     expect([await bank.entries(), await bank.failures(), keys]).toEqual([[-30], [], [keys[0], keys[0]]]);
   });
 
+  test.each([
+    ...['expiry', 'delete', 'forceDelete'].flatMap((end) =>
+      ['hangs', 'throws'].map((how) => ['send', how, end]),
+    ),
+    ['actor', 'hangs', 'delete'],
+    ['actor', 'throws', 'expiry'],
+    ['webhook', 'throws', 'expiry'],
+  ])('does not run on the state of a later actor: %s, %s, %s', async (start, how, end) => {
+    const idle = ({ id }: any) => (id === 'a' ? '30s' : undefined);
+    const bank = await sagaBank({ ...RERUNS, state: { cents: 0 }, expireAfter: { idle } });
+    const seen: number[] = [];
+    bank.code.note = ({ state }) => (state.cents = 30);
+    bank.code.order = ({ call }) => call(bank.Saga, 'a').pay();
+    bank.code.pay = async (scope) => {
+      await debit(scope);
+      if (seen.push(scope.state.cents) === 1) await (how === 'hangs' ? new Promise(() => {}) : fail());
+    };
+    await bank.ask('note');
+    if (start === 'webhook') await bank.ask('pay', { requestId: 'r' });
+    else await (start === 'actor' ? bank.send('order', 'b') : bank.send());
+    await (end === 'expiry' ? bank.clock.advance(35_000) : bank.run(bank.actor()[end]()));
+    if (start === 'webhook') expect((await bank.ask('pay', { requestId: 'r' })).code).toBe('CONFLICT');
+    await bank.retry();
+    expect(await bank.run(bank.actor().retry())).toMatchObject({ messages: 0, skipped: 1 });
+    const failures = await bank.failures();
+    expect([seen, failures.filter(({ needsReview }) => !needsReview)]).toEqual([[30], []]);
+    expect(failures.find(({ name }) => name === 'pay')).toMatchObject({ calls: [named('debit')] });
+    if (start !== 'send') return;
+    await bank.ask('note');
+    await bank.run(bank.client.redeliver((await bank.letters())[0].metadata.name));
+    expect([seen, await bank.entries(), await bank.failures()]).toEqual([[30, 30], [-30], []]);
+  });
+
+  test.each([
+    ['delete', [], [{ needsReview: true }]],
+    ['expiry', [-30], []],
+  ])('before any call is cancelled only by a deletion: %s', async (end, entries, listed) => {
+    const bank = await sagaBank({ state: { at: new Date(0) }, expireAfter: { idle: '30s' } });
+    bank.code.pay = () => new Promise(() => {});
+    await bank.send();
+    await (end === 'expiry' ? bank.clock.advance(35_000) : bank.run(bank.actor().delete()));
+    bank.code.pay = debit;
+    await bank.retry();
+    expect([await bank.entries(), await bank.failures()]).toMatchObject([entries, listed]);
+  });
+
   test.each(['catches', 'throws'])('is listed without any call, if its caller %s', async (caller) => {
     const bank = await sagaBank();
     const onError = caller === 'throws' ? fail : () => {};
