@@ -4,7 +4,7 @@
 // other pair with one receiver and method may be the same, so the later call is not sent. But a handler can also call
 // one method with and without keys, so a call is held back only if there is a sign that its key has changed.
 
-import type { EventMessage } from '../../runtime/index.ts';
+import type { CallLog, EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
 import { type CallLogs, FAILED_CALL, HELD_GROUP } from '../record/stored-calls.ts';
 import { digestOf } from '../xstate/slots.ts';
@@ -40,10 +40,22 @@ export function keysIn(source: string): string | undefined {
   return options ? digestOf(options.join().replace(/\s/g, '')) : undefined;
 }
 
+/**
+ * Oldest first, but inputs without a key that were only refused come last. A refusal does not hold back the same call
+ * with a later time, so a later run may have applied it.
+ */
+function inMatchOrder(logs: CallLogs): [string, CallLog][] {
+  const calls = Object.entries(logs);
+  const inputOf = (name: string): string => name.replace(FAILED_CALL, '').split('.', 2).join('.');
+  const unrefused = new Set(calls.flatMap(([name, log]) => (errorIn(log.results?.[0]) ? [] : inputOf(name))));
+  const rankOf = (input: string): number => (input.endsWith('.') || unrefused.has(input) ? 0 : 1);
+  return calls.sort(([one], [other]) => rankOf(inputOf(one)) - rankOf(inputOf(other)));
+}
+
 export class KeyChanges {
   private readonly logs: CallLogs;
   private readonly made: ReadonlySet<string>;
-  /** The names of earlier calls, newest first, by what a matching call has. */
+  /** The names of earlier calls, with the best match last, by what a matching call has. */
   private readonly names = new Map<string, string[]>();
   /** The receivers and methods that earlier runs have called with a key, and those called without. */
   private readonly groups = { keyed: new Set<string>(), unkeyed: new Set<string>() };
@@ -65,7 +77,7 @@ export class KeyChanges {
     const sources = labels.filter((label, index) => index === 0 || label?.code);
     this.isSameCode = sources.length > 0 && sources.every((label) => label?.code === code);
     this.hasSameKeys = keys !== undefined && sources.every((label) => label?.keys === keys);
-    for (const [stored, { label, isQuery, results, count }] of Object.entries(logs).reverse()) {
+    for (const [stored, { label, isQuery, results, count }] of inMatchOrder(logs).reverse()) {
       const name = stored.replace(FAILED_CALL, '');
       const [first, input] = name.split('.');
       const hadKey = input === '';

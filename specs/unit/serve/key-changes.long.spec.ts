@@ -1,5 +1,6 @@
 // A release that adds or removes a key sends no call that may repeat an earlier one.
 import { randomUUID } from 'node:crypto';
+import { defineHandlers } from '../../../library/actors/index.ts';
 import { fail, sagaBank, Wallet } from '../../support/saga-bank.ts';
 
 const KEY = { key: 'debit' };
@@ -50,4 +51,36 @@ test.each([
   await bank.retry();
   await bank.clock.advance(35_000);
   expect([await bank.entries(), await bank.failures()]).toMatchObject([entries, [{ reason }]]);
+});
+
+test.each([
+  ['a later run', 1, ['paid']],
+  ['the same run', 2, ['refused', 'paid']],
+])('adds a key to a call that was refused, and then applied in %s', async (_, callsPerRun, expected) => {
+  let charges = 0;
+  const Card: any = defineHandlers({
+    kind: 'Card',
+    state: {},
+    handlers: { charge: async ({ refuse }) => (++charges === 1 ? refuse('no funds') : 'paid') },
+  });
+  const bank = await sagaBank({}, [Card]);
+  let isFixed = false;
+  const outcomes: string[] = [];
+  bank.code.pay = async ({ call, now }) => {
+    for (let index = 0; index < callsPerRun; index += 1) {
+      const card = call(Card, 'ada', isFixed ? KEY : {});
+      outcomes[index] = await card.charge({ at: now }).catch(() => 'refused');
+    }
+    if (!isFixed) fail();
+  };
+  await bank.send();
+  await bank.clock.advance(1_000);
+  if (callsPerRun === 1) await bank.retry();
+  await bank.clock.advance(1_000);
+  expect(outcomes.splice(0)).toEqual(expected);
+  isFixed = true;
+  await bank.retry();
+  await bank.clock.advance(1_000);
+  expect({ outcomes, charges }).toEqual({ outcomes: expected, charges: 2 });
+  expect(await bank.failures()).toEqual([]);
 });
