@@ -269,9 +269,10 @@ function checkLateCalls(record: ActorRecord, { before, message }: DurableTurn): 
  */
 function checkSameActor(run: FailedRun, record: ActorRecord, { message }: DurableTurn): void {
   if (!run.hadState || run.uid === record.object.metadata.uid) return;
-  if (message.origin.type !== 'outbox' && appliedCalls(run.calls).length === 0) return;
+  const applied = appliedCalls(run.calls).length > 0;
+  if (message.origin.type !== 'outbox' && !applied) return;
   const text = `"${message.event.type}" has started from the state of an actor that is gone, so it does not run again`;
-  throw new TroupeError('CONFLICT', text, { details: { applied: true } });
+  throw new TroupeError('CONFLICT', text, { details: applied ? { applied } : {} });
 }
 
 function forgottenCalls(type: string): TroupeError {

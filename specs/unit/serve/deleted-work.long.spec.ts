@@ -89,6 +89,29 @@ describe('a handler whose actor goes away', () => {
     );
   });
 
+  test.each([
+    ['no call', () => {}, undefined],
+    ['a debit', debit, true],
+  ])('tells a retried caller whether it has applied anything: %s', async (_, work, applied) => {
+    const bank = await sagaBank({ state: { cents: 0 } });
+    const errors: unknown[] = [];
+    bank.code.note = ({ state }) => (state.cents = 30);
+    bank.code.order = ({ call }) => call(bank.Saga, 'a').pay();
+    bank.code.pay = async (scope) => {
+      await work(scope);
+      await fail();
+    };
+    await bank.ask('note');
+    await bank.send('order', 'b');
+    await bank.run(bank.actor().delete());
+    bank.code.order = ({ call }) =>
+      call(bank.Saga, 'a')
+        .pay()
+        .catch(({ code, details }: any) => errors.push([code, details.applied]));
+    await bank.retry();
+    expect(errors).toEqual([['CONFLICT', applied]]);
+  });
+
   test('gets the outcome of a call that was on its way', async () => {
     const bank = await sagaBank();
     const results: unknown[] = [];
