@@ -11,22 +11,14 @@ export const CORRECTED = [
     name: '0.7.0 specs/unit/serve/handler-sends.spec.ts: an invalid send fails its handler, which then sends nothing',
     reason: 'A late send threw where no code catches it, which ended the process. It is now reported.',
   },
-  ...[
-    'a handler that fails after the timeout of a calling handler has ended the wait is kept',
-    'a repeat before a retry gets the error only if that ends the call',
-    ...['a method', 'an ask', 'a handler', 'a client without the definition'].map(
-      (who) => `an error that ${who} has got is neither listed nor retried`,
-    ),
-  ].map((title) => ({
-    name: `0.7.0 specs/unit/serve/call-ends.spec.ts: ${title}`,
+  ...['a method', 'an ask', 'a handler', 'a client without the definition'].map((who) => ({
+    name: `0.7.0 specs/unit/serve/call-ends.spec.ts: an error that ${who} has got is neither listed nor retried`,
     reason: 'The handler has applied a call before it throws, which was listed nowhere.',
   })),
-  ...['0.7.0', '0.8.0'].flatMap((version) =>
-    ['with', 'after'].map((when) => ({
-      name: `${version} specs/unit/serve/call-ends.spec.ts: a repeat ${when} a retry gets the error only if that ends the call`,
-      reason: 'The repeat got TIMEOUT although the retried call had ended. It now gets the result.',
-    })),
-  ),
+  ...['with', 'after'].map((when) => ({
+    name: `0.8.0 specs/unit/serve/call-ends.spec.ts: a repeat ${when} a retry gets the error only if that ends the call`,
+    reason: 'The repeat got TIMEOUT although the retried call had ended. It now gets the result.',
+  })),
   {
     name: '0.8.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
