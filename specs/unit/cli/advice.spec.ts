@@ -30,6 +30,7 @@ const ofSort = (sort: Site['sort']) => sites.filter((site) => site.sort === sort
 const SAMPLES: Record<string, string> = {
   command: 'get',
   context: '',
+  creationTimestamp: '2027-01-01T00:00:00Z',
   credentials: 'node/web',
   directory: home,
   example: '--help',

@@ -93,7 +93,7 @@ const DESTRUCTIVE =
 const OF_ALL_NAMESPACES = /^(stop|down|lab down|member reset|actor rollback)\b/;
 /** With these arguments, the command uses every flag that it can. */
 const WIDEST: Record<string, string> = {
-  up: ' --server x',
+  up: ` --server ${OTHER_TARGETS['--server']}`,
   'restore x': ' -n shop',
   facts: ' pod/web',
   'sim run': ' --from-cluster',
