@@ -12,6 +12,7 @@ import type { Machine } from '../members/machine.ts';
 import { newStoreKey } from '../members/rotation.ts';
 import type { Run } from './run.ts';
 import { API_NAME, eventually, STORE, TODAY } from './site.ts';
+import { newerVolumes } from './volume-snapshots.ts';
 
 /** A tombstone waits for 150 s, and so does each MiB of originals if the cleaner cannot see every disk. */
 const CLEANED_MS = 720_000;
@@ -200,6 +201,8 @@ export const OPERATIONS: Record<string, Operation> = {
       await site.stop(stopped);
       await site.troupe('restore', file, '--yes', ...(site.ownUrl ? [] : ['--replace-streams']));
       await site.start(stopped);
+      if (records.storage)
+        Object.assign(records.storage, newerVolumes(records.storage, model.records.storage));
       // On the user's own server, a restore leaves the streams that exist.
       Object.assign(model, { records }, !site.ownUrl && { streams, usage });
     },

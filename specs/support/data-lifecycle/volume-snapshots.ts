@@ -97,6 +97,24 @@ async function restore(round: Round, name: string, volume: string): Promise<void
   await waitFor(round, 'persistentvolumes', volume, ({ status }) => status.phase === 'Released');
 }
 
+/** What a restore keeps of the `replaced` objects: each volume that the backup lacks, released from its claim. */
+export function newerVolumes(saved: any, replaced: any): object {
+  const newer = Object.entries<any>(replaced).filter(
+    ([key]) => key.startsWith('persistentvolumes/') && !(key in saved),
+  );
+  const released = ({ annotations, spec }: any) =>
+    expect.objectContaining({
+      annotations: expect.objectContaining({ ...annotations, 'troupe.dev/former-claim': expect.any(String) }),
+      spec: {
+        ...spec,
+        persistentVolumeReclaimPolicy: 'Retain',
+        claimRef: expect.objectContaining({ name: spec.claimRef.name, uid: RELEASED_FOR_RESTORE }),
+      },
+      status: expect.objectContaining({ phase: 'Released' }),
+    });
+  return Object.fromEntries(newer.map(([key, volume]) => [key, released(volume)]));
+}
+
 export function volumeSnapshots(site: Site): Data {
   return {
     needsCluster: true,
