@@ -1,4 +1,4 @@
-// The CPU time and memory of a side. Every process of the PID namespace counts, whoever started it, except this one and
+// The CPU time and memory of a side. Every process of the PID namespace counts, detached or not, except this one and
 // kubectl.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';

@@ -21,7 +21,7 @@ const REFUSED_TYPES: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
 
 export interface DnsQueryHandlerOptions {
   readonly zone: Pick<Zone, 'answer'>;
-  /** Without it, each response is encoded anew. */
+  /** Without it, each response is encoded again. */
   readonly responses?: ZoneResponses;
   readonly forwarder: Pick<Forwarder, 'forward'>;
   readonly trace: Pick<Trace, 'log'>;
