@@ -4,7 +4,7 @@ import { getPriority, setPriority } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, clientOf } from '../client/index.ts';
-import { UserCredentials } from '../daemon/user-credentials.ts';
+import { UserCredentials } from '../daemon/signing/user-credentials.ts';
 import { RBAC_API_VERSION } from '../schemas/access/rbac.ts';
 import { type Access, ALLOW_LIST, configMap, httpsClient, LOADS } from './fairness-loads.ts';
 import { type Figure, quantile } from './figures.ts';

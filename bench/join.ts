@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { readComputerInfo } from '../actors/node/agent/real/real-computer.ts';
-import { programPath } from '../daemon/roles.ts';
+import { programPath } from '../daemon/supervision/roles.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const MAIN = programPath();

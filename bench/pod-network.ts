@@ -3,11 +3,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { cgroupFolders } from '../actors/node/drivers/runtime/cgroups.ts';
+import { cgroupFolders } from '../actors/node/drivers/runtime/cgroups/cgroups.ts';
 import { Progress } from '../cli/up/progress.ts';
 import { type Client, clientOf } from '../client/index.ts';
 import { connectWithContext } from '../daemon/connect.ts';
-import { nodeResourceNames } from '../daemon/state-directory.ts';
+import { nodeResourceNames } from '../daemon/state/state-directory.ts';
 import { createLab } from '../lab/machines/creation.ts';
 import { type LabTools, startLab } from '../lab/machines/lab.ts';
 import { type LabPlan, labPaths } from '../lab/machines/plan.ts';

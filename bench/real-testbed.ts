@@ -3,10 +3,10 @@
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
-import { connectCri } from '../actors/node/drivers/runtime/cri.ts';
+import { connectCri } from '../actors/node/drivers/runtime/cri/cri.ts';
 import type { Runtime } from '../actors/node/ports/runtime.ts';
 import { type Client, clientOf } from '../client/index.ts';
-import { nodeResourceNames } from '../daemon/state-directory.ts';
+import { nodeResourceNames } from '../daemon/state/state-directory.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { startRegistry } from '../lab/registry/registry.ts';

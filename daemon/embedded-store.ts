@@ -7,11 +7,11 @@ import type { Clock, Trace } from '../messaging/ports.ts';
 import { poll } from '../messaging/retry.ts';
 import { systemClock } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { checkSameServerPath, inUseError, lockName, tryLock } from './directory-lock.ts';
 import { type NatsServer, serverPaths, startNatsServer, syncsByDefault } from './nats-server/index.ts';
 import { isServing } from './nats-server/nats-server.ts';
-import { keepRunning, UNEXPECTED_EXIT } from './restart-loop.ts';
-import { isAlive } from './roles.ts';
+import { checkSameServerPath, inUseError, lockName, tryLock } from './state/directory-lock.ts';
+import { keepRunning, UNEXPECTED_EXIT } from './supervision/restart-loop.ts';
+import { isAlive } from './supervision/roles.ts';
 
 const POLL_MS = 500;
 

@@ -16,8 +16,8 @@ import { openAuditLog } from './audit/open.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { ImageDelivery } from './image-delivery.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
-import { startSigningHandlers } from './signing-handlers.ts';
-import { type ClusterPlan, readPlan, statePaths } from './state-directory.ts';
+import { startSigningHandlers } from './signing/signing-handlers.ts';
+import { type ClusterPlan, readPlan, statePaths } from './state/state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 import { workerThread } from './worker/worker-thread.ts';
 

@@ -1,7 +1,7 @@
 // Parses `--listen` and similar flags: the address at which other computers reach a server on this one. A wildcard is
 // rejected, because the address is advertised to them and named in the server's certificate.
 import { isIP } from 'node:net';
-import type { ClusterPlan } from './state-directory.ts';
+import type { ClusterPlan } from './state/state-directory.ts';
 import { UsageError } from './usage-error.ts';
 
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;

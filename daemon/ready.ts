@@ -14,9 +14,9 @@ import { loadContext } from './context.ts';
 import { holdAdvice, readHold } from './members/hold.ts';
 import { describeJoin, isReplicated, ownEntry, readMembership } from './members/list.ts';
 import { directoryFlag } from './printed-command.ts';
-import { isLocalAgentReady } from './ready-marker.ts';
 import type { Progress } from './reporting.ts';
-import type { ClusterPlan, StateDirectory } from './state-directory.ts';
+import { isLocalAgentReady } from './state/ready-marker.ts';
+import type { ClusterPlan, StateDirectory } from './state/state-directory.ts';
 
 /** Startup builds and pulls no images, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;

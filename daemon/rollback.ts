@@ -1,9 +1,8 @@
 // Rolls back a failed or interrupted `troupe up`. It undoes only the changes of that start, and keeps earlier state.
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
-import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
+import { containerdPaths } from '../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';
-import { roleProcesses, serverProcesses } from './roles.ts';
 import {
   type ClusterPlan,
   readPlan,
@@ -11,9 +10,10 @@ import {
   statePaths,
   usesExternalServer,
   writePlan,
-} from './state-directory.ts';
-import { removeStateFiles, stateFiles } from './state-files.ts';
-import { hasInstalledUnit, removeUnit, stopUnit } from './systemd-unit.ts';
+} from './state/state-directory.ts';
+import { removeStateFiles, stateFiles } from './state/state-files.ts';
+import { roleProcesses, serverProcesses } from './supervision/roles.ts';
+import { hasInstalledUnit, removeUnit, stopUnit } from './supervision/systemd-unit.ts';
 import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
 
 /** Takes the pid of the supervisor that the failed start spawned, if it got that far. */

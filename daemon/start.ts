@@ -7,13 +7,10 @@ import type { Clock, Durability } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import type { Node } from '../schemas/node.ts';
-import { readSigningKey } from './application-signing.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
-import { checkSameServerPath } from './directory-lock.ts';
 import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
-import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
 import { isReplicated, ownEntry, readMembership, removedError } from './members/list.ts';
 import { recoverStoreChange } from './members/store-change.ts';
 import { canSyncAlways, checkCanServeLeafNodes } from './nats-server/index.ts';
@@ -21,8 +18,10 @@ import { directoryFlag } from './printed-command.ts';
 import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
 import { logWarnings } from './reporting.ts';
-import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
 import { prepareRollback } from './rollback.ts';
+import { readSigningKey } from './signing/application-signing.ts';
+import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
+import { checkSameServerPath } from './state/directory-lock.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -33,11 +32,12 @@ import {
   statePaths,
   usesExternalServer,
   writePlan,
-} from './state-directory.ts';
-import { checkNamesAreFree } from './state-files.ts';
+} from './state/state-directory.ts';
+import { checkNamesAreFree } from './state/state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
-import { spawnRole } from './supervised-process.ts';
-import { environmentWarnings, hasInstalledUnit, startUnit } from './systemd-unit.ts';
+import { isAlive, roleProcesses, SUPERVISE } from './supervision/roles.ts';
+import { spawnRole } from './supervision/supervised-process.ts';
+import { environmentWarnings, hasInstalledUnit, startUnit } from './supervision/systemd-unit.ts';
 import { UsageError } from './usage-error.ts';
 
 export interface UpOptions {

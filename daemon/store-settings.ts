@@ -7,7 +7,7 @@ import { storeKey } from './nats-server/encryption.ts';
 import { isServing } from './nats-server/nats-server.ts';
 import { directoryFlag } from './printed-command.ts';
 import type { Progress } from './reporting.ts';
-import { type ClusterPlan, statePaths } from './state-directory.ts';
+import { type ClusterPlan, statePaths } from './state/state-directory.ts';
 import { type PrepareOptions, prepareStore } from './store/private-store.ts';
 import { UsageError } from './usage-error.ts';
 

@@ -19,21 +19,21 @@ import {
   eraseLinkedVolumes,
 } from '../actors/node/drivers/storage/real-locations.ts';
 import type { Clock } from '../messaging/ports.ts';
-import { openSuspension } from './agent-suspension.ts';
 import { removeContext } from './context.ts';
-import { checkNoProgramRuns } from './directory-lock.ts';
 import { startDnsForOlderAgent } from './dns/older-agent.ts';
+import { openSuspension } from './node/agent-suspension.ts';
 import type { Progress, Step } from './reporting.ts';
-import { roleProcesses, terminateProcesses } from './roles.ts';
+import { checkNoProgramRuns } from './state/directory-lock.ts';
 import {
   beginErasing,
   readPlan,
   readPlanToErase,
   statePaths,
   usesExternalServer,
-} from './state-directory.ts';
-import { removeStateFiles } from './state-files.ts';
-import { removeUnit, stopUnit } from './systemd-unit.ts';
+} from './state/state-directory.ts';
+import { removeStateFiles } from './state/state-files.ts';
+import { roleProcesses, terminateProcesses } from './supervision/roles.ts';
+import { removeUnit, stopUnit } from './supervision/systemd-unit.ts';
 import { terminateServers } from './terminate-servers.ts';
 
 const SUPERVISOR_MS = 3_000;

@@ -4,8 +4,8 @@ import { serverPaths } from '../messaging/nats-server/configuration.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { previousDirectory } from './members/store-change.ts';
 import { stepDown } from './nats-server/lame-duck.ts';
-import { isAlive, serverProcesses, terminateProcesses } from './roles.ts';
 import { checkDirectories } from './store/scratch-directory.ts';
+import { isAlive, serverProcesses, terminateProcesses } from './supervision/roles.ts';
 
 const SERVER_MS = 10_000;
 

@@ -9,7 +9,7 @@ import { shareRepositories } from '../actors/node/drivers/storage/memory-snapsho
 import type { View } from '../actors/runtime/index.ts';
 import { type Client, type ClientOptions, clientOf } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
-import type { ComputerOptions, EmbeddedComputer } from '../daemon/embedded-computer.ts';
+import type { ComputerOptions, EmbeddedComputer } from '../daemon/node/embedded-computer.ts';
 import { withinAccount } from '../messaging/account-needs.ts';
 import { keyOf } from '../messaging/identity.ts';
 import type { JetStream } from '../messaging/jetstream.ts';
@@ -231,7 +231,7 @@ async function openRealComputer(
   options: ClusterOptions,
   resolved: Pick<ComputerOptions, 'cluster' | 'clock' | 'trace'>,
 ): Promise<EmbeddedComputer> {
-  const { openComputer } = await import('../daemon/embedded-computer.ts');
+  const { openComputer } = await import('../daemon/node/embedded-computer.ts');
   return openComputer({
     ...options,
     ...resolved,

@@ -12,7 +12,7 @@ import type {
 import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
-import { driversOf, type SimulatedComputer, simulatedComputer } from '../daemon/simulated-computer.ts';
+import { driversOf, type SimulatedComputer, simulatedComputer } from '../daemon/node/simulated-computer.ts';
 import type { World } from '../messaging/ports.ts';
 import type { Taint } from '../schemas/pod/affinity.ts';
 import type { NodeGroup } from './node-groups.ts';

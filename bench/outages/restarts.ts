@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { programPath } from '../../daemon/roles.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
 import { connectApp } from '../../library/actors/index.ts';
 import type { Figure } from '../figures.ts';
 import { Tally } from '../restate/counter-handlers.ts';

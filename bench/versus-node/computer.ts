@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeResourceNames } from '../../daemon/state-directory.ts';
+import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Figure } from '../figures.ts';
 import { withNewerServer } from '../testbed.ts';
 

@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { programPath } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
 import { buildImage, type Image, pushImage } from '../../lab/registry/image.ts';
 import { buildPause } from '../../lab/registry/images.ts';
 import { startRegistry } from '../../lab/registry/registry.ts';

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { commandLineOf, roleOfCommandLine } from '../../daemon/roles.ts';
+import { commandLineOf, roleOfCommandLine } from '../../daemon/supervision/roles.ts';
 import type { Figure } from '../figures.ts';
 import { cpuSeconds } from '../process-usage.ts';
 import { STATE_DIRECTORY } from './computer.ts';

@@ -1,6 +1,6 @@
 // Finds the administrator's kubeconfig in the state directory of a cluster or a lab.
 import { readFileSync } from 'node:fs';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { firstHost, labPaths } from '../../lab/machines/plan.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -1,8 +1,8 @@
 // `troupe credential create` without `--kind`: issues a pod's NATS identity to a program outside the cluster.
 import { resolve } from 'node:path';
-import { publicConnection } from '../../daemon/application-signing.ts';
 import { writePrivate } from '../../daemon/nats-server/index.ts';
-import { UserCredentials } from '../../daemon/user-credentials.ts';
+import { publicConnection } from '../../daemon/signing/application-signing.ts';
+import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import { applicationInbox, grantSizeProblem } from '../../messaging/application-account.ts';
 import {
   type GrantPart,

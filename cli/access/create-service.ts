@@ -1,7 +1,7 @@
 // `troupe credential create`: issues the credential of a service that hosts kinds.
 import type { Command } from 'commander';
 import type { ServiceGrant } from '../../actors/access/service-grant.ts';
-import { UserCredentials } from '../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import { servicePermissions } from '../../messaging/permissions.ts';
 import { PREFIX } from '../../messaging/subjects.ts';
 import { userInbox } from '../../messaging/user-subjects.ts';

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { type Context, saveContext } from '../../daemon/context.ts';
 import { tokenKubeconfig } from '../../daemon/gateway/kubeconfig.ts';
 import { writePrivate } from '../../daemon/nats-server/index.ts';
-import { type CredentialRequest, UserCredentials } from '../../daemon/user-credentials.ts';
+import { type CredentialRequest, UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import { parseDuration, timestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { readBackupKeys } from '../../daemon/store/backup-keys.ts';
 import { shortId } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';

@@ -12,7 +12,7 @@ import { listPlainRecords } from '../../actors/runtime/index.ts';
 import type { ConnectedWorld } from '../../daemon/connect.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { revokeCertificates, revokeNatsCredential } from '../../daemon/rotation/revocation.ts';
-import { UserCredentials } from '../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -9,14 +9,14 @@ import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../da
 import { membershipPath } from '../../daemon/members/list.ts';
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
-import { roleProcesses } from '../../daemon/roles.ts';
 import {
   type ClusterPlan,
   readPlanToErase,
   type StateDirectory,
   statePaths,
-} from '../../daemon/state-directory.ts';
-import { stateFiles } from '../../daemon/state-files.ts';
+} from '../../daemon/state/state-directory.ts';
+import { stateFiles } from '../../daemon/state/state-files.ts';
+import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
 import type { CommandDefinition } from '../command.ts';

@@ -8,7 +8,7 @@ import type { KeysConnection } from '../../daemon/rotation/requests.ts';
 import type { Rotator } from '../../daemon/rotation/rotator.ts';
 import { rotateStoreKey } from '../../daemon/rotation/store-key-rotation.ts';
 import { tokenKeyRotator } from '../../daemon/rotation/token-key-rotation.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { listKeys } from '../access/list-keys.ts';
 import type { CommandDefinition } from '../command.ts';

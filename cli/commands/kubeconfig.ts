@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { credentialState } from '../../actors/access/credentials.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { UserCredentials } from '../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { adminKubeconfig } from '../access/admin-kubeconfig.ts';

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { ownRemoval, readMembership, removedError } from '../../daemon/members/list.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -5,7 +5,6 @@ import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
-import { readKeyDirectory, saveKeyContext } from '../../daemon/keys.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
 import {
   canSyncAlways,
@@ -14,6 +13,7 @@ import {
   installedVersion,
   renewServers,
 } from '../../daemon/nats-server/index.ts';
+import { readKeyDirectory, saveKeyContext } from '../../daemon/signing/keys.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -12,15 +12,14 @@ import { recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { isLoopback, type NatsServer, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
-import { roleProcesses } from '../../daemon/roles.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
   readPlan,
   type StateDirectory,
   statePaths,
-} from '../../daemon/state-directory.ts';
-import { checkNamesAreFree, FIRST_RESTORE, namesIn } from '../../daemon/state-files.ts';
+} from '../../daemon/state/state-directory.ts';
+import { checkNamesAreFree, FIRST_RESTORE, namesIn } from '../../daemon/state/state-files.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import { type BackupKeys, restoreKeys } from '../../daemon/store/backup-keys.ts';
@@ -32,6 +31,7 @@ import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts'
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { type SavedStream, streamSummary } from '../../daemon/store/saved-stream.ts';
 import { isStandalone, loadSnapshot, refuseRunningHosts } from '../../daemon/store/snapshot.ts';
+import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { readSavedSettings } from '../../messaging/nats-server/configuration.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { clusterFlags } from '../../daemon/printed-command.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
-import { isShuttingDown, SHUTDOWN_GRACE_SECONDS, unitText } from '../../daemon/systemd-unit.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { isShuttingDown, SHUTDOWN_GRACE_SECONDS, unitText } from '../../daemon/supervision/systemd-unit.ts';
 import { terminateForShutdown, terminateUnitProcesses } from '../../daemon/take-down.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';

@@ -13,20 +13,20 @@ import {
   explicitContext,
 } from '../../daemon/context.ts';
 import type { JoinToken } from '../../daemon/join/token-text.ts';
-import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/keys.ts';
 import { parseLeafnodePort, parseListenFlag } from '../../daemon/listen.ts';
 import { canSyncAlways } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
-import { isAlive, roleProcesses } from '../../daemon/roles.ts';
+import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
-import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
-import { runSupervisor } from '../../daemon/supervisor.ts';
-import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/systemd-unit.ts';
+import { isAlive, roleProcesses } from '../../daemon/supervision/roles.ts';
+import { runSupervisor } from '../../daemon/supervision/supervisor.ts';
+import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/supervision/systemd-unit.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { parseClusterName } from '../cluster-name.ts';

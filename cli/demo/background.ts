@@ -3,9 +3,9 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isAlive } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
-import { spawnRole } from '../../daemon/supervised-process.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { isAlive } from '../../daemon/supervision/roles.ts';
+import { spawnRole } from '../../daemon/supervision/supervised-process.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';

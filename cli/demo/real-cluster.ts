@@ -2,8 +2,8 @@
 import { text as readText } from 'node:stream/consumers';
 import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
-import { roleProcesses } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import type { World } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -9,7 +9,7 @@ import { realProbe } from '../../daemon/checks/probe.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
-import { nodeResourceNames } from '../../daemon/state-directory.ts';
+import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';

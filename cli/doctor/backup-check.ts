@@ -1,7 +1,7 @@
 // Checks that scheduled backups are being taken and uploaded.
 import { existsSync } from 'node:fs';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import {
   type BackupSeries,
   backupSeries,

@@ -1,6 +1,6 @@
 // Checks the computer itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
-import { HIDE_UNIFIED_TRIAL } from '../../actors/node/drivers/runtime/hybrid-cgroups.ts';
+import { HIDE_UNIFIED_TRIAL } from '../../actors/node/drivers/runtime/cgroups/hybrid-cgroups.ts';
 import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { packageFile } from '../../messaging/system/index.ts';

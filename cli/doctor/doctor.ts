@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';

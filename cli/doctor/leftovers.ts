@@ -9,7 +9,12 @@ import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts'
 import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
-import { type ClusterPlan, nodeResourceNames, readPlan, statePaths } from '../../daemon/state-directory.ts';
+import {
+  type ClusterPlan,
+  nodeResourceNames,
+  readPlan,
+  statePaths,
+} from '../../daemon/state/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { labChecks } from './lab-checks.ts';
 

@@ -5,7 +5,7 @@ import { type Check, type ComputerProbe, missing, ok, warning } from '../../daem
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { isFailoverError } from '../../messaging/nats/failover.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';

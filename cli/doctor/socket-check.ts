@@ -6,7 +6,7 @@ import {
   MAX_CONTAINERD_DIRECTORY_BYTES,
   MAX_DIRECTORY_BYTES,
   statePaths,
-} from '../../daemon/state-directory.ts';
+} from '../../daemon/state/state-directory.ts';
 
 export async function socketCheck(directory: string): Promise<Check> {
   const bytes = Buffer.byteLength(statePaths(directory).directory);

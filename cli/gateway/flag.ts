@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import type { Command } from 'commander';
 import { MAX_NAMES } from '../../daemon/gateway/alternative-names.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
-import type { ClusterPlan } from '../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 

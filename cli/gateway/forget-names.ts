@@ -1,7 +1,7 @@
 // `--forget tls-san`: the cluster stores the names, so forgetting the flag alone would leave them in the certificates.
 import { existingObjects } from '../../actors/cluster/same-store.ts';
 import { forgetNames } from '../../daemon/gateway/alternative-names.ts';
-import type { StateDirectory } from '../../daemon/state-directory.ts';
+import type { StateDirectory } from '../../daemon/state/state-directory.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
 

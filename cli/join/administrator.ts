@@ -2,7 +2,7 @@
 
 import { type ConnectedWorld, connectWithContext } from '../../daemon/connect.ts';
 import { directoryFlag, shellWord } from '../../daemon/printed-command.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Session } from '../session.ts';
 

@@ -7,7 +7,7 @@ import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts'
 import { startJoined } from '../../daemon/join/start.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
-import { type PlanSettings, readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { type PlanSettings, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -4,7 +4,7 @@
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
-import { createStateDirectory } from '../../daemon/state-directory.ts';
+import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, onCodes, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import type { Io } from '../io.ts';

@@ -3,7 +3,7 @@
 import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import type { Membership } from '../../daemon/members/list.ts';
-import type { ClusterPlan, StateDirectory } from '../../daemon/state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../../daemon/state/state-directory.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import type { World } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';

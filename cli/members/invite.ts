@@ -13,7 +13,7 @@ import { CLIENT_PORT, ROUTE_PORT } from '../../daemon/members/server-options.ts'
 import { isLoopback } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
-import { canInstallUnit, UNIT_PATH } from '../../daemon/systemd-unit.ts';
+import { canInstallUnit, UNIT_PATH } from '../../daemon/supervision/systemd-unit.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';

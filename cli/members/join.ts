@@ -8,7 +8,7 @@ import { type MemberList, ownRemoval, readMembership } from '../../daemon/member
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
-import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Session } from '../session.ts';
 import type { Progress } from '../up/progress.ts';

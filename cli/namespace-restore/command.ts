@@ -1,7 +1,7 @@
 // `troupe restore BACKUP -n NAME`: restores one namespace into the running cluster, and says what it leaves out.
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { isStandalone } from '../../daemon/store/snapshot.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { labelErrors } from '../../schemas/names.ts';

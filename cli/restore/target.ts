@@ -7,8 +7,8 @@ import { type EncryptionKey, storeKey } from '../../daemon/nats-server/encryptio
 import { type NatsServer, readSeeds } from '../../daemon/nats-server/index.ts';
 import { isServing } from '../../daemon/nats-server/nats-server.ts';
 import { clusterFlags, contextFlag, shellWord } from '../../daemon/printed-command.ts';
-import { readPlan, type StateDirectory } from '../../daemon/state-directory.ts';
-import { FIRST_RESTORE } from '../../daemon/state-files.ts';
+import { readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
+import { FIRST_RESTORE } from '../../daemon/state/state-files.ts';
 import { checkpointPath } from '../../daemon/store/checkpoint.ts';
 import { startMaintenanceServer, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
 import { existingBucket } from '../../daemon/store/object-stream.ts';

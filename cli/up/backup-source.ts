@@ -1,7 +1,7 @@
 // Opens the backup that `troupe restore` or `troupe backup verify` names: a file, or a snapshot in a repository.
 import { existsSync } from 'node:fs';
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
-import { readPlan, type StateDirectory } from '../../daemon/state-directory.ts';
+import { readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
 import { describeEpoch, shortId } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';

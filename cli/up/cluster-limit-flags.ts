@@ -1,7 +1,7 @@
 // The flags that limit the size of workloads and the number of pods.
 import type { Command } from 'commander';
 import { KERNEL_LIMITS } from '../../actors/resources/index.ts';
-import type { ClusterPlan } from '../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { UsageError } from '../errors.ts';
 
 export interface ClusterLimitFlags {

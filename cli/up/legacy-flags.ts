@@ -1,5 +1,5 @@
 // Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
-import type { ClusterPlan } from '../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 
 // COMPAT(0.1.0): this file reads plans without `flags`.
 export function legacyFlags(plan: ClusterPlan): NonNullable<ClusterPlan['flags']> {

@@ -2,7 +2,7 @@
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { contextFlag, directoryFlag, shellWord } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import {
   credentialNames,

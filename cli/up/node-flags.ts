@@ -13,7 +13,7 @@ import {
   type ReservedResources,
   sumReserved,
 } from '../../actors/node/agent/resources/reserved.ts';
-import type { NodeLimits } from '../../daemon/state-directory.ts';
+import type { NodeLimits } from '../../daemon/state/state-directory.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';

@@ -1,10 +1,10 @@
 // The flags that tell a node's private containerd where to pull images from. They are named as in k3s.
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { DEFAULT_SANDBOX_IMAGE } from '../../actors/node/drivers/runtime/containerd-config.ts';
-import { readRegistriesFile } from '../../actors/node/drivers/runtime/registries-file.ts';
-import { hostsFiles } from '../../actors/node/drivers/runtime/registry-hosts.ts';
-import type { PlanSettings } from '../../daemon/state-directory.ts';
+import { DEFAULT_SANDBOX_IMAGE } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import { readRegistriesFile } from '../../actors/node/drivers/runtime/containerd/registries-file.ts';
+import { hostsFiles } from '../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
+import type { PlanSettings } from '../../daemon/state/state-directory.ts';
 import { parseImageName } from '../../schemas/pod/image-name.ts';
 import { UsageError } from '../errors.ts';
 import { parseRegistryMirrors } from './mirrors.ts';

@@ -2,7 +2,7 @@
 // next start. Every declared flag is remembered unless it is in `ONE_SHOT`. A remembered flag must have no commander
 // default.
 import { type Command, Option } from 'commander';
-import type { ClusterPlan } from '../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { legacyFlags } from './legacy-flags.ts';

@@ -1,7 +1,7 @@
 // The flags with which `up` signs the NATS credentials of pods on the user's own servers.
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { ClusterPlan } from '../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../daemon/state/state-directory.ts';
 import { isAccountKey } from '../../messaging/nats/trust.ts';
 import { UsageError } from '../errors.ts';
 

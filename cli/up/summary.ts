@@ -2,7 +2,7 @@
 import { basename, relative } from 'node:path';
 import { shellWord } from '../../daemon/printed-command.ts';
 import type { StartedCluster } from '../../daemon/start.ts';
-import type { StateDirectory } from '../../daemon/state-directory.ts';
+import type { StateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
 
 /** Returns the command with which the user invoked this program, for hints that can be copied. */

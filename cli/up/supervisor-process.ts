@@ -1,6 +1,6 @@
 // Runs `troupe up --directory PATH --supervise` without loading the argument parser or the other commands.
 import { keepHeapMinimal } from '../../daemon/heap.ts';
-import { runSupervisor } from '../../daemon/supervisor.ts';
+import { runSupervisor } from '../../daemon/supervision/supervisor.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { errorText } from '../errors.ts';
 

@@ -11,8 +11,8 @@ import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { podCidrOfBridge } from '../../actors/node/drivers/network/bridge.ts';
 import { gatewayAddress } from '../../actors/node/drivers/network/gateway.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { roleProcesses } from '../roles.ts';
-import { readPlan, type StateDirectory } from '../state-directory.ts';
+import { readPlan, type StateDirectory } from '../state/state-directory.ts';
+import { roleProcesses } from '../supervision/roles.ts';
 
 const START_MS = 10_000;
 

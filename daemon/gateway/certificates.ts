@@ -12,7 +12,7 @@ import {
 } from '../nats-server/certificate.ts';
 import { newCredentials, readSeeds, writePrivate } from '../nats-server/index.ts';
 import type { ApiAuthority, Keyring, Rotated } from '../nats-server/keyring.ts';
-import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 
 export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;

@@ -11,7 +11,7 @@ import type { World } from '../../messaging/ports.ts';
 import { exponential, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
 import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
-import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state-directory.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
 import { API_NAMES, type HostNames } from './alternative-names.ts';
 import { apiAuthoritySecret } from './certificates.ts';
 import { publishGatewayEndpoint, removeLostGateways } from './endpoints.ts';

@@ -1,8 +1,8 @@
 // Detects that a state directory's host serves the Kubernetes API, by the kubeconfig that the host then writes.
 import { existsSync, rmSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
-import { roleProcesses } from '../roles.ts';
-import type { StateDirectory } from '../state-directory.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
+import { roleProcesses } from '../supervision/roles.ts';
 
 /** The host is already ready at this point, and starts its gateway right away. */
 const TIMEOUT_MS = 10_000;

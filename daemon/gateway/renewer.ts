@@ -15,7 +15,7 @@ import { timestamp } from '../../schemas/time.ts';
 import { writePrivate } from '../nats-server/index.ts';
 import { CLOCK_SKEW_MS, parseCertificates, REQUESTED_BACKDATE_MS, validityOf } from '../nats-server/pem.ts';
 import { expiresSoon } from '../rotation/expiry.ts';
-import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { type HostNames, shareNames } from './alternative-names.ts';
 import { type ApiCertificates, apiAuthoritySecret, issueApiCertificates } from './certificates.ts';
 import { publishAuthority } from './in-cluster.ts';

@@ -22,7 +22,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
 import type { KeyFiles } from '../nats-server/key-files.ts';
-import type { StateDirectory } from '../state-directory.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
 import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
 import type { JoinToken } from './token-text.ts';
 

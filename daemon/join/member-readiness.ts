@@ -13,8 +13,8 @@ import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Context } from '../context.ts';
 import { isReady } from '../ready.ts';
-import { isLocalAgentReady } from '../ready-marker.ts';
-import type { StateDirectory } from '../state-directory.ts';
+import { isLocalAgentReady } from '../state/ready-marker.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
 
 const POLL_MS = 50;
 const PING_WINDOW_MS = 250;

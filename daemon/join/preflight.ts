@@ -7,8 +7,8 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { preflight } from '../checks/preflight.ts';
 import { connectWithContext } from '../connect.ts';
-import { nodeConnection } from '../node-connection.ts';
-import { type ClusterPlan, readPlan, type StateDirectory } from '../state-directory.ts';
+import { nodeConnection } from '../node/node-connection.ts';
+import { type ClusterPlan, readPlan, type StateDirectory } from '../state/state-directory.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 

@@ -7,10 +7,9 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext, removeContext, saveContext } from '../context.ts';
-import { nodeConnection } from '../node-connection.ts';
+import { nodeConnection } from '../node/node-connection.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { logTails } from '../ready.ts';
-import { isAlive, SUPERVISE } from '../roles.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
 import {
   createStateDirectory,
@@ -20,9 +19,10 @@ import {
   type StateDirectory,
   statePaths,
   writePlan,
-} from '../state-directory.ts';
-import { checkNamesAreFree, removeStateFiles } from '../state-files.ts';
-import { spawnRole } from '../supervised-process.ts';
+} from '../state/state-directory.ts';
+import { checkNamesAreFree, removeStateFiles } from '../state/state-files.ts';
+import { isAlive, SUPERVISE } from '../supervision/roles.ts';
+import { spawnRole } from '../supervision/supervised-process.ts';
 import { UsageError } from '../usage-error.ts';
 import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
 import { waitForMember } from './member-readiness.ts';

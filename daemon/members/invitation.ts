@@ -5,7 +5,7 @@ import { isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeKey } from '../nats-server/encryption.ts';
 import { hostPort, type NatsServer } from '../nats-server/index.ts';
-import type { ClusterPlan } from '../state-directory.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { type MemberList, type Membership, serverUrls, writeMembership } from './list.ts';
 import { connectAdmin, readList, writeList } from './list-store.ts';

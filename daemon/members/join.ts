@@ -21,7 +21,6 @@ import {
 } from '../nats-server/index.ts';
 import { directoryFlag } from '../printed-command.ts';
 import type { Progress } from '../reporting.ts';
-import { serverProcesses } from '../roles.ts';
 import { supervisorPid } from '../start.ts';
 import {
   type ClusterPlan,
@@ -29,8 +28,9 @@ import {
   readPlan,
   type StateDirectory,
   statePaths,
-} from '../state-directory.ts';
-import { checkNamesAreFree, removeStateFiles } from '../state-files.ts';
+} from '../state/state-directory.ts';
+import { checkNamesAreFree, removeStateFiles } from '../state/state-files.ts';
+import { serverProcesses } from '../supervision/roles.ts';
 import { takeDown } from '../take-down.ts';
 import {
   type ClusterMember,

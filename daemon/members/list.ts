@@ -8,7 +8,7 @@ import { hostPort, isLoopback } from '../../messaging/nats-server/configuration.
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
-import type { ClusterPlan } from '../state-directory.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 
 export interface ClusterMember {
   /** The name of its node. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { writePrivate } from '../nats-server/index.ts';
-import type { ClusterPlan } from '../state-directory.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 
 export type MemberRequest =
   | { readonly action: 'invite'; readonly listen: NonNullable<ClusterPlan['listen']> }

@@ -5,9 +5,9 @@ import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncPath } from '../../messaging/nats-server/durable-file.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
-import { serverProcesses, terminateProcesses } from '../roles.ts';
 import { REPLICA_CHECKPOINT } from '../store/checkpoint.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
+import { serverProcesses, terminateProcesses } from '../supervision/roles.ts';
 
 /** The files that belong to one store. */
 const CHECKPOINTS = ['checkpoint.json', REPLICA_CHECKPOINT];

@@ -18,7 +18,7 @@ import { readSeeds, serverPaths } from '../nats-server/index.ts';
 import type { Keyring, KeyringKey } from '../nats-server/keyring.ts';
 import { parseCertificates, type Validity, validityOf } from '../nats-server/pem.ts';
 import { readAuthority } from '../nats-server/trust-files.ts';
-import { type StateDirectory, statePaths } from '../state-directory.ts';
+import { type StateDirectory, statePaths } from '../state/state-directory.ts';
 import { checkedPath } from '../store/private-store.ts';
 import { certificateWarnings, credentialWarnings } from './expiry.ts';
 import { advanceKeyring } from './keyring-steps.ts';

@@ -9,8 +9,8 @@ import { loadContext, saveContext } from '../context.ts';
 import { readSeeds, serverPaths, writePrivate } from '../nats-server/index.ts';
 import { serverNamesIn } from '../nats-server/pem.ts';
 import { prepareTls, readAuthority } from '../nats-server/trust-files.ts';
-import type { StateDirectory } from '../state-directory.ts';
-import { namesIn } from '../state-files.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
+import { namesIn } from '../state/state-files.ts';
 import { localServerPid } from './local-server.ts';
 
 const SELF_ISSUED = /^(admin|system|host(?=-)|node(?=-))(?:-(.+))?\.creds$/;

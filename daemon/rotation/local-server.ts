@@ -8,8 +8,8 @@ import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readSeeds, serverPaths } from '../nats-server/index.ts';
 import { stepDown } from '../nats-server/lame-duck.ts';
-import { isAlive, roleProcesses, serverProcesses } from '../roles.ts';
-import { readPlan, type StateDirectory } from '../state-directory.ts';
+import { readPlan, type StateDirectory } from '../state/state-directory.ts';
+import { isAlive, roleProcesses, serverProcesses } from '../supervision/roles.ts';
 
 export function ownsServer(paths: StateDirectory): boolean {
   return readPlan(paths)?.privateServer ?? false;

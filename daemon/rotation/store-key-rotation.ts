@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { TroupeError } from '../../schemas/errors.ts';
 import { previousStoreKey, recordStoreKey, storeKey } from '../nats-server/encryption.ts';
-import type { StateDirectory } from '../state-directory.ts';
+import type { StateDirectory } from '../state/state-directory.ts';
 import { convertedKeyFiles } from '../store/conversion.ts';
 import { checkedPath, externalKey, journalPath } from '../store/private-store.ts';
 import { ReplacedStores } from '../store/replaced-stores.ts';

@@ -13,10 +13,10 @@ import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ownerIn } from '../../schemas/jetstream/ownership.ts';
-import { readSigningKey } from '../application-signing.ts';
 import { listStream } from '../members/list-store.ts';
 import { type NatsServer, readSeeds } from '../nats-server/index.ts';
-import type { ClusterPlan } from '../state-directory.ts';
+import { readSigningKey } from '../signing/application-signing.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 import { StoreAccounts } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
 import type { StreamName } from './saved-stream.ts';

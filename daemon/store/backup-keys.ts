@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isKeyFile, readKeyFiles } from '../nats-server/key-files.ts';
-import { readPlan, type StateDirectory } from '../state-directory.ts';
+import { readPlan, type StateDirectory } from '../state/state-directory.ts';
 
 /** A computer has the cluster's keys if it has one of these: the NATS seeds, or the API's secret on your own NATS. */
 const ROOT_KEY_FILES = ['nats/trust.json', 'api.key'];

@@ -5,8 +5,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../messaging/ports.ts';
-import { programPath } from '../roles.ts';
-import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
+import { programPath } from '../supervision/roles.ts';
 import { isBackup } from './backup-file.ts';
 import { readRepositoryConfig } from './repository/config.ts';
 

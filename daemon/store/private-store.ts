@@ -19,7 +19,7 @@ import {
 import { serverPaths } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
 import { directoryFlag } from '../printed-command.ts';
-import { isAlive } from '../roles.ts';
+import { isAlive } from '../supervision/roles.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 import {
   type Checkpoint,

@@ -3,7 +3,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
-import { namesIn, REPLACED_STORES, removeIfEmpty } from '../state-files.ts';
+import { namesIn, REPLACED_STORES, removeIfEmpty } from '../state/state-files.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 
 /** A user who tries one backup after another still needs the first file, so each day's first is exempt from `max`. */

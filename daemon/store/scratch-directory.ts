@@ -3,7 +3,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { isAlive, serverProcesses, terminateProcesses } from '../roles.ts';
+import { isAlive, serverProcesses, terminateProcesses } from '../supervision/roles.ts';
 import type { PrivateStore } from './maintenance.ts';
 
 const STOP_MS = 5_000;

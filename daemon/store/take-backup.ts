@@ -6,7 +6,7 @@ import { imageStreamOf } from '../../messaging/subjects.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../nats-server/index.ts';
-import type { ClusterPlan } from '../state-directory.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 import { BackupAccounts, type ListedStream } from './backup-accounts.ts';
 import { BackupCommits } from './backup-commits.ts';
 import { type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';

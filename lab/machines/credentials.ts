@@ -13,7 +13,7 @@ import {
   serverPaths,
   writePrivate,
 } from '../../daemon/nats-server/index.ts';
-import { createStateDirectory } from '../../daemon/state-directory.ts';
+import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import {

@@ -2,7 +2,7 @@
 // The disk-full fault shrinks it to its used size, and healing restores its size.
 import { mkdirSync, statfsSync } from 'node:fs';
 import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { runChecked } from './tools.ts';

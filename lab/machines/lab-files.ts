@@ -1,6 +1,6 @@
 // The files that a lab creates in its directory. Everything else there is the user's. The file `whole` marks a lab that
 // started successfully.
-import { fileNames, namesIn } from '../../daemon/state-files.ts';
+import { fileNames, namesIn } from '../../daemon/state/state-files.ts';
 import { type LabPlan, SWITCH } from './plan.ts';
 
 const FILES = fileNames('lab.json whole faults.json context.json admin.creds system.creds');

@@ -2,8 +2,8 @@
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { programPath } from '../../daemon/roles.ts';
-import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state-directory.ts';
+import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state/state-directory.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
 import { LEAF_URL, leafUnit } from './leaf-unit.ts';

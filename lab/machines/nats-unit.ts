@@ -9,8 +9,8 @@ import {
   startNatsServer,
   writePrivate,
 } from '../../daemon/nats-server/index.ts';
-import { isAlive } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { isAlive } from '../../daemon/supervision/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, LEAFNODE_PORT, labPaths, type MachinePlan, NATS_PORT, ROUTE_PORT } from './plan.ts';

@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { thawPods } from '../../actors/node/drivers/runtime/freezer.ts';
+import { thawPods } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import {
   commandLine,
   processPolling,
@@ -12,7 +12,7 @@ import {
   systemPath,
   withDescendants,
 } from '../../actors/node/drivers/runtime/processes.ts';
-import { nodeResourceNames } from '../../daemon/state-directory.ts';
+import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';

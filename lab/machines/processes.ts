@@ -2,8 +2,8 @@
 // killed, paused and resumed. The init restarts a killed unit.
 import { basename, join } from 'node:path';
 import { commandLine, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
-import { roleOfCommandLine } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { roleOfCommandLine } from '../../daemon/supervision/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { MachinePlan, MachineRole } from './plan.ts';

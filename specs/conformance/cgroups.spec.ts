@@ -1,8 +1,8 @@
 // Conformance spec for the real and in-memory Cgroups adapters.
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
-import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
+import { MemoryCgroups } from '../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
+import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import type { CgroupLimits } from '../../actors/node/ports/computer.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { programPath } from '../../daemon/roles.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
 import { machineStates } from '../../lab/machines/lab.ts';
 import { MACHINE_FAULTS } from '../../lab/machines/scenario/support.ts';
 import type { Report } from '../../lab/reports/report.ts';

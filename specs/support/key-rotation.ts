@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { credsText, newUser, type Seeds, systemJwt, userJwt } from '../../messaging/nats/trust.ts';

@@ -4,10 +4,10 @@ import { Readable } from 'node:stream';
 import { ShareProcess } from '../../actors/node/drivers/files/real-share-process.ts';
 import { isPresent } from '../../actors/node/drivers/files/real-user-paths.ts';
 import { isOnThisNode } from '../../actors/node/drivers/network/api-relay.ts';
-import { containerdImport } from '../../actors/node/drivers/runtime/containerd-import.ts';
+import { containerdImport } from '../../actors/node/drivers/runtime/containerd/containerd-import.ts';
+import { reapStrayShims } from '../../actors/node/drivers/runtime/containerd/stray-shims.ts';
 import { isContainerd, shimTask } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { reapStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import { runTool } from '../../actors/node/drivers/storage/real-snapshots/tool.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 

@@ -1,7 +1,7 @@
 // A limited user on a server with passwords, configured as the guide describes.
 import { credentialKey, credentialRecord } from '../../actors/access/credentials.ts';
 import { writePlainRecord } from '../../actors/runtime/index.ts';
-import { UserCredentials } from '../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../daemon/signing/user-credentials.ts';
 import { connect, startCluster } from '../../index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { namesIn } from '../../daemon/state-files.ts';
+import { namesIn } from '../../daemon/state/state-files.ts';
 import { killMachine } from '../../lab/machines/lab.ts';
 import { addressIn, labPaths, registryUrl, uplinkAddress } from '../../lab/machines/plan.ts';
 import { systemClock } from '../../messaging/system/index.ts';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { parse } from 'yaml';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { packageCache } from '../../lab/registry/mirror.ts';

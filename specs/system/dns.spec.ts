@@ -4,7 +4,7 @@ import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
 import { RealDnsSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state/state-directory.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';

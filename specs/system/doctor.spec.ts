@@ -1,6 +1,6 @@
 // `troupe doctor` on the real machine: its output, and its detection of leftovers from a killed run.
 import { chmod } from 'node:fs/promises';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { startRealCluster, troupe } from '../support/real-cluster.ts';
 
 interface Check {

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { serverProcesses } from '../../daemon/roles.ts';
+import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
 import { busybox, containerPids, leftovers, startMirror, troupe } from '../support/real-cluster.ts';
 

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:f
 import { join } from 'node:path';
 import { createMachine } from 'xstate';
 import { clusterId } from '../../actors/runtime/store/retention.ts';
-import { serverProcesses } from '../../daemon/roles.ts';
+import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster, startNatsServer } from '../../index.ts';
 import { defineKind, serve } from '../../library/actors/index.ts';
 import { keyOf } from '../../messaging/identity.ts';

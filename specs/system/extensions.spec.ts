@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import { parse } from 'yaml';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import {
   apiService,
   type ExtensionServer,

@@ -4,7 +4,7 @@ import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock, codeOf } from '../conformance/worlds.ts';
 import { troupe, until } from '../support/real-cluster.ts';

@@ -9,7 +9,7 @@ import { type Agent, type AgentOptions, startAgent } from '../../actors/node/age
 import { realDisk } from '../../actors/node/drivers/disk/real.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
 import { realProber } from '../../actors/node/drivers/probes/real.ts';
-import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
+import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';

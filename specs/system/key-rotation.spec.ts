@@ -6,8 +6,8 @@ import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts'
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
 import { splitCertificates } from '../../daemon/nats-server/pem.ts';
-import { roleProcesses } from '../../daemon/roles.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import {
   adminLogin,
   createDurableConsumer,

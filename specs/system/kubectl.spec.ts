@@ -1,7 +1,7 @@
 // Everyday kubectl workflows with the real kubectl, on a cluster that `troupe up` started.
 
 import { readFile, stat } from 'node:fs/promises';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
-import { nodeResourceNames } from '../../daemon/state-directory.ts';
+import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import type { Node } from '../../schemas/node.ts';
 import { OLDEST_PEER } from '../../schemas/version.ts';

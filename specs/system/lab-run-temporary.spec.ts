@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { programPath } from '../../daemon/roles.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
 import type { Report } from '../../lab/reports/report.ts';
 import type { ScenarioSpec } from '../../lab/scenarios/spec.ts';
 import { labLeftovers } from '../support/lab.ts';

@@ -5,7 +5,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { secret } from '../support/api-world.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { busybox, type RealCluster, startRealCluster } from '../support/real-cluster.ts';

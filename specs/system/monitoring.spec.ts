@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';

@@ -8,7 +8,7 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, text } from '../conformance/worlds.ts';

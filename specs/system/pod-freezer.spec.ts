@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { CGROUP_ROOT, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups.ts';
-import { thawPods, whileFrozen } from '../../actors/node/drivers/runtime/freezer.ts';
+import { CGROUP_ROOT, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
+import { thawPods, whileFrozen } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import { commandLine, withDescendants } from '../../actors/node/drivers/runtime/processes.ts';
 
 jest.setTimeout(60_000);

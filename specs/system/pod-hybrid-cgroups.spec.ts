@@ -1,6 +1,6 @@
 // Pods on a machine whose /sys/fs/cgroup is read-only, as systemd mounts it with cgroup v1. With cgroup v2 the mounts
 // stay as they are. The tests depend on their order.
-import { hideUnifiedCgroups } from '../../actors/node/drivers/runtime/hybrid-cgroups.ts';
+import { hideUnifiedCgroups } from '../../actors/node/drivers/runtime/cgroups/hybrid-cgroups.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';
 

@@ -3,13 +3,13 @@
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
-import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
-import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
-import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
+import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
+import { startContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
+import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/containerd/lost-sandboxes.ts';
+import { reapStrayShims } from '../../actors/node/drivers/runtime/containerd/stray-shims.ts';
 import { commandLine, processPolling, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { reapStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { connect, credsAuthenticator } from '@nats-io/transport-node';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { buildImage, pushImage } from '../../lab/registry/image.ts';
 import { APPLICATION_API } from '../../messaging/application-account.ts';
 import { findCondition } from '../../schemas/conditions.ts';

@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { saveContext } from '../../daemon/context.ts';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { waitUntilClusterReady } from '../../daemon/ready.ts';
-import { type ClusterPlan, createStateDirectory, type StateDirectory } from '../../daemon/state-directory.ts';
+import {
+  type ClusterPlan,
+  createStateDirectory,
+  type StateDirectory,
+} from '../../daemon/state/state-directory.ts';
 import { encode, respondError } from '../../messaging/envelope.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
 import type { Message } from '../../messaging/ports.ts';

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
 import { waitLimit } from '../support/load.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';

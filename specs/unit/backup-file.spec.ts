@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import { readBackup, writeBackup, writeFramedBackup } from '../../daemon/store/backup-file.ts';
 import { restoreKeys } from '../../daemon/store/backup-keys.ts';
 import { checkpointOf } from '../../daemon/store/checkpoint.ts';

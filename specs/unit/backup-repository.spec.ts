@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
-import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state-directory.ts';
+import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
 import { backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import {
   backupsIn,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { parseBackupFlags } from '../../cli/up/backup-flags.ts';
-import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state-directory.ts';
+import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
 import { backupSeries, runBackupSchedule } from '../../daemon/store/backup-schedule.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import type { Clock } from '../../messaging/ports.ts';

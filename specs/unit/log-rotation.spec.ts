@@ -2,7 +2,7 @@
 import { mkdtemp, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MAX_LOG_BYTES, rotateLogs } from '../../daemon/log-rotation.ts';
+import { MAX_LOG_BYTES, rotateLogs } from '../../daemon/supervision/log-rotation.ts';
 
 test('an open log is rotated, old nats-server logs are pruned, and other files stay', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'troupe-logs-'));

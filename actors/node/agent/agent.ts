@@ -6,7 +6,7 @@ import type { Subscription } from '../../../messaging/ports.ts';
 import { exponential, poll } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
+import { MemoryCgroups } from '../drivers/runtime/cgroups/memory-cgroups.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
 import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
 import { AgentClient } from './api/agent-client.ts';

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { storeKey } from '../../nats-server/encryption.ts';
-import { readPlan, type StateDirectory } from '../../state-directory.ts';
+import { readPlan, type StateDirectory } from '../../state/state-directory.ts';
 import { readBackup } from '../backup-file.ts';
 import {
   type BackupSeries,

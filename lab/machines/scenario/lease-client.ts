@@ -1,6 +1,6 @@
 // Starts the lease server of a run, and requests faults from it.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { programPath } from '../../../daemon/roles.ts';
+import { programPath } from '../../../daemon/supervision/roles.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { LabPlan } from '../plan.ts';
 import type { LeaseReply, LeaseRequest } from './lease-server.ts';

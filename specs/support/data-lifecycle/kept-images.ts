@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { digestOf, imageOf } from '../../../lab/registry/image.ts';
 import { ImageStore } from '../../../messaging/image-store.ts';
 import { ociArchive } from '../image-archives.ts';

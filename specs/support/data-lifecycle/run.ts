@@ -1,6 +1,6 @@
 // One seeded run: an installation, and the model of what it must hold.
 
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import { isApiValidFor } from '../api-certificate.ts';

@@ -5,7 +5,7 @@ import { type Client, clientOf } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { loadContext, saveContext } from '../../../daemon/context.ts';
 import { readSeeds } from '../../../daemon/nats-server/index.ts';
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { libraryClient } from '../../../lab/history/api-client.ts';
 import { checkHistory, summarize } from '../../../lab/history/check.ts';
 import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';

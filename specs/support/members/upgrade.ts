@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { roleProcesses } from '../../../daemon/roles.ts';
+import { roleProcesses } from '../../../daemon/supervision/roles.ts';
 import { newerServer } from '../newer-server.ts';
 import { MAIN } from '../real-cluster.ts';
 import type { Site } from './life-cycle.ts';

@@ -1,7 +1,7 @@
 // The application of the recovery spec in memory: two replicas, a web tier and a client, with or without a cluster.
 import { startHost } from '../../../actors/host.ts';
 import { clientOf } from '../../../client/index.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { Replica } from '../../../library/actors/replica.ts';
 import { WebTier } from '../../../library/actors/web-tier.ts';
 import { createHandler } from '../../../library/http/handler.ts';

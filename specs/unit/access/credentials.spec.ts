@@ -3,7 +3,7 @@
 import { AUTOUPDATE } from '../../../actors/access/default-roles.ts';
 import { authorizedRequest } from '../../../actors/access/user-requests.ts';
 import { Client } from '../../../client/index.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { checkAccess } from '../../../gateway/permission.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';
 import { grantOf, roleOf, rule } from '../../support/rbac.ts';

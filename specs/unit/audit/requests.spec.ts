@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { WebSocket } from 'ws';
 import { type Endpoint, endpointIn } from '../../../bench/versus/api.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { type AuditEvent, type AuditPolicy, type Cluster, startCluster } from '../../../index.ts';
 import { encode, HEADER } from '../../../messaging/envelope.ts';
 import { asUserSubject, userInbox } from '../../../messaging/user-subjects.ts';

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { saveNatsContext } from '../../../daemon/nats-context.ts';
-import { createStateDirectory } from '../../../daemon/state-directory.ts';
+import { createStateDirectory } from '../../../daemon/state/state-directory.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 let directory: string;

@@ -10,7 +10,7 @@ import { parseTlsSans } from '../../../cli/gateway/flag.ts';
 import { forgetNames } from '../../../daemon/gateway/alternative-names.ts';
 import { openGateway } from '../../../daemon/gateway/open.ts';
 import { waitForGateway } from '../../../daemon/gateway/readiness.ts';
-import { type StateDirectory, statePaths } from '../../../daemon/state-directory.ts';
+import { type StateDirectory, statePaths } from '../../../daemon/state/state-directory.ts';
 import { memoryNetwork } from '../../../messaging/memory/index.ts';
 import type { Trace, World } from '../../../messaging/ports.ts';
 import { systemClock, systemRandom } from '../../../messaging/system/index.ts';

@@ -15,7 +15,7 @@ import {
   removeLostGateways,
 } from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
-import { type ClusterPlan, statePaths } from '../../../daemon/state-directory.ts';
+import { type ClusterPlan, statePaths } from '../../../daemon/state/state-directory.ts';
 import { startCluster } from '../../../library/cluster.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';

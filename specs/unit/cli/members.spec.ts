@@ -28,7 +28,7 @@ import { takeRequest } from '../../../daemon/members/requests.ts';
 import { changeStore, recoverStoreChange } from '../../../daemon/members/store-change.ts';
 import { readKeyFiles, saveKeyFiles } from '../../../daemon/nats-server/index.ts';
 import { checkMemberPlan } from '../../../daemon/start.ts';
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
 import type { ServerState } from '../../../messaging/nats/admin.ts';
 import type { StreamConfig } from '../../../messaging/nats/stream-api.ts';
 import { systemClock } from '../../../messaging/system/index.ts';

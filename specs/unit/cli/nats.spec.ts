@@ -5,9 +5,9 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { requestSigner } from '../../../daemon/join/signer.ts';
-import { importClusterKeys, readKeyDirectory, saveKeyContext } from '../../../daemon/keys.ts';
+import { importClusterKeys, readKeyDirectory, saveKeyContext } from '../../../daemon/signing/keys.ts';
 import { buildClusterPlan } from '../../../daemon/start.ts';
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { hostPort } from '../../../messaging/nats-server/configuration.ts';
 import { Rig } from './rig.ts';
 

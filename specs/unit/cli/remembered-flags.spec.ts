@@ -5,7 +5,7 @@ import { command as node } from '../../../cli/commands/node.ts';
 import { command as up } from '../../../cli/commands/up.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
 import { parseSettings, type SettingFlags } from '../../../cli/up/settings.ts';
-import type { ClusterPlan } from '../../../daemon/state-directory.ts';
+import type { ClusterPlan } from '../../../daemon/state/state-directory.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
   const command = new Command('up').exitOverride();

@@ -11,7 +11,7 @@ import { FLAG_USES, rowName, type SharedFlag } from '../../../cli/shared-flags/u
 import { COMMANDS } from '../../../cli/table.ts';
 import { saveContext } from '../../../daemon/context.ts';
 import { serverPaths } from '../../../daemon/nats-server/index.ts';
-import { type ClusterPlan, statePaths, writePlan } from '../../../daemon/state-directory.ts';
+import { type ClusterPlan, statePaths, writePlan } from '../../../daemon/state/state-directory.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { Rig } from './rig.ts';
 

@@ -7,8 +7,8 @@ import { socketCheck } from '../../../cli/doctor/socket-check.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
 import { commandName, nextStepHints } from '../../../cli/up/summary.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
-import { roleArguments, roleOfCommandLine } from '../../../daemon/roles.ts';
-import { statePaths } from '../../../daemon/state-directory.ts';
+import { statePaths } from '../../../daemon/state/state-directory.ts';
+import { roleArguments, roleOfCommandLine } from '../../../daemon/supervision/roles.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
 

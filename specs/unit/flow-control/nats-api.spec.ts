@@ -1,6 +1,6 @@
 // Flow control on the NATS API: priority levels, watches, large transfers and overload.
 import type { KernelLimits } from '../../../actors/resources/limits.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';

@@ -5,7 +5,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { gatewayOf, type SpecGateway } from '../../support/gateway.ts';
 import { grantOf, rule } from '../../support/rbac.ts';

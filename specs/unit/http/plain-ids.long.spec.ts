@@ -1,6 +1,6 @@
 // The subjects that address an actor by its plain ID, as a NATS client in another language uses them.
 import { type Cluster, startCluster } from 'troupe';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { userInbox } from '../../../messaging/user-subjects.ts';
 import { apiWorld } from '../../support/api-world.ts';

@@ -4,7 +4,7 @@ import { defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 import { authorizedRequest } from '../../../actors/access/user-requests.ts';
 import { clientOf } from '../../../client/index.ts';
-import { UserCredentials } from '../../../daemon/user-credentials.ts';
+import { UserCredentials } from '../../../daemon/signing/user-credentials.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };

@@ -7,7 +7,7 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
-import { failedBeforeRunning } from '../../drivers/runtime/cri-errors.ts';
+import { failedBeforeRunning } from '../../drivers/runtime/cri/cri-errors.ts';
 import { type ContainerStatus, runtimeErrorKind } from '../../ports/runtime.ts';
 import { ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';

@@ -6,17 +6,17 @@ import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { removePodNetwork } from '../../drivers/network/real-network.ts';
 import { realProber } from '../../drivers/probes/real.ts';
-import { removeCgroup } from '../../drivers/runtime/cgroups.ts';
-import { terminateContainerd } from '../../drivers/runtime/containerd.ts';
-import { containerdPaths } from '../../drivers/runtime/containerd-config.ts';
+import { removeCgroup } from '../../drivers/runtime/cgroups/cgroups.ts';
+import { thawPods } from '../../drivers/runtime/cgroups/freezer.ts';
+import { slicePath, systemdCgroups } from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
+import { terminateContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import {
   hungContainerd,
   removeContainerd,
   reviveContainerd,
-} from '../../drivers/runtime/containerd-removal.ts';
-import { connectCri } from '../../drivers/runtime/cri.ts';
-import { thawPods } from '../../drivers/runtime/freezer.ts';
-import { slicePath, systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
+} from '../../drivers/runtime/containerd/containerd-removal.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { detachLinkedImages, provisionedVolumes } from '../../drivers/storage/real-locations.ts';

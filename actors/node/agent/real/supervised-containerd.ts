@@ -4,9 +4,9 @@ import { realpathSync } from 'node:fs';
 import type { World } from '../../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../../messaging/retry.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
-import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
-import { connectCri } from '../../drivers/runtime/cri.ts';
-import { readRegistriesFile } from '../../drivers/runtime/registries-file.ts';
+import { type Containerd, startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { readRegistriesFile } from '../../drivers/runtime/containerd/registries-file.ts';
+import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { watchSilence } from '../runtime/runtime-health.ts';
 import { realNodePaths } from './real-removal.ts';
 

@@ -2,7 +2,7 @@
 
 import { parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { MemoryLevels } from '../../../../actors/node/drivers/pressure/memory.ts';
-import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
+import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;

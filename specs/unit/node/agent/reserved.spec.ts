@@ -8,7 +8,7 @@ import {
   reservedProblem,
   sumReserved,
 } from '../../../../actors/node/agent/resources/reserved.ts';
-import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
+import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
 import { parseReservedFlags } from '../../../../cli/up/node-flags.ts';
 
 const MEBIBYTE = 2 ** 20;

@@ -1,6 +1,6 @@
 // The cgroup parent that a runtime with the systemd driver receives.
 
-import { inSlices } from '../../../../actors/node/drivers/runtime/systemd-cgroups.ts';
+import { inSlices } from '../../../../actors/node/drivers/runtime/cgroups/systemd-cgroups.ts';
 import type { Runtime } from '../../../../actors/node/ports/runtime.ts';
 import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/ports/runtime-types.ts';
 

@@ -1,4 +1,4 @@
-import { runtimeError } from '../../../../actors/node/drivers/runtime/cri-errors.ts';
+import { runtimeError } from '../../../../actors/node/drivers/runtime/cri/cri-errors.ts';
 import { runtimeErrorKind } from '../../../../actors/node/ports/runtime.ts';
 
 test.each([

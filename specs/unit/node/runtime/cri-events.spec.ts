@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
-import { connectCri } from '../../../../actors/node/drivers/runtime/cri.ts';
+import { connectCri } from '../../../../actors/node/drivers/runtime/cri/cri.ts';
 import type { RuntimeEvent } from '../../../../actors/node/ports/runtime.ts';
 import { systemClock } from '../../../../messaging/system/clock.ts';
 

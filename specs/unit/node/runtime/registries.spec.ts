@@ -3,8 +3,14 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { NO_REGISTRIES, parseRegistries } from '../../../../actors/node/drivers/runtime/registries-file.ts';
-import { hostsFiles, writeHostsFiles } from '../../../../actors/node/drivers/runtime/registry-hosts.ts';
+import {
+  NO_REGISTRIES,
+  parseRegistries,
+} from '../../../../actors/node/drivers/runtime/containerd/registries-file.ts';
+import {
+  hostsFiles,
+  writeHostsFiles,
+} from '../../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
 import { parseRegistryFlags } from '../../../../cli/up/registry-flags.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 

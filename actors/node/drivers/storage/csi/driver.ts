@@ -15,7 +15,7 @@ import { packageFile } from '../../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { TOKENS_ATTRIBUTE } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { GRPC, type GrpcFailure, sanitizeRuntimeMessage } from '../../runtime/cri-errors.ts';
+import { GRPC, type GrpcFailure, sanitizeRuntimeMessage } from '../../runtime/cri/cri-errors.ts';
 import { KUBELET_ROOT, rebasePath } from '../../volumes/real-kubelet-paths.ts';
 
 /** A decoded message; the loader fills in defaults. */

@@ -1,0 +1,164 @@
+// Runs this computer as the node of an embedded cluster. The state directory has the same layout and plan file as with
+// `troupe up`, so that `troupe down` can clean up after a program that was killed.
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { RealNode, RealNodeOptions } from '../../actors/node/agent/real/real.ts';
+import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
+import type { Clock, Trace } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
+import { packageFile } from '../../messaging/system/index.ts';
+import { slowdown } from '../../messaging/system/load.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { preflight } from '../checks/preflight.ts';
+import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
+import { mayHaveContainers } from '../rollback.ts';
+import { checkSameServerPath, inUseError, lockName, tryLock, type Unlock } from '../state/directory-lock.ts';
+import {
+  type ClusterPlan,
+  createStateDirectory,
+  nodeResourceNames,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+  writePlan,
+} from '../state/state-directory.ts';
+import { checkNamesAreFree, stateFiles } from '../state/state-files.ts';
+import { startPlannedNode } from './planned-node.ts';
+
+const READY_MS = 60_000;
+const REPORT_MS = 20_000;
+
+export interface ComputerOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
+  readonly directory: string;
+  readonly cluster: string;
+  /** True if the store is in memory. Pods from an earlier run are then orphaned, and are removed at startup. */
+  readonly isEphemeral: boolean;
+  readonly clock: Clock;
+  readonly trace: Trace;
+}
+
+export interface EmbeddedComputer {
+  readonly natsDirectory: string;
+  /** The secret of the API's certificate authority. It is stored if pods, which trust it, can outlive the process. */
+  apiSecret(): ApiSecret | undefined;
+  startNode(
+    options: Pick<RealNodeOptions, 'world' | 'shards' | 'recordEvent' | 'podNetwork'>,
+  ): Promise<RealNode>;
+  /** Applies a timeout to the wait for the node. Errors: `TIMEOUT`. */
+  withReadyTimeout(ready: Promise<void>): Promise<void>;
+  /** Call when the cluster has started. Until then, `close` leaves the containers of an earlier process running. */
+  takeOver(): void;
+  /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
+  close(): Promise<void>;
+}
+
+/** Locks and prepares the directory. Errors: `SETUP`. */
+export async function openComputer(options: ComputerOptions): Promise<EmbeddedComputer> {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0) {
+    throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
+  }
+  const { cluster, clock, trace, services, registryMirrors = {} } = options;
+  const { version } = JSON.parse(await readFile(packageFile('package.json'), 'utf8')) as { version: string };
+  const paths = statePaths(options.directory);
+  const shared = { ...nodeResourceNames(paths.directory), cluster, node: 'n1', registryMirrors };
+  const plan: ClusterPlan = {
+    ...shared,
+    services,
+    runtime: 'containerd',
+    embedded: true,
+    privateServer: true,
+    syncAlways: false,
+  };
+  const node = { ...shared, directory: paths.node };
+  const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
+  const unlock = await lockDirectory(paths, plan);
+  let previous: ClusterPlan | undefined;
+  try {
+    previous = readPlan(paths);
+    checkOwner(paths, plan, previous);
+    checkSameServerPath(paths.nats);
+    if (previous && options.isEphemeral) {
+      await removeNode();
+      await removeAgentFiles(paths, previous);
+    }
+    for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
+    // Another program may have taken the directory during the checks.
+    checkOwner(paths, plan, readPlan(paths));
+    writePlan(createStateDirectory(paths.directory), plan);
+  } catch (error) {
+    unlock();
+    throw error;
+  }
+  const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  let ownsNode = false;
+  return {
+    natsDirectory: paths.nats,
+    apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
+    startNode(given) {
+      ownsNode = !hadContainers;
+      return startPlannedNode(paths, plan, { ...given, cluster, node: plan.node, version: `v${version}` });
+    },
+    withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
+    takeOver() {
+      ownsNode = true;
+    },
+    async close() {
+      try {
+        if (ownsNode) await removeNode();
+        else if (previous) writePlan(paths, previous);
+      } finally {
+        unlock();
+      }
+    },
+  };
+}
+
+async function removeAgentFiles({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {
+  const stale = stateFiles(directory, plan).managed.filter((path) => path.startsWith('node/agent/'));
+  for (const path of stale) await rm(join(directory, path), { recursive: true, force: true });
+}
+
+/** A starting node shows no progress, so the time limit grows with the computer's load. */
+async function untilReady(
+  ready: Promise<void>,
+  node: string,
+  { clock, trace }: ComputerOptions,
+): Promise<void> {
+  const [done, startedAt] = [new AbortController(), clock.monotonic()];
+  const waitedMs = () => Math.round(clock.monotonic() - startedAt);
+  const isLate = poll({ clock, delayMs: REPORT_MS, waitsFirst: true }, done.signal, () => {
+    trace.log('warn', `still waiting for node ${node} to be Ready`);
+    return waitedMs() >= READY_MS * slowdown();
+  });
+  if (await Promise.race([ready.finally(() => done.abort()), isLate]))
+    throw new TroupeError(
+      'TIMEOUT',
+      `node ${node} was not Ready within ${waitedMs()} ms; run "troupe doctor"`,
+    );
+  await ready;
+}
+
+function checkOwner(
+  { directory }: StateDirectory,
+  plan: ClusterPlan,
+  previous: ClusterPlan | undefined,
+): void {
+  if (!previous) checkNamesAreFree(directory, plan);
+  else if (!previous.embedded || previous.cluster !== plan.cluster) {
+    const owner = previous.embedded ? `the cluster "${previous.cluster}"` : 'a cluster of the troupe command';
+    throw new TroupeError('SETUP', `${directory} belongs to ${owner}: choose another directory`);
+  }
+}
+
+async function lockDirectory({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Unlock> {
+  const own = await tryLock(lockName(directory, 'node'));
+  // COMPAT(0.7.0): takes the lock of that release too, whose name depends on how the path is spelled.
+  const former = own && (await tryLock(`troupe-embedded-${bridge}`));
+  const unlock = () => {
+    former?.();
+    own?.();
+  };
+  if (former) return unlock;
+  unlock();
+  throw inUseError(directory);
+}

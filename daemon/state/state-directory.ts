@@ -1,0 +1,235 @@
+// A cluster's state directory on this computer: the paths of its files, and the plan that records how `up` started it.
+// The plan lets `down` clean up even after every process has exited. This module only reads and writes files.
+
+import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Threshold } from '../../actors/node/agent/eviction/thresholds.ts';
+import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
+import type { AgentLimits } from '../../actors/node/agent/limits.ts';
+import type { ReservedResources } from '../../actors/node/agent/resources/reserved.ts';
+import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
+import type { ProxyChoice } from '../../actors/node/drivers/network/packet-rules.ts';
+import type { LivenessLimits } from '../../actors/node/liveness.ts';
+import type { Retention } from '../../actors/runtime/index.ts';
+import type { ServiceRanges } from '../../actors/service/cluster-ranges.ts';
+import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Taint } from '../../schemas/pod/affinity.ts';
+import type { AuditOptions } from '../audit/options.ts';
+import type { BackupSchedule } from '../store/backup-schedule.ts';
+import { ERASING_PLAN, stateFiles } from './state-files.ts';
+
+/** containerd limits the path of its longest socket to 104 bytes. */
+export const MAX_CONTAINERD_DIRECTORY_BYTES = 104 - '/node/containerd/containerd.sock.ttrpc'.length;
+/** The limit without a private containerd. */
+export const MAX_DIRECTORY_BYTES = 69;
+
+/** Returns the paths in a state directory. The container runtime's files are below `node`. */
+export function statePaths(directory: string) {
+  const at = (name: string) => join(resolve(directory), name);
+  return {
+    directory: resolve(directory),
+    context: at('context.json'),
+    /** The context file of a process that has its own credential. */
+    contextOf: (role: string) => at(`${role}-context.json`),
+    /** The connection options of `troupe node join`. */
+    connection: at('connection.json'),
+    plan: at('up.json'),
+    /** The kubeconfig for the Kubernetes API that this computer's host serves. */
+    kubeconfig: at('kubeconfig'),
+    /** The API's port, which is reused after a restart. */
+    apiPort: at('api.port'),
+    /** The secret of the API's certificate authority, if the cluster has no signing keys. */
+    apiKey: at('api.key'),
+    /** The default location of scheduled backups. `troupe down` keeps it. */
+    backups: at('backups'),
+    nats: at('nats'),
+    node: at('node'),
+    /** The agent writes this file once it has registered with the cluster. */
+    ready: at('node.ready'),
+    log: (part: string) => at(`${part}.log`),
+  };
+}
+
+export type StateDirectory = ReturnType<typeof statePaths>;
+
+/** The settings with which `up` started the cluster. Contains no secrets. */
+export interface ClusterPlan {
+  readonly cluster: string;
+  readonly node: string;
+  /** True if this computer runs a private nats-server from the state directory. */
+  readonly privateServer: boolean;
+  /** The private server's address, so that other computers can join. Default: loopback. */
+  readonly listen?: { readonly address: string; readonly port?: number };
+  /** The port on which the private server accepts leaf nodes. Default: it accepts none. */
+  readonly leafnodePort?: number;
+  /** The address on which the Kubernetes API is exposed. Default: loopback. */
+  readonly apiListen?: { readonly address: string; readonly port?: number };
+  /** The DNS names and IP addresses that this computer's host adds to the API certificates of all hosts. */
+  readonly tlsSans?: readonly string[];
+  /** Remote NATS servers that trust this computer's keys. Absent for a private server or servers with passwords. */
+  readonly servers?: {
+    /** Server URLs, separated by commas. */
+    readonly url: string;
+    /** The servers' CA certificate, as PEM. */
+    readonly ca: string;
+  };
+  /** On the user's own servers: the account for pods, and the absolute path of a signing key of it. */
+  readonly natsSigner?: { readonly account: string; readonly keyFile: string };
+  /** The role in which this computer joined a cluster. Absent on the computer that created the cluster. */
+  readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
+  readonly syncAlways: boolean;
+  /** JetStream replicas. Default: the existing count, or as many as the servers support. */
+  readonly replicas?: number;
+  readonly runtime: 'containerd' | 'simulated';
+  /** Only the API is served: no node, controller or garbage collection runs. Fixed when the cluster is created. */
+  readonly apiOnly?: true;
+  /** The socket of an existing CRI runtime. Default: a private containerd. */
+  readonly criSocket?: string;
+  /** The node's InternalIP. Default: the address of the default route. */
+  readonly nodeIp?: string;
+  readonly nodeLabels?: Readonly<Record<string, string>>;
+  /** The taints with which the Node is created. */
+  readonly nodeTaints?: readonly Taint[];
+  readonly secretsOnDisk?: boolean;
+  /** The absolute path below which new local volumes are created. Default: in the state directory. */
+  readonly volumeDirectory?: string;
+  /** The capacity that the node advertises. Default: the computer's. */
+  readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
+  readonly registryMirrors: Readonly<Record<string, string>>;
+  /** The absolute path of a registries.yaml. */
+  readonly registriesFile?: string;
+  /** The full name of the pause image. */
+  readonly sandboxImage?: string;
+  /** Overrides of the agent's default limits. */
+  readonly limits?: NodeLimits;
+  readonly imageThresholds?: ImageThresholds;
+  readonly evictionHard?: readonly Threshold[];
+  /** Resources that are reserved for the system and not allocatable to pods. */
+  readonly reserved?: ReservedResources;
+  /** The Service proxy's backend and IPVS scheduler. */
+  readonly proxy?: ProxyChoice;
+  /** When hosts consider a node unreachable. */
+  readonly liveness?: Partial<LivenessLimits>;
+  readonly historyRetention?: Retention;
+  readonly backups?: BackupSchedule;
+  readonly factRetention?: Retention | false;
+  readonly audit?: AuditOptions;
+  /** The ranges from which Service IPs and node ports are allocated. */
+  readonly services?: Partial<ServiceRanges>;
+  readonly loadBalancerPool?: string;
+  readonly clusterLimits?: {
+    readonly maxReplicas?: number;
+    readonly maxPods?: number;
+    readonly terminatedPodThreshold?: number;
+  };
+  /** Set if a program runs this cluster with `startCluster`. Only `troupe down` then uses the plan. */
+  readonly embedded?: true;
+  // COMPAT(0.1.0): optional because stored plans can lack it.
+  /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
+  readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
+  /** The names of the pod network's bridge and of the pods' root control group. */
+  readonly bridge: string;
+  readonly cgroupRoot: string;
+}
+
+/** The part of a plan that comes from flags alone. */
+export type PlanSettings = Omit<
+  ClusterPlan,
+  'cluster' | 'node' | 'privateServer' | 'servers' | 'joined' | 'syncAlways' | 'bridge' | 'cgroupRoot'
+>;
+
+/** True for a cluster that was started with `--server`. */
+export function usesExternalServer({ privateServer, servers, joined }: ClusterPlan): boolean {
+  return !privateServer && !servers && !joined;
+}
+
+/** Returns names that are unique to this directory, so that several clusters can run on one computer. */
+export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge' | 'cgroupRoot'> {
+  const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
+  return { bridge, cgroupRoot: `/${bridge}` };
+}
+
+/** Creates the private state directory. Errors: `SETUP` if that fails, or if its path is too long for sockets. */
+export function createStateDirectory(directory: string): StateDirectory {
+  const paths = statePaths(directory);
+  const bytes = Buffer.byteLength(paths.directory);
+  if (bytes > MAX_DIRECTORY_BYTES) {
+    const tooLong = bytes - MAX_CONTAINERD_DIRECTORY_BYTES;
+    throw new TroupeError(
+      'SETUP',
+      `${paths.directory}: the path is too long for sockets by ${tooLong} bytes. Choose a shorter --directory.`,
+    );
+  }
+  try {
+    mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
+    restrictAccess(paths);
+  } catch (cause) {
+    const reason = (cause as Error).message;
+    throw new TroupeError(
+      'SETUP',
+      `${paths.directory} cannot be used: ${reason}. Choose another --directory.`,
+      {
+        cause,
+      },
+    );
+  }
+  return paths;
+}
+
+/**
+ * Sets mode 0700. A directory that also holds the user's files stays readable, and only Troupe's files in it are
+ * private.
+ */
+function restrictAccess(paths: StateDirectory): void {
+  const { uid, mode } = statSync(paths.directory);
+  if (uid !== process.getuid?.()) throw new Error('it is owned by another user');
+  if ((mode & 0o777) === 0o700) return;
+  const isShared = stateFiles(paths.directory, readPlan(paths) ?? {}).unmanaged.some(
+    (name) => name !== 'lost+found',
+  );
+  if (isShared && mode & 0o002) throw new Error('it holds other files and every user can write to it');
+  chmodSync(paths.directory, isShared ? mode & 0o7755 : 0o700);
+  for (const folder of [paths.nats, paths.node]) if (existsSync(folder)) chmodSync(folder, 0o700);
+}
+
+export function writePlan(paths: StateDirectory, plan: ClusterPlan): void {
+  writeDurablySync(paths.plan, `${JSON.stringify(plan, null, 2)}\n`);
+}
+
+/** Returns undefined if nothing was started from this directory. Errors: `SETUP` if Troupe did not write the file. */
+export function readPlan(paths: StateDirectory): ClusterPlan | undefined {
+  let text: string;
+  try {
+    text = readFileSync(paths.plan, 'utf8');
+  } catch {
+    return undefined;
+  }
+  try {
+    const plan = JSON.parse(text) as ClusterPlan;
+    if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string') return plan;
+  } catch {
+    // Reported below.
+  }
+  throw new TroupeError('SETUP', `${paths.plan} cannot be read; it was not written by troupe up`);
+}
+
+/**
+ * Call it before the first file is erased, so that nothing starts from the rest. A member that has lost its member list
+ * would create a second cluster with the keys of the first. The plan is renamed, because the disk may be full.
+ */
+export async function beginErasing({ directory, plan }: StateDirectory): Promise<void> {
+  if (!existsSync(plan)) return;
+  await rename(plan, join(directory, ERASING_PLAN));
+  await syncPath(directory);
+}
+
+/** Like {@link readPlan}, but also finds the plan after {@link beginErasing}. */
+export function readPlanToErase(paths: StateDirectory): ClusterPlan | undefined {
+  return readPlan(paths) ?? readPlan({ ...paths, plan: join(paths.directory, ERASING_PLAN) });
+}
+
+export type NodeLimits = Partial<
+  Pick<AgentLimits, 'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>
+>;

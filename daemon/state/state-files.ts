@@ -1,0 +1,179 @@
+// The files that Troupe creates in a state directory. Only these are ever removed, and a cluster is not created
+// where one of the names is taken. A fixed list, unlike a manifest, also covers directories of earlier releases.
+
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
+import { rm, rmdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { removeLocalTree } from '../../actors/node/drivers/files/real-remove-tree.ts';
+import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { directoryFlag } from '../printed-command.ts';
+
+/** The part of a plan that decides which files a computer has. */
+export interface ComputerMembership {
+  readonly joined?: { readonly role: 'host' | 'node' };
+}
+
+/** Matches the space-separated names (`*` is a wildcard) and the temporary files of their atomic writes. */
+export function fileNames(...lists: readonly string[]): RegExp {
+  const names = lists.join(' ').replaceAll('.', '\\.').replaceAll('*', '[^/]+').replaceAll(' ', '|');
+  return new RegExp(`^(${names})((\\.\\d+)?\\.new)?$`);
+}
+
+const inside = (folder: string, names: string): string => names.replace(/\S+/g, `${folder}/$&`);
+const processFiles = (name: string): string => `${name}.log ${name}.log.1 .${name}.*.alive`;
+
+/** Users may have files in these too, so they are removed entry by entry. Parents come first. */
+const SHARED_FOLDERS = ['nats', 'node', 'node/agent'];
+const USER_PROFILES = 'node/agent/seccomp';
+const VOLUMES = 'node/persistent';
+const PLAN = 'up.json';
+/** The name of the plan while `troupe down` erases the directory. */
+export const ERASING_PLAN = 'up.json.erasing';
+/** Exists while `troupe restore` creates the store. */
+export const FIRST_RESTORE = 'nats/first-restore';
+/** The folder in which a restore saves the store that it replaces. */
+export const REPLACED_STORES = 'replaced-stores';
+
+const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
+const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.json', processFiles('host'));
+const NODE = fileNames('node-context.json', processFiles('node'));
+const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes'));
+const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');
+const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
+const STORE = fileNames(
+  FIRST_RESTORE,
+  inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
+  inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
+  inside('nats', 'members.json route.key request.json previous discarded'),
+  inside('nats', 'replica-checkpoint.json raft-groups.json damage.json damage-accepted check-*'),
+  inside('nats', 'admin.creds system.creds host-*.creds node-*.creds'),
+  inside('nats', 'jetstream checkpoint.json checked encryption.json pending.backup unreadable-*'),
+);
+const credentialFiles = (role: string): RegExp =>
+  fileNames(
+    `context.json ${role}.creds ${role}.nk ${role}-token.creds`,
+    role === 'host' ? 'system.creds' : 'connection.json node-ca.crt',
+  );
+
+function plannedFiles({ joined }: ComputerMembership): RegExp[] {
+  const byRole = { host: [HOST, STORE], node: [NODE, AGENT, STORAGE] };
+  if (joined) return [SUPERVISOR, credentialFiles(joined.role), ...byRole[joined.role]];
+  return [SUPERVISOR, ...byRole.host, ...byRole.node];
+}
+
+/** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
+function recognizedFiles(directory: string): RegExp[] {
+  const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
+  const found = [STORAGE, fileNames(REPLACED_STORES)];
+  if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
+  if (has('node.ready')) found.push(AGENT);
+  if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));
+  if (basename(directory).startsWith('troupe-demo-')) found.push(DEMO);
+  for (const role of ['host', 'node']) {
+    if (has(`${role}.nk`)) found.push(fileNames(`${role}.nk ${role}-token.creds`));
+    if (has(`${role}.creds`) && has(role === 'node' ? 'node.ready' : 'nats/trust.json'))
+      found.push(credentialFiles(role));
+  }
+  return found;
+}
+
+export function namesIn(directory: string): string[] {
+  return isFolder(directory) ? readdirSync(directory).sort() : [];
+}
+
+function isFolder(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
+}
+
+/** Relative paths, with the shared folders expanded. */
+function entriesOf(directory: string, folder = ''): string[] {
+  return namesIn(join(directory, folder)).flatMap((name) => {
+    const path = join(folder, name);
+    return SHARED_FOLDERS.includes(path) && isFolder(join(directory, path))
+      ? entriesOf(directory, path)
+      : path;
+  });
+}
+
+function matches(path: string, patterns: readonly RegExp[]): boolean {
+  return path !== USER_PROFILES && patterns.some((pattern) => pattern.test(path));
+}
+
+/** Relative paths of the files that Troupe created, and of all others. */
+export function stateFiles(
+  directory: string,
+  plan?: ComputerMembership,
+): { managed: string[]; unmanaged: string[] } {
+  const patterns = [...recognizedFiles(directory), ...(plan ? plannedFiles(plan) : [])];
+  const entries = entriesOf(directory);
+  return {
+    managed: entries.filter((path) => matches(path, patterns)),
+    unmanaged: entries.filter((path) => !matches(path, patterns)),
+  };
+}
+
+/** Errors: `SETUP` if `troupe down` has begun to erase the directory. */
+export function checkIsNotErasing(directory: string): void {
+  if (!existsSync(join(directory, ERASING_PLAN))) return;
+  const fix = `run "troupe down${directoryFlag(directory)}" to finish`;
+  throw new TroupeError('SETUP', `${directory} is partly erased: ${fix}`);
+}
+
+/** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
+export function checkNamesAreFree(directory: string, plan: ComputerMembership): void {
+  checkIsNotErasing(directory);
+  if (isLocalStore(directory))
+    throw new TroupeError(
+      'SETUP',
+      `${directory} holds the local store of a program. ` +
+        'Choose another --directory, and move the actors with a backup.',
+    );
+  const needed = plannedFiles(plan);
+  const taken = stateFiles(directory)
+    .unmanaged.filter((path) => SHARED_FOLDERS.includes(path) || matches(path, needed))
+    .filter((path) => dirname(path) === '.' || !isEmptyTree(join(directory, path)));
+  refuseTakenNames(directory, taken);
+}
+
+/** Returns true for a tree without files, such as a new disk mounted for the store or the images. */
+function isEmptyTree(path: string): boolean {
+  return (
+    lstatSync(path).isDirectory() &&
+    namesIn(path).every((name) => name === 'lost+found' || isEmptyTree(join(path, name)))
+  );
+}
+
+export function refuseTakenNames(directory: string, taken: readonly string[]): void {
+  if (taken.length === 0) return;
+  throw new TroupeError(
+    'SETUP',
+    `${directory} has files that Troupe would overwrite: ${taken.join(', ')}. ` +
+      'Move them, or choose another --directory.',
+  );
+}
+
+/** Removes Troupe's files except `kept`, then empty folders. The plan is removed last, so that this can be retried. */
+export async function removeStateFiles(
+  directory: string,
+  plan: ComputerMembership | undefined,
+  kept: readonly string[],
+): Promise<void> {
+  const paths = stateFiles(directory, plan).managed.filter((path) => !kept.includes(path));
+  const isPlan = (path: string) => path === PLAN || path === ERASING_PLAN;
+  paths.sort((left, right) => Number(isPlan(left)) - Number(isPlan(right)));
+  for (const path of paths) {
+    // Pods write to the node's folders, so these can be huge.
+    if (path.startsWith('node/')) await removeLocalTree(join(directory, path));
+    else await rm(join(directory, path), { recursive: true, force: true });
+  }
+  for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
+}
+
+/** Removes an empty directory. Skips mount points, symlinks and directories whose parent is not writable. */
+export async function removeIfEmpty(directory: string): Promise<void> {
+  if (!isFolder(directory) || lstatSync(directory).isSymbolicLink()) return;
+  await rmdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (!['ENOTEMPTY', 'EBUSY', 'ENOENT', 'EACCES', 'EPERM'].includes(error.code ?? '')) throw error;
+  });
+}

@@ -1,0 +1,215 @@
+// The processes that a supervisor keeps running, behind one interface: start it, and wait for it to exit. A process
+// left running by a killed supervisor is adopted instead of started again.
+
+import { spawn } from 'node:child_process';
+import { closeSync, openSync, renameSync, statSync } from 'node:fs';
+import { diskSpace } from '../../messaging/nats-server/disk-space.ts';
+import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
+import { spawnTracked } from '../../messaging/nats-server/tracked-process.ts';
+import type { Member } from '../../messaging/permissions.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { readMembership } from '../members/list.ts';
+import type { MemberSupervision } from '../members/supervision.ts';
+import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
+import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
+import { DiskGuard } from '../store/disk-guard.ts';
+import type { PrivateStore } from '../store/maintenance.ts';
+import { ensurePrepared } from '../store/private-store.ts';
+import { CheckpointRecorder } from '../store/recorder.ts';
+import { MAX_LOG_BYTES } from './log-rotation.ts';
+import { type SupervisedProcess, UNEXPECTED_EXIT } from './restart-loop.ts';
+import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
+
+const POLL_MS = 200;
+/** How often the server's certificate is checked for renewal. */
+const RENEW_MS = 86_400_000;
+
+/** A Troupe host or agent, in its own process group and with its own log file. */
+export class SupervisedRole implements SupervisedProcess {
+  readonly name: Role;
+  pid: number | undefined;
+  readonly #paths: StateDirectory;
+  readonly #clock: Clock;
+  readonly #args: readonly string[];
+  #spawned: SpawnedProcess | undefined;
+
+  constructor(name: Role, args: readonly string[], paths: StateDirectory, clock: Clock) {
+    this.name = name;
+    this.#args = args;
+    this.#paths = paths;
+    this.#clock = clock;
+  }
+
+  async start(): Promise<void> {
+    const { directory } = this.#paths;
+    this.#spawned = undefined;
+    this.pid = roleProcesses(directory).find(({ role }) => role === this.name)?.pid;
+    if (this.pid !== undefined) return;
+    this.#spawned = spawnRole(this.name, this.#args, this.#paths);
+    this.pid = this.#spawned.pid;
+  }
+
+  async waitForExit(signal: AbortSignal): Promise<string> {
+    if (this.#spawned) {
+      await unlessAborted(this.#spawned.exit, signal);
+      this.#spawned.unref();
+      return UNEXPECTED_EXIT;
+    }
+    while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
+      await this.#clock.sleep(POLL_MS, signal);
+    }
+    return UNEXPECTED_EXIT;
+  }
+}
+
+export interface SpawnedProcess {
+  readonly pid: number | undefined;
+  readonly exit: Promise<void>;
+  /** Lets this process exit while the child keeps running. */
+  unref(): void;
+}
+
+/** A command saves what it needs of these variables in private files. They are not passed to long-running processes. */
+const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
+
+/** Starts a detached Troupe process, with its output in its log file. */
+export function spawnRole(role: Role, args: readonly string[], paths: StateDirectory): SpawnedProcess {
+  const log = openLog(paths.log(role));
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
+  const child = spawnTracked(paths.directory, role, (stdin) =>
+    spawn(process.execPath, roleArguments(role, paths.directory, args), {
+      detached: true,
+      cwd: '/',
+      stdio: [stdin, log, log],
+      // With its default of one arena per thread, glibc keeps much of the freed memory.
+      env: { MALLOC_ARENA_MAX: '2', ...env },
+    }),
+  );
+  closeSync(log);
+  const exit = new Promise<void>((resolve) => {
+    child.once('exit', () => resolve());
+    child.once('error', () => resolve());
+  });
+  return { pid: child.pid, exit, unref: () => child.unref() };
+}
+
+/**
+ * Returns the members that run on this computer: a host and a node on the first computer, otherwise the joined role.
+ */
+export function localMembers({ node, joined, apiOnly }: ClusterPlan): readonly Member[] {
+  if (joined) return [joined];
+  const host = { role: 'host', name: `${node}-host` } as const;
+  return apiOnly ? [host] : [host, { role: 'node', name: node }];
+}
+
+/** The private nats-server. It is restarted with the same port, credentials and store. */
+export class SupervisedNatsServer implements SupervisedProcess {
+  readonly name = 'nats-server';
+  readonly #paths: StateDirectory;
+  readonly #plan: ClusterPlan;
+  readonly #clock: Clock;
+  readonly #store: PrivateStore;
+  readonly #log: (line: string) => void;
+  readonly #member: MemberSupervision;
+  #server: NatsServer | undefined;
+
+  constructor(
+    paths: StateDirectory,
+    plan: ClusterPlan,
+    clock: Clock,
+    log: (line: string) => void,
+    member: MemberSupervision,
+  ) {
+    this.#member = member;
+    this.#store = { directory: paths.nats, cluster: plan.cluster, clock };
+    this.#log = log;
+    this.#paths = paths;
+    this.#plan = plan;
+    this.#clock = clock;
+  }
+
+  get pid(): number | undefined {
+    return this.#server?.pid;
+  }
+
+  get server(): NatsServer | undefined {
+    return this.#server;
+  }
+
+  get #standaloneName(): string {
+    return `troupe-${this.#plan.cluster}`;
+  }
+
+  async start(): Promise<void> {
+    const memberOptions = await this.#member.beforeStart();
+    for (const warning of await ensurePrepared(this.#store)) this.#log(`WARNING: ${warning}`);
+    const options = {
+      directory: this.#paths.nats,
+      name: this.#standaloneName,
+      detached: true,
+      trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
+      syncAlways: this.#plan.syncAlways,
+      leafnodePort: this.#plan.leafnodePort,
+      clock: this.#clock,
+      ...memberOptions,
+    };
+    this.#server = await this.#member.startChecked(() => startNatsServer(options));
+    await this.#member.afterStart(this.#server);
+  }
+
+  async waitForExit(signal: AbortSignal): Promise<string> {
+    const { replicated, self } = readMembership(this.#paths.nats) ?? {};
+    const recorder = new CheckpointRecorder(this.#store, this.#server!, this.#log);
+    return this.#monitor(signal, replicated ? self : undefined).finally(() => recorder.stop(signal.aborted));
+  }
+
+  /** After a full disk the server keeps running with an unresponsive store, so it is terminated and then restarted. */
+  async #monitor(signal: AbortSignal, replica?: string): Promise<string> {
+    const store = new StoreProbe(this.#clock);
+    await using _guard = new DiskGuard({
+      store: this.#store,
+      server: { name: replica ?? this.#standaloneName, url: this.#server!.url },
+      measure: () => diskSpace(serverPaths(this.#paths.nats).store),
+      log: this.#log,
+    });
+    let renewAtMs = this.#clock.monotonic() + RENEW_MS;
+    while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
+      await this.#clock.sleep(POLL_MS, signal);
+      if (this.#clock.monotonic() >= renewAtMs) {
+        renewAtMs += RENEW_MS;
+        await this.#server!.renew();
+      }
+      const restart = signal.aborted ? undefined : await this.#member.poll(this.#server!);
+      if (restart !== undefined) return this.#server!.stop().then(() => restart);
+      const { url, credentials } = this.#server!;
+      const system = { creds: this.#server!.creds('system') };
+      if (signal.aborted || !(await store.isDead({ url, credentials, system }, replica))) continue;
+      await this.#server!.stop();
+      return 'was terminated: its store stopped working, possibly after a full disk';
+    }
+    return UNEXPECTED_EXIT;
+  }
+}
+
+/** Opens a log for appending. A log that has grown too large is rotated first. */
+function openLog(path: string): number {
+  try {
+    if (statSync(path).size > MAX_LOG_BYTES) renameSync(path, `${path}.1`);
+  } catch {
+    // The log does not exist yet.
+  }
+  return openSync(path, 'a', 0o600);
+}
+
+/** Resolves when `work` does or when `signal` is aborted, whichever comes first. */
+function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = () => {
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    signal.addEventListener('abort', end);
+    void work.then(end);
+  });
+}
