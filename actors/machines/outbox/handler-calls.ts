@@ -20,7 +20,7 @@ import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
 import { Labels } from './call-notes.ts';
 import { callName } from './calls.ts';
-import { KeyChanges, keysIn, shapeOf, withoutCurrentTime } from './key-changes.ts';
+import { type Inputs, KeyChanges, shapeOf, withoutCurrentTime } from './key-changes.ts';
 import type { Outbox } from './outbox.ts';
 import { STATE_EDITED, UNREPEATED } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
@@ -41,8 +41,8 @@ export class HandlerCalls implements Attempt {
   readonly notes: CallNote[] = [];
   readonly inherited: CallLogs;
   private readonly labels = new Labels();
-  /** The digests of the handler's source, once a label has them. */
-  private source: Pick<CallLabel, 'code' | 'keys'> | undefined;
+  /** The digest of the handler's source, once a label has it. */
+  private code: string | undefined;
   /** Set if an earlier run has made calls. */
   private readonly earlier: KeyChanges | undefined;
   /** By a name without its number, the number of its latest call. */
@@ -59,7 +59,7 @@ export class HandlerCalls implements Attempt {
     const stored = outboxOf(outbox.record)?.calls?.[run.run];
     const logs = stored ? withoutPacks(stored) : {};
     this.inherited = outbox.attempt?.inherited ?? logs;
-    this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, String(run.code));
+    this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, digestOf(String(run.code)));
     if (!run.signal.aborted && !run.hasThrown && outbox.record && isRunActive(outbox.record, run.run))
       outbox.attempt = this;
   }
@@ -130,20 +130,19 @@ export class HandlerCalls implements Attempt {
     const shape = shapeOf(timeless);
     const label = shape ? { ...named, shape } : named;
     const withInput = hasKey || whole !== timeless ? { ...label, input: digestOf(timeless) } : label;
-    if (this.source && !hasKey) return withInput;
-    const text = String(this.run.code);
-    this.source ??= { code: digestOf(text), keys: keysIn(text) };
-    return { ...withInput, ...this.source };
+    if (this.code && !hasKey) return withInput;
+    this.code ??= digestOf(String(this.run.code));
+    return { ...withInput, code: this.code };
   }
 
-  private inputsOf({ event }: EventMessage): [whole: string, timeless: string] {
+  private inputsOf({ event }: EventMessage): Inputs {
     const text = stableText(event);
     return [text, withoutCurrentTime(text, this.owner.host.world.clock.now())];
   }
 
   private async ask(call: NewCall, hasKey: boolean): Promise<unknown> {
     const { uid, signal } = this.run;
-    const shape = this.earlier && shapeOf(this.inputsOf(call.message)[1]);
+    const inputs = this.earlier && this.inputsOf(call.message);
     // Not retry(): it is repeated when the run has made another call.
     for (;;) {
       signal.throwIfAborted();
@@ -152,7 +151,7 @@ export class HandlerCalls implements Attempt {
       const isUncertain =
         !isQuery &&
         this.earlier?.has(message.call.name) === false &&
-        this.earlier.mayRepeat(message, hasKey, shape);
+        this.earlier.mayRepeat(message, hasKey, inputs!);
       const response = isUncertain ? UNREPEATED : await this.outbox.call(uid, call);
       if (response === STATE_EDITED) {
         // A call cannot be undone, and the run on the edited state may not want it.

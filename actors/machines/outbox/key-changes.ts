@@ -3,6 +3,7 @@
 // Two calls are the same if their receivers, methods and inputs are, apart from the time at which each was made. Any
 // other pair with one receiver and method may be the same, so the later call is not sent. But a handler can also call
 // one method with and without keys, so a call is held back only if there is a sign that its key has changed.
+// Every fix changes the handler's source, so that counts only if too little is stored to compare the inputs.
 
 import type { CallLog, EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
@@ -14,12 +15,13 @@ import { callName } from './calls.ts';
 /** Epoch milliseconds, and the text of a Date. */
 const TIME = /\b\d{13}\b|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g;
 const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi;
-/** An argument `{ key }` in source text, with the method that follows it. */
-const KEY_OPTION = /,\s*\{\s*key\b[^)]*\)(?:\s*\.\w+)?/g;
 /** The `now` of a scope is as old as its run. */
 const RECENT_MS = 600_000;
 /** Without a label, a call with a key can have any receiver and method. */
 const UNLABELLED = 'unlabelled';
+
+/** The text of a call's event, with and without the time at which it was made. */
+export type Inputs = readonly [whole: string, timeless: string];
 
 export function withoutCurrentTime(json: string, nowMs: number): string {
   return json.replace(TIME, (time) => {
@@ -32,12 +34,6 @@ export function withoutCurrentTime(json: string, nowMs: number): string {
 export function shapeOf(json: string): string | undefined {
   const rest = json.replace(UUID, '');
   return rest === json ? undefined : digestOf(rest);
-}
-
-/** See `CallLabel.keys`. */
-export function keysIn(source: string): string | undefined {
-  const options = source.match(KEY_OPTION);
-  return options ? digestOf(options.join().replace(/\s/g, '')) : undefined;
 }
 
 /**
@@ -65,18 +61,13 @@ export class KeyChanges {
   private readonly changedMethods = new Set<string>();
   /** True if the earlier calls are known to come from this source of the handler. */
   private readonly isSameCode: boolean;
-  /** True if they come from sources that spell out the same keys as this one. */
-  private readonly hasSameKeys: boolean;
 
   /** `inherited` has the calls that another release may have made. Neither set of logs has packs. */
-  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, source: string) {
+  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, code: string) {
     this.logs = logs;
     this.made = made;
-    const [code, keys] = [digestOf(source), keysIn(source)];
-    const labels = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label]));
-    const sources = labels.filter((label, index) => index === 0 || label?.code);
-    this.isSameCode = sources.length > 0 && sources.every((label) => label?.code === code);
-    this.hasSameKeys = keys !== undefined && sources.every((label) => label?.keys === keys);
+    const codes = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label?.code]));
+    this.isSameCode = codes[0] === code && codes.every((one) => one === undefined || one === code);
     for (const [stored, { label, isQuery, results, count }] of inMatchOrder(logs).reverse()) {
       const name = stored.replace(FAILED_CALL, '');
       const [first, input] = name.split('.');
@@ -93,6 +84,7 @@ export class KeyChanges {
         if (digest && count === 0 && !hadKey) this.add(`false ${group} ${digest}`, name);
       }
       if (mayBeChanged) this.add(`${!hadKey} ${group}`, name);
+      if (mayBeChanged && !label) this.add(`true ${group} ${UNLABELLED}`, name);
       if (mayBeChanged && label?.shape) this.add(`${!hadKey} ${group} like ${label.shape}`, name);
     }
   }
@@ -117,22 +109,21 @@ export class KeyChanges {
   }
 
   /** True while this run has not repeated an earlier call that may be this one. */
-  mayRepeat(message: EventMessage, hasKey: boolean, shape: string | undefined): boolean {
+  mayRepeat(message: EventMessage, hasKey: boolean, [whole, timeless]: Inputs): boolean {
     const group = callName(message);
     const match = `${hasKey} ${group}`;
     const method = kindAndMethod(message.to, message.event.type);
-    if (!this.names.has(match) && (hasKey || !this.keyedMethods.has(method))) return false;
-    // A helper can change while the handler's own source stays the same.
-    const isAlike = shape !== undefined && this.unrepeated(`${match} like ${shape}`) !== undefined;
-    const isOtherCode = !(this.isSameCode || this.hasSameKeys) || isAlike || this.changedMethods.has(method);
-    if (!this.mayHaveChanged(group, hasKey, isOtherCode)) return false;
-    return Boolean(this.unrepeated(match) ?? (!hasKey && this.unrepeated(UNLABELLED)));
-  }
-
-  private mayHaveChanged(group: string, hasKey: boolean, isOtherCode: boolean): boolean {
+    const has = (one: string) => this.unrepeated(one) !== undefined;
+    const hasUnlabelled = hasKey
+      ? has(`${match} ${UNLABELLED}`)
+      : this.keyedMethods.has(method) && has(UNLABELLED);
+    if (!has(match) && !hasUnlabelled) return false;
     if (hasKey && this.wasHeld(group)) return true;
-    const mayUseBoth = this.usesBoth(group) || (hasKey && this.unrepeated(UNLABELLED) !== undefined);
-    return isOtherCode && !mayUseBoth;
+    if (this.usesBoth(group) || (hasKey && has(UNLABELLED))) return false;
+    const shape = shapeOf(timeless);
+    if (this.changedMethods.has(method) || has(`${match} like ${shape}`)) return true;
+    // The name of a call without a key is enough to compare an input that has no time and no UUID.
+    return hasUnlabelled && !this.isSameCode && (!hasKey || whole !== timeless || shape !== undefined);
   }
 
   /** The error of such a call advises a key, which can be added outside the handler's own source. */

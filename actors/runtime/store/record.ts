@@ -427,8 +427,6 @@ export interface CallLabel {
   readonly shape?: string;
   /** For the first call of a run, and one with a key: a digest of its handler's source. */
   readonly code?: string;
-  /** @internal Beside `code`: a digest of the `key` options in that source, if it has any. */
-  readonly keys?: string;
 }
 
 export interface CallLog {

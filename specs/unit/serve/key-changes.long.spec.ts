@@ -12,6 +12,8 @@ test.each([
   ['removes', 'handler', 'fixed', 22, 'unkeyed'],
   ['removes', 'helper', 'fixed', 22, 'changed'],
   ['adds', 'helper', 'now', 22, 'changed'],
+  ['adds', 'handler', 'now', 22, 'unkeyed'],
+  ['adds', 'handler', 'UUID', 22, 'unkeyed'],
   ['adds', 'helper', 'UUID', 0, 'changed'],
   ['removes', 'helper', 'UUID', 0, 'changed'],
 ] as const)('%s a key in a %s: input %s, behind %d %s calls', async (change, place, input, count, others) => {
@@ -32,25 +34,33 @@ test.each([
   await bank.clock.advance(35_000);
   const held = { needsReview: true, message: expect.stringContaining('may repeat it') };
   expect(await bank.entries()).toEqual([-30]);
-  expect(await bank.failures()).toMatchObject(others === 'changed' ? [held] : []);
+  expect(await bank.failures()).toMatchObject(others === 'changed' || change === 'adds' ? [held] : []);
 });
 
 test.each([
-  ['changes no key', 'fail()', '', [-1, -30], 'SkippedCall'],
-  ['adds a second key', ').debit(1)', ", { key: 'fee' }).debit(2)", [-1], 'STEP_FAILED'],
-])('a handler with a call in its catch gets a fix that %s', async (_, from, to, entries, reason) => {
+  ['the last call', 0, {}, KEY],
+  ['the last call', 22, {}, KEY],
+  ['the call in the catch', 0, KEY, {}],
+  ['the call in the catch', 22, KEY, {}],
+])('a fix that leaves the key of %s finishes, behind %d calls', async (_, count, inCatch, atEnd) => {
   const bank = await sagaBank();
-  const source = `async ({ call }) => {
-    try { fail() } catch (error) { await call(Wallet, 'ada').debit(1); throw error }
-    await call(Wallet, 'ada', { key: 'price' }).debit(30);
-  }`;
-  const compile = (text: string) => new Function('Wallet', 'fail', `return ${text}`)(Wallet, fail);
-  bank.code.pay = compile(source);
+  async function pay({ call }: any, book: () => void) {
+    for (let index = 0; index < count; index += 1) await call(Wallet, 'bob').debit(1);
+    try {
+      book();
+    } catch (error) {
+      await call(Wallet, 'ada', inCatch).debit(1);
+      throw error;
+    }
+    await call(Wallet, 'ada', atEnd).debit(30);
+  }
+  bank.code.pay = (scope) => pay(scope, fail);
   await bank.send();
-  bank.code.pay = compile(source.replace(from, to));
+  bank.code.pay = (scope) => pay(scope, () => {});
   await bank.retry();
   await bank.clock.advance(35_000);
-  expect([await bank.entries(), await bank.failures()]).toMatchObject([entries, [{ reason }]]);
+  expect(await bank.entries()).toEqual([-1, -30]);
+  expect(await bank.failures()).toMatchObject([{ reason: 'SkippedCall' }]);
 });
 
 test.each([

@@ -206,11 +206,10 @@ describe.each([
   ['adds', {}, { key: 'debit' }],
   ['removes', { key: 'debit' }, {}],
 ])('a deploy that %s a key', (_, before, after) => {
-  let serial = 0;
   test.each([
     ['is the same', () => 0, []],
     ['has now', (now: number) => [now, new Date(now)], []],
-    ['differs', () => ++serial, [{ needsReview: true, calls: [named('debit')] }]],
+    ['has a UUID', () => crypto.randomUUID(), [{ needsReview: true, calls: [named('debit')] }]],
   ])('debits once if the input %s', async (_, at, listed) => {
     const bank = await sagaBank();
     const pay = ({ call, now }: any, options: object) =>
