@@ -236,3 +236,6 @@ export const deadLetterKind: Kind<'deadletters', DeadLetter> = {
       findings.invalid('spec.partOf', spec.partOf, 'must be the start of metadata.name');
   },
 };
+
+/** The ID of each redelivered message starts with this. */
+export const REDELIVERY_ID = 'redeliver-';

@@ -48,6 +48,7 @@ export { durableMachine } from './durable-machine.ts';
 export { unpackEvent } from './failures/dead-letters.ts';
 export { CALL_ACTIONS } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
+export { hasLostState, type RunStart } from './handlers/failed-runs.ts';
 export { PartlyApplied, partlyAppliedIn } from './handlers/forced-deletion.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';
 export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';

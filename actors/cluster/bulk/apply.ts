@@ -21,7 +21,7 @@ import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { stampHeader } from '../../../messaging/session.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
-import { deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { deadLetterKind, REDELIVERY_ID } from '../../../schemas/dead-letter.ts';
 import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { hasFailed } from '../../machines/index.ts';
@@ -35,7 +35,6 @@ import {
   type SourceHost,
 } from '../../resources/index.ts';
 import { decodeTombstone, recordIn } from '../../runtime/index.ts';
-import { REDELIVERY_ID } from '../dead-letters/redeliver.ts';
 import { outcomeOfCall } from './call-outcome.ts';
 import type { Outcome, Selected, Target } from './machine.ts';
 import { authorizeRedelivery, type Plan } from './plan.ts';

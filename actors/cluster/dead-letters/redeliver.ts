@@ -16,6 +16,7 @@ import {
   type DeadLetterSpec,
   hasUnknownSender,
   partNames,
+  REDELIVERY_ID,
 } from '../../../schemas/dead-letter.ts';
 import { fromStatus, hasCode, orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -39,9 +40,6 @@ import {
 } from '../../resources/index.ts';
 import { type CallNotes, DELETE, recordIn } from '../../runtime/index.ts';
 import { FROM_POD, republishInPod } from '../hosting/pod-streams.ts';
-
-/** The ID of each redelivered message starts with this. */
-export const REDELIVERY_ID = 'redeliver-';
 
 const MAX_MESSAGE_LENGTH = 512;
 /** The parts of a dead letter are stored after it, normally within this time. */

@@ -22,6 +22,7 @@ import {
   detailsOfRun,
   EMPTY_RUN,
   failedRunOf,
+  hasLostState,
   type Repeater,
   runningEvent,
   sentCallOf,
@@ -149,7 +150,7 @@ function mutated(given: Commit, turn: DurableTurn): Commit {
   const fits = () => bytesOf([given.record, sent.event]) <= recordLimitsOn(turn.host).maxRecordBytes;
   if (message.options?.callCount) throw forgottenCalls(sent.event.type);
   const earlier = sent.run === undefined ? undefined : orElse(undefined, () => failedRunIn(sent.run!));
-  if (earlier && isAwaited) checkSameActor(earlier, given.record, turn);
+  if (earlier && isAwaited) checkStateOf(earlier, turn);
   const hasThrown = result.error && !result.error.isRefusal;
   const letter =
     result.error && (isAwaited ? !result.error.isRefusal && fits() : sendId)
@@ -232,7 +233,7 @@ function started(decision: Commit, turn: DurableTurn): Commit {
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
   const input = sent && (bytesOf(sent) <= MAX_SENT_BYTES ? { sent } : { isDecoded: true as const });
   if (message.options!.callCount) checkLateCalls(record, turn);
-  if (run !== undefined) checkSameActor(failedRunIn(run), record, turn);
+  if (run !== undefined) checkStateOf(failedRunIn(run), turn);
   const limited = message.user && message.origin.type === 'outbox' && { isLimited: true as const };
   const pending = withRunning({ request: actor.pendingRequest(message), ticket, ...input, ...limited });
   return {
@@ -267,8 +268,8 @@ function checkLateCalls(record: ActorRecord, { before, message }: DurableTurn): 
  * Errors: `CONFLICT` for the repeat of a run whose state has ended with its actor. If the run has applied no call, a
  * client's repeat is as good as a new request.
  */
-function checkSameActor(run: FailedRun, record: ActorRecord, { message }: DurableTurn): void {
-  if (!run.hadState || run.uid === record.object.metadata.uid) return;
+function checkStateOf(run: FailedRun, { before, message }: DurableTurn): void {
+  if (!hasLostState(run, before)) return;
   const applied = appliedCalls(run.calls).length > 0;
   if (message.origin.type !== 'outbox' && !applied) return;
   const text = `"${message.event.type}" has started from the state of an actor that is gone, so it does not run again`;

@@ -4,7 +4,9 @@
 // actor is gone. So the error carries the run in `details.run`, and the repeat hands it back.
 
 import type { AnyEventObject } from 'xstate';
+import { REDELIVERY_ID } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { stableText } from '../../../schemas/json.ts';
 import type { ActorRecord, FailedRun } from '../../runtime/index.ts';
 import type { FailedCall } from '../failures/failed-calls.ts';
 import { callsAtFailure } from '../outbox/late-calls.ts';
@@ -15,6 +17,7 @@ import { withoutFailedCalls, withoutPacks } from '../record/stored-calls.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { readStored } from '../xstate/json.ts';
+import { digestOf } from '../xstate/slots.ts';
 import { NEEDS_REVIEW } from './confirmations.ts';
 
 /** For the other fields of a stored error. */
@@ -26,14 +29,34 @@ export const EMPTY_RUN = { run: JSON.stringify({ callCount: 0 }) };
 export function failedRunOf(record: ActorRecord): FailedRun {
   const { children, actors } = record.actor.machine!;
   const ref = children![HANDLER]!;
-  const calls = callsAtFailure(outboxOf(record))?.[runOfInvocation(ref)];
+  const logs = callsAtFailure(outboxOf(record))?.[runOfInvocation(ref)];
+  const calls = logs && withoutFailedCalls(logs);
+  const hadState = handlersContextOf(record).running?.hadState;
   return {
     ref,
     uid: record.object.metadata.uid,
-    hadState: handlersContextOf(record).running?.hadState,
+    hadState,
+    stateDigest: hadState || appliedCalls(calls).length === 0 ? undefined : stateDigestOf(record),
     cause: actors![ref]!.cause,
-    calls: calls && withoutFailedCalls(calls),
+    calls,
   };
+}
+
+/** The fields of a failed run that decide which actors can continue it. */
+export type RunStart = Pick<FailedRun, 'uid' | 'hadState' | 'stateDigest'>;
+
+/** True if the run's actor is gone, and the one that has its ID now, or a new one, lacks the state of the run. */
+export function hasLostState(run: RunStart, current: ActorRecord | undefined): boolean {
+  const record = outboxOf(current)?.isDeleted ? undefined : current;
+  if (record && record.object.metadata.uid === run.uid) return false;
+  if (run.hadState) return true;
+  // An actor that a redelivery has created continues the former one, so one `retry` finishes all of its work.
+  if (!record || !run.stateDigest || record.actor.createdBy.startsWith(REDELIVERY_ID)) return false;
+  return run.stateDigest !== stateDigestOf(record);
+}
+
+function stateDigestOf(record: ActorRecord): string {
+  return digestOf(stableText(handlersContextOf(record).state ?? null));
 }
 
 /** With `retry`, the input is in the context of the retry machine. */

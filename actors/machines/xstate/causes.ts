@@ -58,7 +58,7 @@ export function notesOf(message: ActorMessage): CallNotes | undefined {
 
 /** Whoever may create a dead letter can write its `run`. Errors: `BAD_REQUEST`. */
 export function failedRunIn(text: string): FailedRun {
-  const { ref, cause, uid, calls, letter, hadState } = orElse({}, () => JSON.parse(text) ?? {});
+  const { ref, cause, uid, calls, letter, hadState, stateDigest } = orElse({}, () => JSON.parse(text) ?? {});
   const hasCalls = calls === undefined || areCallLogs(calls);
   if (Number.isFinite(ref) && ref > 0 && typeof (cause ?? '') === 'string' && hasCalls)
     return {
@@ -67,6 +67,7 @@ export function failedRunIn(text: string): FailedRun {
       calls,
       ...(typeof uid === 'string' && { uid }),
       ...(hadState === true && { hadState }),
+      ...(typeof stateDigest === 'string' && { stateDigest }),
       ...(typeof letter === 'string' && { letter }),
     };
   throw new TroupeError('BAD_REQUEST', 'the `run` of the dead letter is not valid');

@@ -7,8 +7,8 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, type DeadLetterSpec, hasUnknownSender } from '../../../schemas/dead-letter.ts';
 import { orElse } from '../../../schemas/errors.ts';
-import { outboxOf } from '../../machines/index.ts';
-import { type FailedRun, recordIn } from '../../runtime/index.ts';
+import { hasLostState, outboxOf, type RunStart } from '../../machines/index.ts';
+import { recordIn } from '../../runtime/index.ts';
 
 export type LetterReceiver =
   | { readonly type: 'any' }
@@ -25,10 +25,10 @@ export function receiverKeyOf({
   return keyOf({ plural: storagePlural(kind), namespace, name });
 }
 
-/** The part of a dead letter's `run` that ties it to one actor, if it has one. */
-export function tieOf(run: string | undefined): Pick<FailedRun, 'uid' | 'hadState'> | undefined {
-  const { uid, hadState }: Partial<FailedRun> = orElse({}, () => JSON.parse(run ?? '{}') ?? {});
-  return hadState ? { uid, hadState } : undefined;
+/** The part of a dead letter's `run` that ties it to a state, if it has one. */
+export function tieOf(run: string | undefined): RunStart | undefined {
+  const { uid, hadState, stateDigest }: RunStart = orElse({}, () => JSON.parse(run ?? '{}') ?? {});
+  return hadState || stateDigest ? { uid, hadState, stateDigest } : undefined;
 }
 
 /** Errors: those of the store. */
@@ -41,9 +41,11 @@ export async function receiverOf(
   const key = receiverKeyOf(receiver);
   const mayBeOwn = hasUnknownSender(spec);
   const tie = tieOf(spec.run);
-  if (sender !== key && !mayBeOwn && !tie) return { type: 'any' };
+  const isFromOther = sender !== key && !mayBeOwn;
+  if (isFromOther && !tie) return { type: 'any' };
   const entry = await bucket.get(key, { confirmed: true });
   const record = entry && recordIn(entry);
+  if (isFromOther && !tie!.hadState) return { type: hasLostState(tie!, record) ? 'unknown' : 'any' };
   if (record && !outboxOf(record)?.isDeleted) {
     const { uid, creationTimestamp } = record.object.metadata;
     const wanted = tie?.uid ?? receiver.uid;

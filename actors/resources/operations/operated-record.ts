@@ -58,7 +58,9 @@ export function edited({ record, revision }: LoadedRecord, edit: ActorEdit): Act
   // The revision is a time that has passed, and it differs for each edit.
   const changed = {
     ...actor,
-    context: hasHandlers(record) ? withoutClearedFields(context, actor.context) : context,
+    context: hasHandlers(record)
+      ? withoutClearedFields(withEditedRun(context, actor.context), actor.context)
+      : context,
     deadlines: { ...actor.deadlines, [EDITED]: revision },
   };
   const shown = hasHandlers(record) ? withEditedState(record, context) : object;
@@ -82,6 +84,12 @@ function withEditedState({ object, actor }: ActorRecord, { state }: Context): Ac
     .map(([field, value]) => [field, orElse(value, () => showStored(value))]);
   const shown = { ...(object.status!.state as object), ...Object.fromEntries(changed) };
   return { ...object, status: { ...object.status, state: shown } };
+}
+
+/** A running handler can start again on the edited state, which a later actor lacks. */
+function withEditedRun(context: Context, before: Context): Context {
+  if (!isPlainObject(context.running) || sameJson(context.state, before.state)) return context;
+  return { ...context, running: { ...context.running, hadState: true } };
 }
 
 /** A field of the state that `fields` does not name gets its initial value. */

@@ -352,6 +352,8 @@ export interface FailedRun extends Pick<StoredChild, 'cause'> {
   readonly calls?: Readonly<Record<string, CallLog>>;
   /** It has started from a state other than the initial one, so no later actor with the same ID continues it. */
   readonly hadState?: true;
+  /** @internal Otherwise, if it has applied calls: a digest of the state that a later actor must have. */
+  readonly stateDigest?: string;
   /** In an error: names the entry that lists the run for review. */
   readonly letter?: string;
   /** In an error without room for `calls`: their number, without queries. */

@@ -60,6 +60,51 @@ describe('a handler whose actor goes away', () => {
     expect([seen, await bank.entries(), await bank.failures()]).toEqual([[30, 30], [-30], []]);
   });
 
+  test.each(['send', 'actor', 'webhook'].flatMap((start) => [0, 50].map((cents) => [start, cents] as const)))(
+    'continues from the initial state only if a later actor still has that: %s, %d cents',
+    async (start, cents) => {
+      const bank = await sagaBank({ ...RERUNS, state: { cents: 0, at: new Date(0) } });
+      const seen: number[] = [];
+      bank.code.note = ({ state }) => (state.cents = cents);
+      bank.code.order = ({ call }) => call(bank.Saga, 'a').pay();
+      bank.code.pay = (scope) => debit(scope).then(() => seen.push(scope.state.cents) === 1 && fail());
+      const webhook = () => bank.ask('pay', { requestId: 'r' });
+      await (start === 'webhook' ? webhook() : start === 'actor' ? bank.send('order', 'b') : bank.send());
+      await bank.run(bank.actor().delete());
+      await bank.ask('note');
+      await (start === 'webhook' ? webhook() : bank.retry());
+      const reviews = new Set((await bank.failures()).map(({ needsReview }) => needsReview));
+      expect([seen, [...reviews]]).toEqual(cents ? [[0], [true]] : [[0, 0], []]);
+      expect(await bank.entries()).toEqual([-30]);
+    },
+  );
+
+  test('finishes in one retry with the other work that has started from the initial state', async () => {
+    const bank = await sagaBank({ state: { paid: 0 } });
+    bank.code.pay = (scope) => debit(scope).then(fail);
+    for (const _ of [1, 2, 3]) await bank.send();
+    await bank.run(bank.actor().delete());
+    bank.code.pay = (scope) => debit(scope).then(() => ++scope.state.paid);
+    await bank.run(bank.client.redeliver((await bank.letters())[0].metadata.name));
+    await bank.retry();
+    expect([await bank.entries(), await bank.failures()]).toEqual([[-30, -30, -30], []]);
+  });
+
+  test.each(['delete', 'forceDelete'])('needs the state that an edit gave it: %s', async (end) => {
+    const bank = await sagaBank({ state: { cents: 0 } });
+    bank.code.pay = async ({ state, call }) => {
+      if (state.cents === 0) await bank.clock.sleep(20_000);
+      await call(Wallet, 'ada', { key: 'debit' }).debit(state.cents);
+      await new Promise(() => {});
+    };
+    await bank.send();
+    await bank.run(bank.actor().edit({ context: { state: { cents: 30 } } }));
+    await bank.clock.advance(20_000);
+    await bank.run(bank.actor()[end]());
+    await bank.retry();
+    expect([await bank.entries(), await bank.failures()]).toMatchObject([[-30], [{ needsReview: true }]]);
+  });
+
   test.each([
     ['delete', [], [{ needsReview: true }]],
     ['expiry', [-30], []],
