@@ -1,5 +1,6 @@
 // Installs the missing Debian packages listed in debian.json. It starts no service, because Troupe runs private ones: a
 // temporary policy-rc.d blocks starts during installation, and the service of a new package is turned off.
+import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { APT_OPTIONS, aptProblem, installArguments, installProblem, missingPackages } from './decide.mjs';
@@ -19,7 +20,7 @@ export async function ensurePackages(directory, table) {
 /** Resolves to the rows of the table that this machine lacks. */
 export async function packagesToInstall(directory, table = 'debian.json') {
   const { packages } = JSON.parse(readFileSync(join(directory, table), 'utf8'));
-  const provided = packages.flatMap(({ provides }) => provides).filter(isProvided);
+  const provided = packages.flatMap(providedPrograms);
   return missingPackages({ packages, dpkgOutput: await installedPackages(packages), provided });
 }
 
@@ -45,6 +46,14 @@ async function installedPackages(packages) {
   const query = ['-W', '-f', '${Package} ${db:Status-Status}\n', ...names];
   const { output } = await run('dpkg-query', query, { quiet: true, env: ENVIRONMENT });
   return output;
+}
+
+/** The same search as in daemon/checks/package-checks.ts, which cannot run before it is compiled. */
+function providedPrograms({ provides, directories = [''], static: mustBeStatic }) {
+  const directory = directories.find((path) => isProvided(join(path, provides[0])));
+  if (directory === undefined) return [];
+  const isDynamic = (program) => String(spawnSync('ldd', [program]).stdout).includes('=>');
+  return provides.filter((name) => isProvided(join(directory, name)) && !(mustBeStatic && isDynamic(name)));
 }
 
 function isProvided(program) {

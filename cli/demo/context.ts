@@ -1,5 +1,6 @@
 // What the demo's steps work with. They are the same on real containers and in the simulation, which each provide a
 // `DemoCluster`.
+import { tmpdir } from 'node:os';
 import type { Client } from '../../client/index.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
@@ -10,6 +11,8 @@ import type { Progress } from '../up/progress.ts';
 /** The first pull from the public registry can be slow. */
 export const STEP_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
+/** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
+const MAX_TMP_LENGTH = 50;
 
 export interface DemoOptions {
   readonly keep: boolean;
@@ -36,6 +39,11 @@ export interface DemoCluster {
 }
 
 export type Demo = DemoOptions & DemoCluster;
+
+export function temporaryDirectory(): string {
+  const given = tmpdir();
+  return given.length <= MAX_TMP_LENGTH ? given : '/tmp';
+}
 
 /** Fails the demo unless `condition` holds. */
 export function check(condition: unknown, problem: string): asserts condition {

@@ -1,36 +1,28 @@
 // `troupe demo`: runs on real containers where this computer can, and in a simulation elsewhere.
-import type { ComputerProbe } from '../../daemon/checks/check.ts';
-import { realProbe } from '../../daemon/checks/probe.ts';
-import { computerChecks } from '../doctor/computer-checks.ts';
-import type { DemoOptions } from './context.ts';
 
-/** The checks of `troupe doctor` without which no container starts. */
-const REQUIRED_CHECKS = [
-  'root',
-  'cgroups',
-  'nats-server',
-  'containerd',
-  'runc',
-  'containernetworking-plugins',
-  'nftables',
-];
+import { packageChecks } from '../../daemon/checks/package-checks.ts';
+import { startProblems } from '../../daemon/checks/preflight.ts';
+import { realProbe } from '../../daemon/checks/probe.ts';
+import type { CheckInput } from '../../daemon/checks/table.ts';
+import { type DemoOptions, temporaryDirectory } from './context.ts';
 
 /** Returns why this computer cannot run containers, or undefined if it can. */
 export async function containerProblem(
-  probe: ComputerProbe,
+  computer: Pick<CheckInput, 'probe' | 'clock' | 'uid'>,
   platform: string,
-  uid: number | undefined,
 ): Promise<string | undefined> {
   if (platform !== 'linux') return 'they need Linux';
-  if (uid !== 0) return 'they need root';
-  const checks = await computerChecks(probe, { nodeVersion: process.version, uid, directory: '/' });
-  const failed = checks.find(({ name, verdict }) => verdict === 'missing' && REQUIRED_CHECKS.includes(name));
+  if (computer.uid !== 0) return 'they need root';
+  const problems = await startProblems({ ...computer, directory: temporaryDirectory(), setup: {} });
+  const [noServer] = await packageChecks(computer.probe, ({ name }) => name === 'nats-server');
+  const failed = problems.find(({ stopsDemo }) => stopsDemo)?.check ?? noServer;
   return failed && `${failed.name}: ${failed.found.split(/[;\n]/)[0]}`;
 }
 
 /** Resolves to the exit code. */
 export async function demo(options: DemoOptions): Promise<number> {
-  const problem = await containerProblem(realProbe(), process.platform, process.getuid?.());
+  const computer = { probe: realProbe(), clock: options.clock, uid: process.getuid?.() };
+  const problem = await containerProblem(computer, process.platform);
   if (problem === undefined) return (await import('./real.ts')).realDemo(options);
   options.print(`containers cannot run here (${problem}): using a simulated cluster in this process`);
   await (await import('./simulated.ts')).simulatedDemo(options);

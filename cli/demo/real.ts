@@ -3,7 +3,6 @@
 
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realProbe } from '../../daemon/checks/probe.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
@@ -17,13 +16,11 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { nodeLine } from '../up/summary.ts';
 import { startServer } from './background.ts';
 import { type ComputerState, computerState, type Difference, diffComputerState } from './computer-state.ts';
-import type { DemoOptions } from './context.ts';
+import { type DemoOptions, temporaryDirectory } from './context.ts';
 import { printKeptCluster, printNextSteps } from './next-steps.ts';
 import { CLUSTER, connectToDemo, realCluster } from './real-cluster.ts';
 import { runDemoSteps } from './steps.ts';
 
-/** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
-const MAX_TMP_LENGTH = 50;
 /** Interfaces and mounts disappear shortly after their processes exit. */
 const SETTLE_MS = 3_000;
 const POLL_MS = 100;
@@ -75,8 +72,7 @@ async function startDemoCluster(directory: string, options: DemoOptions): Promis
   });
   print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
   print(nodeLine(up.node));
-  // Durability matters only if the cluster stays.
-  if (options.keep) logWarnings(progress, up.warnings);
+  logWarnings(progress, up.warnings);
   return up;
 }
 
@@ -143,9 +139,4 @@ function printKeptHints({ paths }: StartedCluster, dashboardUrl: string, options
   print(`  ${command} ${context} facts`);
   print('Remove it with:');
   print(`  ${command} down --directory ${shellWord(paths.directory)} --volumes`);
-}
-
-function temporaryDirectory(): string {
-  const given = tmpdir();
-  return given.length <= MAX_TMP_LENGTH ? given : '/tmp';
 }

@@ -3,12 +3,13 @@
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
-import { nodeChecks } from '../../daemon/checks/preflight.ts';
+import { diskCheck } from '../../daemon/checks/disk-checks.ts';
+import { computerChecks } from '../../daemon/checks/preflight.ts';
+import { nodeCheck } from '../../daemon/checks/process-checks.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';
-import { computerChecks, diskCheck, nodeCheck } from './computer-checks.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
 import { socketCheck } from './socket-check.ts';
@@ -36,10 +37,7 @@ export async function runDoctorChecks(
   const isRoot = platform === 'linux' && uid === 0;
   const computer =
     isRoot || (plan?.runtime === 'containerd' && plan.joined?.role !== 'host')
-      ? [
-          ...(await computerChecks(probe, { nodeVersion: process.version, uid, directory })),
-          ...(await nodeChecks(probe, directory, plan ?? {}, clock)),
-        ]
+      ? await computerChecks({ probe, clock, uid, directory, setup: plan ?? {} })
       : [
           nodeCheck(process.version),
           withoutContainers({ platform, uid }, input),

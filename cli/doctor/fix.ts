@@ -2,12 +2,12 @@
 // A user without root can run only simulated nodes, and gets only nats-server.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
+import { isDebianFamily, isInstalled, missingPackages } from '../../daemon/checks/package-checks.ts';
 import { cachedServerPath, findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
 import { installAdvice } from '../../messaging/nats-server/install-advice.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Io } from '../io.ts';
-import { isDebianFamily, missingPackages } from './computer-checks.ts';
 import { downloadServer } from './download-server.ts';
 
 const COMMAND_TIMEOUT_MS = 30 * 60_000;
@@ -34,7 +34,12 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
     log('no program is missing for simulated nodes; those for real containers need root');
     return true;
   }
-  const packages = (await missingPackages(probe)).filter(({ name }) => name !== 'nats-server' || !hasServer);
+  const packages: Awaited<ReturnType<typeof missingPackages>> = [];
+  for (const row of await missingPackages(probe)) {
+    // apt-get would have to remove the package of the dynamically linked program.
+    const conflicts = row.static && (await isInstalled(probe, row.provides[0]!));
+    if (!conflicts && (row.name !== 'nats-server' || !hasServer)) packages.push(row);
+  }
   if (packages.length === 0) {
     log('no program is missing');
     return true;
@@ -67,7 +72,7 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   const results: boolean[] = [];
   for (const group of groups) results.push(!io.signal.aborted && (await runUntilFailure(group, options)));
   // One broken package source fails the update, but not the installation.
-  return results.slice(1).every((isInstalled, index) => isInstalled || packages[index]!.optional);
+  return results.slice(1).every((succeeded, index) => succeeded || packages[index]!.optional);
 }
 
 async function cacheServer({ probe, io, yes }: FixOptions): Promise<boolean> {

@@ -1,12 +1,13 @@
 // The checks for a local store. It needs neither root nor the programs that run containers.
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
+import { diskCheck } from '../../daemon/checks/disk-checks.ts';
+import { nodeCheck } from '../../daemon/checks/process-checks.ts';
 import { connectNats, durabilityLine } from '../../messaging/nats/index.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { openLocalStore } from '../../messaging/nats-server/local-store.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import type { ChosenStore } from '../local-store.ts';
-import { diskCheck, nodeCheck } from './computer-checks.ts';
 import type { NatsInput } from './nats-checks.ts';
 import { retentionChecks } from './retention-checks.ts';
 

@@ -1,5 +1,6 @@
-// The result type of computer checks, and the port through which they inspect the computer. Checks are read-only. The
-// fields of a check are also the JSON output of `troupe doctor`.
+// The result type of computer checks, and the port through which they inspect the computer. A check removes whatever
+// it creates. The fields of a check are also the JSON output of `troupe doctor`.
+import type { DiskLevels } from '../../actors/node/drivers/pressure/real.ts';
 
 /** `missing`: Troupe cannot run. `warning`: it runs, but the user should be informed. */
 export type Verdict = 'ok' | 'warning' | 'missing';
@@ -13,7 +14,7 @@ export interface Check {
   readonly cure?: string;
 }
 
-/** Read-only access to the computer. */
+/** Access to the computer. */
 export interface ComputerProbe {
   /** Returns a file's text, or undefined if it cannot be read. */
   read(path: string): Promise<string | undefined>;
@@ -28,8 +29,18 @@ export interface ComputerProbe {
   ): Promise<{ exitCode: number; stdout: string; stderr: string }>;
   /** Returns a file's mode bits, or undefined if it does not exist. */
   mode(path: string): Promise<number | undefined>;
-  /** Returns the free bytes on the file system that holds or would hold `path`, or undefined if unknown. */
-  freeBytes(path: string): Promise<number | undefined>;
+  /** Returns what is known of the file system that holds or would hold `path`. */
+  disk(path: string): Promise<DiskLevels>;
+  /** Returns true if another program listens on this UDP or TCP port at all addresses. */
+  isPortTaken(port: number): Promise<boolean>;
+}
+
+/** Returns the first line of a program's error, or undefined if it succeeded. */
+export function failureOf({
+  exitCode,
+  stderr,
+}: Awaited<ReturnType<ComputerProbe['run']>>): string | undefined {
+  return exitCode === 0 ? undefined : stderr.trim().split('\n', 1)[0] || `exit code ${exitCode}`;
 }
 
 export const ok = (name: string, found: string): Check => ({ name, verdict: 'ok', found });

@@ -1,6 +1,10 @@
 // Implements the checks' probe on the real computer.
-import { readdir, readFile, stat, statfs } from 'node:fs/promises';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { dirname } from 'node:path';
+import { type DiskLevels, diskLevels } from '../../actors/node/drivers/pressure/real.ts';
 import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { ComputerProbe } from './check.ts';
@@ -16,19 +20,28 @@ export function realProbe(): ComputerProbe {
         ({ mode }) => mode & 0o777,
         () => undefined,
       ),
-    freeBytes,
+    disk,
+    isPortTaken,
   };
 }
 
 /** Uses the nearest ancestor directory that exists. */
-async function freeBytes(path: string): Promise<number | undefined> {
-  // Not retry(): each step tries another path.
-  for (let at = path; ; at = dirname(at)) {
-    try {
-      const { bavail, bsize } = await statfs(at);
-      return bavail * bsize;
-    } catch {
-      if (at === dirname(at)) return undefined;
-    }
-  }
+async function disk(path: string): Promise<DiskLevels> {
+  const levels = await diskLevels(path);
+  return levels.bytes || path === dirname(path) ? levels : disk(dirname(path));
+}
+
+let portTrials = 0;
+
+/** Each trial binds a loopback address of its own, so only a listener at all addresses conflicts with it. */
+async function isPortTaken(port: number): Promise<boolean> {
+  portTrials += 1;
+  const address = `127.${1 + (portTrials % 254)}.${(process.pid >> 8) % 256}.${process.pid % 256}`;
+  const sockets = [
+    createSocket('udp4').bind({ address, port, exclusive: true }),
+    createServer().listen({ host: address, port, exclusive: true }),
+  ];
+  const results = await Promise.allSettled(sockets.map((socket) => once(socket, 'listening')));
+  for (const socket of sockets) socket.close();
+  return results.some((result) => result.status === 'rejected' && result.reason.code === 'EADDRINUSE');
 }

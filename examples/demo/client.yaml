@@ -8,9 +8,6 @@ spec:
     metadata: { labels: { app: client } }
     spec:
       terminationGracePeriodSeconds: 1
-      # From the node's network, a Service is reachable also where the kernel has not loaded br_netfilter.
-      hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
       containers:
         - name: client
           image: busybox

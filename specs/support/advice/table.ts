@@ -111,9 +111,10 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   'It depends on whether this computer has systemd, root or programs.': [
     'actors/node/drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'cli/commands/systemd-unit.ts: up --detach',
-    'cli/doctor/computer-checks.ts',
     'cli/members/invite.ts: up --systemd',
     'cli/up/summary.ts: up --systemd',
+    'daemon/checks/kernel-checks.ts',
+    'daemon/checks/process-checks.ts',
     'daemon/node/embedded-computer.ts: doctor',
     'daemon/supervision/systemd-unit.ts: up',
   ],

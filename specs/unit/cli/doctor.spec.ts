@@ -14,7 +14,8 @@ const probe: ComputerProbe = {
     stderr: 'Operation not permitted',
   }),
   mode: async () => undefined,
-  freeBytes: async () => 1024 ** 4,
+  disk: async () => ({ bytes: { capacity: 1024 ** 4, available: 1024 ** 4 } }),
+  isPortTaken: async () => false,
 };
 
 function doctor(platform: string, uid: number, fix = false) {

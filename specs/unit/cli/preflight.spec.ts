@@ -1,7 +1,7 @@
 // The runtime and route checks of `doctor`, `up` and `node join`, on fake machines.
 import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
 import type { Check, ComputerProbe } from '../../../daemon/checks/check.ts';
-import { nodeChecks } from '../../../daemon/checks/preflight.ts';
+import { computerChecks } from '../../../daemon/checks/preflight.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 /** `texts` holds the output of each installed program and the content of each file, by base name. */
@@ -16,9 +16,11 @@ async function checks(name: string, texts: Record<string, string | undefined>): 
       stderr: '',
     }),
     mode: async () => undefined,
-    freeBytes: async () => undefined,
+    disk: async () => ({}),
+    isPortTaken: async () => false,
   };
-  return (await nodeChecks(probe, '/state', {}, systemClock())).filter((check) => check.name === name);
+  const input = { probe, uid: 0, directory: '/state', setup: {}, clock: systemClock() };
+  return (await computerChecks(input)).filter((check) => check.name === name);
 }
 
 test.each([

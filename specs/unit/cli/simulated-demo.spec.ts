@@ -20,7 +20,9 @@ function machine(capabilities: string, absent?: string): ComputerProbe {
     read: async (path) => files[path],
     program: async (name) => (name === absent ? undefined : `/usr/bin/${name}`),
     mode: async () => 0o755,
-    run: async () => ({ exitCode: 0, stdout: '', stderr: '' }),
+    run: async (name) => ({ exitCode: 0, stdout: name === 'nft' ? '{"nftables":[]}' : '', stderr: '' }),
+    disk: async () => ({}),
+    isPortTaken: async () => false,
   };
 }
 
@@ -28,10 +30,11 @@ test.each([
   ['they need Linux', 'darwin', 0, machine('0')],
   ['they need root', 'linux', 1000, machine('0')],
   ['root: without CAP_NET_ADMIN, CAP_SYS_ADMIN', 'linux', 0, machine('a80425fb')],
-  ['containerd: containerd not found', 'linux', 0, machine('ffffffff', 'containerd')],
+  ['runtime: containerd: not found on this machine', 'linux', 0, machine('ffffffff', 'containerd')],
+  ['nats-server: nats-server not found', 'linux', 0, machine('ffffffff', 'nats-server')],
   [undefined, 'linux', 0, machine('ffffffff', 'dig')],
 ])('reports why containers cannot run: %s', async (expected, platform, uid, probe) => {
-  expect(await containerProblem(probe, platform, uid)).toBe(expected);
+  expect(await containerProblem({ probe, uid, clock: systemClock() }, platform)).toBe(expected);
 });
 
 function optionsOf(lines: string[], more: Partial<DemoOptions>): DemoOptions {

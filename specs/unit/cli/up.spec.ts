@@ -1,14 +1,16 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
 import { bridgeName } from '../../../actors/node/drivers/network/cni.ts';
-import { computerChecks, nodeCheck } from '../../../cli/doctor/computer-checks.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
 import { socketCheck } from '../../../cli/doctor/socket-check.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
 import { commandName, nextStepHints } from '../../../cli/up/summary.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
+import { computerChecks } from '../../../daemon/checks/preflight.ts';
+import { nodeCheck } from '../../../daemon/checks/process-checks.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import { roleArguments, roleOfCommandLine } from '../../../daemon/supervision/roles.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
 
@@ -110,9 +112,10 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
     read: async (path) => files[path],
     list: async () => [],
     program: async (name) => (['ip', 'apt-get'].includes(name) ? `/sbin/${name}` : undefined),
-    run: async () => ({ exitCode: 127, stdout: '', stderr: '' }),
+    run: async (name) => ({ exitCode: name === 'sh' ? 0 : 127, stdout: '', stderr: '' }),
     mode: async () => undefined,
-    freeBytes: async () => freeBytes,
+    disk: async () => ({ bytes: { capacity: freeBytes, available: freeBytes } }),
+    isPortTaken: async () => false,
   };
 }
 
@@ -121,11 +124,10 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
     '/etc/os-release': 'ID=debian\n',
     '/proc/self/status': 'CapEff:\t0000000000000000\n',
     '/proc/self/mountinfo': '2 1 0:2 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw\n',
-    '/proc/filesystems': 'nodev\ttmpfs\n\text4\n',
     '/proc/sys/net/ipv4/ip_forward': '0\n',
   };
-  const input = { nodeVersion: 'v20.20.0', uid: 0, directory: '/var/lib/troupe/dev' };
-  const checks = await computerChecks(bareMachine(files, 1024 ** 3), input);
+  const input = { clock: systemClock(), setup: {}, uid: 0, directory: '/var/lib/troupe/dev' };
+  const checks = await computerChecks({ ...input, probe: bareMachine(files, 1024 ** 3) });
   const found = new Map(checks.map((check) => [check.name, check]));
   expect(found.get('root')).toMatchObject({ verdict: 'missing' });
   expect(found.get('root')!.found).toContain('without CAP_CHOWN, ');
@@ -133,7 +135,6 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
   expect(found.get('restic')).toMatchObject({ verdict: 'warning', cure: 'apt-get install restic' });
   expect(found.get('iproute2')).toBeUndefined();
   expect(found.get('cgroups')).toMatchObject({ verdict: 'warning', cure: 'boot with cgroup_enable=memory' });
-  expect(found.get('overlayfs')).toMatchObject({ verdict: 'missing', cure: 'modprobe overlay' });
   expect(found.get('bridge-nf')).toMatchObject({ verdict: 'warning' });
   expect(found.get('ip_forward')).toMatchObject({ verdict: 'ok' });
   expect(found.get('ip_vs')).toMatchObject({
@@ -144,36 +145,9 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
     verdict: 'warning',
     found: '1.0 GiB free at /var/lib/troupe/dev',
   });
-  const user = await computerChecks(bareMachine(files, 1), { ...input, uid: 1000 });
+  const user = await computerChecks({ ...input, probe: bareMachine(files, 1), uid: 1000 });
   expect(user.find(({ name }) => name === 'root')).toMatchObject({ found: 'running as uid 1000' });
   expect(user.find(({ name }) => name === 'disk')).toMatchObject({ verdict: 'missing' });
-});
-
-test.each([
-  ['findmnt', { exitCode: 0, stdout: 'ro,nosuid\n' }, '/sys/fs/cgroup/cpu is read-only: no pod can start'],
-  [
-    'unshare',
-    { exitCode: 32, stderr: 'mount: denied\n' },
-    'the version 2 tree cannot be hidden from crun: mount: denied',
-  ],
-])('reports hybrid cgroups that %s shows to be unusable', async (failing, result, found) => {
-  const types = Object.entries({ cpu: 'cgroup', memory: 'cgroup', unified: 'cgroup2' });
-  const mounts = types.map(
-    ([name, type], at) => `${at + 2} 1 0:2 / /sys/fs/cgroup/${name} rw - ${type} ${type} rw`,
-  );
-  const run = async (program: string) => ({
-    exitCode: 0,
-    stdout: '',
-    stderr: '',
-    ...(program === failing && result),
-  });
-  const probe = { ...bareMachine({ '/proc/self/mountinfo': mounts.join('\n') }, 1), run };
-  const checks = await computerChecks(probe, {
-    nodeVersion: 'v20.20.0',
-    uid: 0,
-    directory: '/var/lib/troupe/dev',
-  });
-  expect(checks.find(({ name }) => name === 'cgroups')).toMatchObject({ verdict: 'missing', found });
 });
 
 test('only a host starts with a larger young generation', () => {

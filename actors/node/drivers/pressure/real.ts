@@ -32,14 +32,14 @@ export function realLevels({ nodePath, imagePath }: RealLevelsOptions): Computer
   };
 }
 
-interface DiskLevels {
+export interface DiskLevels {
   readonly bytes?: Level;
   readonly inodes?: Level;
 }
 
 const NO_DISK_LEVELS: DiskLevels = {};
 
-async function diskLevels(path: string): Promise<DiskLevels> {
+export async function diskLevels(path: string): Promise<DiskLevels> {
   const found = await statfs(path).catch(() => undefined);
   if (!found) return {};
   const { blocks, bavail, bsize, files, ffree } = found;
