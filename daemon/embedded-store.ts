@@ -9,7 +9,14 @@ import { systemClock } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type NatsServer, serverPaths, startNatsServer, syncsByDefault } from './nats-server/index.ts';
 import { isServing } from './nats-server/nats-server.ts';
-import { checkSameServerPath, inUseError, lockName, tryLock } from './state/directory-lock.ts';
+import {
+  checkSameServerPath,
+  type DirectoryLock,
+  inUseError,
+  lockDirectory,
+  lockName,
+  tryLock,
+} from './state/directory-lock.ts';
 import { keepRunning, UNEXPECTED_EXIT } from './supervision/restart-loop.ts';
 import { isAlive } from './supervision/roles.ts';
 
@@ -37,13 +44,16 @@ export async function openEmbeddedStore(options: StoreOptions): Promise<Embedded
   if (!unlockCluster) throw inUseError(directory);
   // Clusters with different names can share a server. Only the one with this lock starts and stops it.
   const unlockServer = await tryLock(lockName(directory, 'server'));
+  let lock: DirectoryLock | undefined;
   const unlock = () => {
+    lock?.[Symbol.dispose]();
     unlockServer?.();
     unlockCluster();
   };
   try {
     checkSameServerPath(directory);
     if (!unlockServer && !isServing(directory)) throw inUseError(directory);
+    lock = await lockDirectory(directory);
     const syncAlways = await syncsByDefault(directory);
     const server = await startNatsServer({ directory, name: `troupe-${cluster}`, syncAlways, clock });
     const closing = new AbortController();

@@ -21,7 +21,7 @@ import { logWarnings } from './reporting.ts';
 import { prepareRollback } from './rollback.ts';
 import { readSigningKey } from './signing/application-signing.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
-import { checkSameServerPath } from './state/directory-lock.ts';
+import { lockDirectory } from './state/directory-lock.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -79,6 +79,7 @@ export interface StartedCluster {
 
 /** Errors: `SETUP`, `TIMEOUT`, `UNAUTHORIZED`. */
 export async function bringUp(options: UpOptions): Promise<StartedCluster> {
+  using _lock = await lockDirectory(options.directory);
   const running = supervisorPid(options.directory);
   const previous = readPlan(statePaths(options.directory));
   if (running !== undefined && previous) {
@@ -90,7 +91,6 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
   const plan = buildClusterPlan({ ...options, syncAlways }, previous);
   checkPlan(paths, plan, previous);
-  checkSameServerPath(paths.nats);
   if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
   if (previous)
     await recoverStoreChange({ directory: paths.nats, cluster: plan.cluster, clock: options.clock });

@@ -23,7 +23,7 @@ import { removeContext } from './context.ts';
 import { startDnsForOlderAgent } from './dns/older-agent.ts';
 import { openSuspension } from './node/agent-suspension.ts';
 import type { Progress, Step } from './reporting.ts';
-import { checkNoProgramRuns } from './state/directory-lock.ts';
+import { checkNoProgramRuns, lockToStop } from './state/directory-lock.ts';
 import {
   beginErasing,
   readPlan,
@@ -63,6 +63,7 @@ export interface TakeDownOptions extends StopOptions {
 /** Terminates processes and containers and keeps the data. Resolves to false if there is no cluster. */
 export async function stopCluster(options: StopOptions): Promise<boolean> {
   const paths = statePaths(options.directory);
+  using _lock = await lockToStop(paths.directory);
   const plan = readPlan(paths);
   if (!plan && roleProcesses(paths.directory).length === 0) return false;
   if (plan?.embedded) await checkNoProgramRuns(paths.directory);
@@ -152,6 +153,7 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const { keepData, keepVolumes } = options;
   const paths = statePaths(options.directory);
   const maxGraceSeconds = options.maxGraceSeconds ?? (keepData ? undefined : REMOVAL_GRACE_SECONDS);
+  using _lock = await lockToStop(paths.directory);
   const existed = await stopCluster({ ...options, maxGraceSeconds });
   if (keepData) return existed;
   await removeUnit(paths.directory);

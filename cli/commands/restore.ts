@@ -12,6 +12,7 @@ import { recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { isLoopback, type NatsServer, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
+import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -178,6 +179,7 @@ async function restorePrivate(
   replacement: Replacement,
 ): Promise<Restored> {
   const { encryptionKeyFile } = flags;
+  using _lock = await lockDirectory(paths.directory);
   const plan = readPlan(paths);
   const store = await stoppedStore(session, paths, backup.cluster);
   const yes = (await replacement.confirm()) || flags.yes;

@@ -2,6 +2,7 @@
 // `ip_forward` and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
 import { parseMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 
 /** Resource names, by resource type. */
 export type ComputerState = Readonly<Record<string, readonly string[]>>;
@@ -91,7 +92,8 @@ async function processesOf(probe: ComputerProbe, directory: string): Promise<str
   for (const pid of await probe.list('/proc')) {
     if (!/^\d+$/.test(pid) || Number(pid) === process.pid) continue;
     const line = ((await probe.read(`/proc/${pid}/cmdline`)) ?? '').replaceAll('\0', ' ').trim();
-    if (line.includes(directory)) found.push(`${pid} ${line}`);
+    if (line.includes(directory) && !isOtherDirectoryFor(Number(pid), directory))
+      found.push(`${pid} ${line}`);
   }
   return found;
 }

@@ -16,6 +16,7 @@ import {
   statePaths,
 } from '../../daemon/state/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { labChecks } from './lab-checks.ts';
 
 const TROUPE_NAME = /^troupe[0-9a-f]{9}$/;
@@ -129,12 +130,13 @@ export async function findComputerResources(probe: ComputerProbe): Promise<Compu
       if (TROUPE_NAME.test(name)) cgroups.add(name);
   }
   const running = await processDirectories(probe);
-  const ofRunning = new Set(running.map((directory) => nodeResourceNames(directory).bridge));
+  const ofRunning = new Set(running.map(({ directory }) => nodeResourceNames(directory).bridge));
+  const own = running.flatMap(({ pid, directory }) => (isOtherDirectoryFor(pid, directory) ? [] : directory));
   const liveCgroups: string[] = [];
   for (const name of cgroups)
     if (ofRunning.has(name) || (await isPopulated(probe, name))) liveCgroups.push(name);
   return {
-    directories: [...new Set([...running, ...(await mountDirectories(probe))])],
+    directories: [...new Set([...own, ...(await mountDirectories(probe))])],
     inUse: [...links.matchAll(/ master (troupe[0-9a-f]{9}) /g)].map(([, name]) => name!),
     bridges: [...links.matchAll(/^\d+: (troupe[0-9a-f]{9})[:@]/gm)].map(([, name]) => name!),
     tables: [...tables.matchAll(/^table (?:ip|inet) (troupe[0-9a-f]{9}(?:-\w+)?)$/gm)].map(
@@ -153,13 +155,13 @@ async function isPopulated(probe: ComputerProbe, cgroup: string): Promise<boolea
 }
 
 /** Finds state directories in the command lines of Troupe, private nats-servers, containerd and its shims. */
-async function processDirectories(probe: ComputerProbe): Promise<string[]> {
-  const found: string[] = [];
+async function processDirectories(probe: ComputerProbe): Promise<{ pid: number; directory: string }[]> {
+  const found: { pid: number; directory: string }[] = [];
   for (const name of await probe.list('/proc')) {
     if (!/^\d+$/.test(name)) continue;
     const argv = ((await probe.read(`/proc/${name}/cmdline`)) ?? '').split('\0');
     const directory = stateDirectoryInCommand(argv);
-    if (directory !== undefined) found.push(directory);
+    if (directory !== undefined) found.push({ pid: Number(name), directory });
   }
   return found;
 }

@@ -4,6 +4,7 @@
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
+import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, onCodes, type RetryPolicy, retry } from '../../messaging/retry.ts';
@@ -32,6 +33,7 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
     trace.log('info', 'already joined: starting with the saved credential', { role, name });
     return;
   }
+  using _lock = await lockDirectory(directory);
   const token = await readJoinToken(flags, io, role);
   const { signal } = io;
   const policy: RetryPolicy = {

@@ -8,6 +8,7 @@ import { type MemberList, ownRemoval, readMembership } from '../../daemon/member
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
+import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Session } from '../session.ts';
@@ -46,6 +47,7 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
     signal: io.signal,
   };
   const paths = statePaths(directory);
+  using _lock = await lockDirectory(directory);
   if (readMembership(paths.nats)?.replicated && readPlan(paths)?.cluster === token.cluster) {
     progress.log('this machine is already a member: the token is not used');
     return start(flags);

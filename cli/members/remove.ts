@@ -17,6 +17,7 @@ import { checkIsOnlySurvivor, describeReset } from '../../daemon/members/reset.t
 import { previousDirectory, recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { supervisorPid } from '../../daemon/start.ts';
+import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { isAlive, SUPERVISE } from '../../daemon/supervision/roles.ts';
 import { spawnRole } from '../../daemon/supervision/supervised-process.ts';
 import { retry } from '../../messaging/retry.ts';
@@ -61,6 +62,7 @@ export async function reset(
 ): Promise<void> {
   const { clock, io } = session;
   const { paths, plan } = local;
+  using _lock = await lockDirectory(paths.directory);
   if (isReplicated(previousDirectory(paths.nats))) {
     if (supervisorPid(paths.directory) !== undefined)
       throw new TroupeError('CONFLICT', 'a reset is in progress: see up.log');

@@ -1,7 +1,6 @@
 // Starts a joining computer: requests the credential, writes a plan, starts a background supervisor for the host or
 // agent, and waits until it is active in the cluster. `down` removes it again.
 
-import { existsSync } from 'node:fs';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -11,6 +10,7 @@ import { nodeConnection } from '../node/node-connection.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { logTails } from '../ready.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
+import { lockDirectory } from '../state/directory-lock.ts';
 import {
   createStateDirectory,
   nodeResourceNames,
@@ -50,6 +50,7 @@ export interface JoinResult {
 /** Errors: those of joining; `TIMEOUT`, with the end of the logs, if the process does not become ready. */
 export async function startJoined(options: StartJoinedOptions): Promise<JoinResult> {
   const { directory, role, name } = options;
+  using lock = await lockDirectory(directory);
   const previous = readPlan(statePaths(directory));
   if (previous && (previous.joined?.role !== role || previous.joined.name !== name)) {
     const occupant = previous.joined ? `${previous.joined.role} "${previous.joined.name}"` : 'something else';
@@ -70,7 +71,7 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
     options.log(`${role} "${name}" has already joined: starting with its saved credential and settings`);
     writePlan(paths, { ...previous, ...options.plan });
   } else if (connection && !options.token) await joinWithConnection(options, connection);
-  else await joinWithToken(options);
+  else await joinWithToken(options, lock.isNew);
   if (connection) await saveContext(paths.connection, connection);
   else if (role === 'node') await removeContext(paths.connection);
   for (const warning of await joinPreflight(paths, options.clock)) options.log(`WARNING: ${warning}`);
@@ -129,13 +130,12 @@ async function hasValidCredential(
   throw new TroupeError('UNAUTHORIZED', text);
 }
 
-async function joinWithToken(options: StartJoinedOptions): Promise<void> {
+async function joinWithToken(options: StartJoinedOptions, isNew: boolean): Promise<void> {
   const { directory, role, token } = options;
   if (!token) {
     const how = 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN';
     throw new UsageError(role === 'node' ? `${how}; on your own NATS servers, pass --server` : how, role);
   }
-  const isNew = !existsSync(directory);
   const paths = createStateDirectory(directory);
   try {
     await joinCluster({ ...options, token, paths });

@@ -1,7 +1,7 @@
 // Runs a private nats-server with JetStream, for users who have no NATS of their own. It has its own directory and
 // credentials, and listens on loopback, or with TLS on an address that other computers can reach. A server that is
 // already running from the same directory is adopted instead of started again.
-import { existsSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import {
@@ -34,6 +34,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { poll, retry } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { checkNoHiddenServer, lockStore, removeClosedLocks } from '../state/store-lock.ts';
 import { storeKeyEnvironment } from './encryption.ts';
 import { stepDown } from './lame-duck.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
@@ -182,6 +183,7 @@ class PrivateServer implements NatsServer {
   }
 
   async start(): Promise<void> {
+    if (runningServerPid(this.#paths, this.#program) === undefined) await checkNoHiddenServer(this.#paths);
     prepareDirectory(this.#paths);
     const saved = this.#options.maintenance ? undefined : readSavedSettings(this.#paths);
     await this.#stopIncompatible(saved);
@@ -203,10 +205,12 @@ class PrivateServer implements NatsServer {
   async stop(): Promise<void> {
     await stepDown(this.#paths, this.pid, () => this.#isAlive(), this.#clock);
     await this.#terminate('SIGTERM', TERM_MS);
+    removeClosedLocks(this.#paths.directory);
   }
 
   async kill(): Promise<void> {
     await this.#terminate('SIGKILL', KILL_MS);
+    removeClosedLocks(this.#paths.directory);
   }
 
   async restart(): Promise<void> {
@@ -277,6 +281,21 @@ class PrivateServer implements NatsServer {
 
   /** Starts the process. Errors: `SETUP` if it fails to become ready. */
   async #spawn(): Promise<void> {
+    const descriptors = await lockStore(this.#paths);
+    try {
+      this.#child = this.#configureAndSpawn(descriptors);
+    } finally {
+      for (const descriptor of descriptors) closeSync(descriptor);
+    }
+    const child = this.#child;
+    this.pid = child.pid;
+    if (await this.#isReady()) return;
+    const failure = child.failure();
+    await this.kill();
+    throw failure;
+  }
+
+  #configureAndSpawn(descriptors: readonly number[]): SpawnedServer {
     const keys = storeKeyEnvironment(this.#paths.directory);
     writeConfiguration(this.#paths, {
       encrypted: 'TROUPE_STORE_KEY' in keys,
@@ -293,13 +312,7 @@ class PrivateServer implements NatsServer {
     });
     this.adopted = false;
     const detached = this.#options.detached ?? false;
-    const child = spawnServer(this.#paths, { command: [this.#program], detached, environment: keys });
-    this.#child = child;
-    this.pid = child.pid;
-    if (await this.#isReady()) return;
-    const failure = child.failure();
-    await this.kill();
-    throw failure;
+    return spawnServer(this.#paths, { command: [this.#program], detached, environment: keys, descriptors });
   }
 
   #isReady(): Promise<boolean> {

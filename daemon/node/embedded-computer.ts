@@ -12,7 +12,14 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { preflight } from '../checks/preflight.ts';
 import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
 import { mayHaveContainers } from '../rollback.ts';
-import { checkSameServerPath, inUseError, lockName, tryLock, type Unlock } from '../state/directory-lock.ts';
+import {
+  type DirectoryLock,
+  inUseError,
+  lockDirectory,
+  lockName,
+  tryLock,
+  type Unlock,
+} from '../state/directory-lock.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -71,12 +78,11 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   };
   const node = { ...shared, directory: paths.node };
   const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
-  const unlock = await lockDirectory(paths, plan);
+  const unlock = await lockNode(paths, plan);
   let previous: ClusterPlan | undefined;
   try {
     previous = readPlan(paths);
     checkOwner(paths, plan, previous);
-    checkSameServerPath(paths.nats);
     if (previous && options.isEphemeral) {
       await removeNode();
       await removeAgentFiles(paths, previous);
@@ -150,15 +156,22 @@ function checkOwner(
   }
 }
 
-async function lockDirectory({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Unlock> {
+async function lockNode({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Unlock> {
   const own = await tryLock(lockName(directory, 'node'));
   // COMPAT(0.7.0): takes the lock of that release too, whose name depends on how the path is spelled.
   const former = own && (await tryLock(`troupe-embedded-${bridge}`));
+  let lock: DirectoryLock | undefined;
   const unlock = () => {
+    lock?.[Symbol.dispose]();
     former?.();
     own?.();
   };
-  if (former) return unlock;
-  unlock();
-  throw inUseError(directory);
+  try {
+    if (!former) throw inUseError(directory);
+    lock = await lockDirectory(directory);
+    return unlock;
+  } catch (error) {
+    unlock();
+    throw error;
+  }
 }

@@ -29,6 +29,7 @@ import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext } from '../context.ts';
 import { untilAborted, waitAtMost } from '../host-process.ts';
 import { keepCredentialRenewed } from '../join/renewal.ts';
+import { lockDirectory } from '../state/directory-lock.ts';
 import { clearReadyMarker, writeReadyMarker } from '../state/ready-marker.ts';
 import type { NodeLimits } from '../state/state-directory.ts';
 import {
@@ -98,6 +99,7 @@ interface AgentRunOptions extends NodeProcessOptions {
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { name, clock, trace } = options;
   const paths = createStateDirectory(options.directory);
+  using _lock = await lockDirectory(paths.directory);
   clearReadyMarker(paths);
   const { cluster } = await nodeConnection({ ...options, paths });
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });

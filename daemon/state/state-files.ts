@@ -6,6 +6,7 @@ import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removeLocalTree } from '../../actors/node/drivers/files/real-remove-tree.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
+import { isLockFile } from '../../messaging/nats-server/pipe-lock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
 
@@ -78,8 +79,13 @@ function recognizedFiles(directory: string): RegExp[] {
   return found;
 }
 
+/** Omits locks, which belong to processes and not to the cluster's data. */
 export function namesIn(directory: string): string[] {
-  return isFolder(directory) ? readdirSync(directory).sort() : [];
+  return isFolder(directory)
+    ? readdirSync(directory)
+        .filter((name) => !isLockFile(directory, name))
+        .sort()
+    : [];
 }
 
 function isFolder(path: string): boolean {
@@ -170,10 +176,17 @@ export async function removeStateFiles(
   for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
 }
 
-/** Removes an empty directory. Skips mount points, symlinks and directories whose parent is not writable. */
+async function removeWithLocks(directory: string): Promise<void> {
+  const names = readdirSync(directory);
+  if (!names.every((name) => isLockFile(directory, name))) return;
+  for (const name of names) await rm(join(directory, name), { force: true });
+  await rmdir(directory);
+}
+
+/** Removes a directory that has at most locks. Skips mount points, symlinks and directories whose parent is not writable. */
 export async function removeIfEmpty(directory: string): Promise<void> {
   if (!isFolder(directory) || lstatSync(directory).isSymbolicLink()) return;
-  await rmdir(directory).catch((error: NodeJS.ErrnoException) => {
+  await removeWithLocks(directory).catch((error: NodeJS.ErrnoException) => {
     if (!['ENOTEMPTY', 'EBUSY', 'ENOENT', 'EACCES', 'EPERM'].includes(error.code ?? '')) throw error;
   });
 }

@@ -1,10 +1,11 @@
 // Finds a cluster's processes on this computer by their command lines, so that lost or stale pid files do not matter. A
-// process belongs to the cluster only if its arguments name the state directory.
+// process belongs to the cluster only if its arguments name the state directory, as that process sees the path.
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { HAS_PROC, isTrackedAlive, trackedPids } from '../../messaging/nats-server/tracked-process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { packageFile } from '../../messaging/system/index.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 
 /** `up`: the supervisor. `demo`: the mirror of the public registry. */
@@ -48,7 +49,7 @@ export function roleProcesses(directory: string): RoleProcess[] {
     const pid = Number(name);
     if (!Number.isInteger(pid) || pid === process.pid) continue;
     const role = roleOfCommandLine(commandLineOf(pid), directory);
-    if (role !== undefined) found.push({ role, pid });
+    if (role !== undefined && !isOtherDirectoryFor(pid, directory)) found.push({ role, pid });
   }
   return found;
 }
@@ -72,7 +73,11 @@ export function serverProcesses(nats: string): number[] {
     .filter((pid) => {
       if (!Number.isInteger(pid)) return false;
       const argv = commandLineOf(pid);
-      return basename(argv[0] ?? '') === 'nats-server' && argv.includes(configuration);
+      return (
+        basename(argv[0] ?? '') === 'nats-server' &&
+        argv.includes(configuration) &&
+        !isOtherDirectoryFor(pid, nats)
+      );
     });
 }
 

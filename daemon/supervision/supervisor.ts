@@ -10,6 +10,7 @@ import { saveContext } from '../context.ts';
 import { MemberSupervision } from '../members/supervision.ts';
 import { prepareTrust, serverPaths } from '../nats-server/index.ts';
 import type { Output } from '../reporting.ts';
+import { lockDirectory } from '../state/directory-lock.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
 import { checkIsNotErasing } from '../state/state-files.ts';
 import {
@@ -99,6 +100,7 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
     checkIsNotErasing(directory);
     throw new TroupeError('SETUP', `there is no ${paths.plan}: use troupe up`);
   }
+  using _lock = await lockDirectory(directory);
   const others = roleProcesses(directory).filter(({ role }) => role === 'up');
   // If two supervisors start at the same time, only the one with the lower pid continues.
   const winner = others.find(({ pid }) => pid < process.pid);

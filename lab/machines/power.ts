@@ -15,6 +15,7 @@ import {
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
@@ -166,7 +167,7 @@ export function initPidOf(directory: string): number | undefined {
 
 /** The directories of the machines that have an init among `pids`, even if their files were deleted. */
 export function machineDirectories(pids: readonly number[] = allProcesses()): string[] {
-  const found = pids.map((pid) => machineOf(commandLine(pid)));
+  const found = pids.map(machineOf);
   return [...new Set(found.filter((directory) => directory !== undefined))];
 }
 
@@ -178,15 +179,17 @@ export function processesOf(directory: string): number[] {
 
 /** The processes with the machine's marker: unshare outside, and the init and its restart loops inside. */
 function markedProcesses(directory: string): number[] {
-  return allProcesses().filter((pid) => machineOf(commandLine(pid)) === directory);
+  return allProcesses().filter((pid) => machineOf(pid) === directory);
 }
 
 /** Extracts the machine's directory from an init's command line. The script itself differs between releases. */
-function machineOf(args: readonly string[]): string | undefined {
+function machineOf(pid: number): string | undefined {
+  const args = commandLine(pid);
   const at = args.indexOf(INIT_MARKER);
   const program = basename(args[0] ?? '');
   if (at < 1 || args[at - 2] !== '-c' || !['sh', 'unshare', 'nsenter'].includes(program)) return undefined;
-  return args[at + 1];
+  const directory = args[at + 1];
+  return directory === undefined || isOtherDirectoryFor(pid, directory) ? undefined : directory;
 }
 
 function programOf(pid: number | undefined): string | undefined {

@@ -12,6 +12,7 @@ import {
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
+import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
 import { linksIn, namespacePath } from './tools.ts';
@@ -124,6 +125,7 @@ function relaysOf(plan: LabPlan, machine: string): (LinkImpairment & { readonly 
     const at = args.indexOf(MARK);
     if (at < 1 || !['perl', 'nsenter'].includes(basename(args[0]!))) return [];
     if (args[at + 1] !== plan.directory || args[at + 2] !== machine) return [];
+    if (isOtherDirectoryFor(Number(name), plan.directory)) return [];
     const [delayMs = 0, lossPercent = 0] = args.slice(at + 3).map(Number);
     return [{ pid: Number(name), delayMs, lossPercent }];
   });

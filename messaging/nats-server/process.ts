@@ -5,6 +5,7 @@ import { connect, createServer } from 'node:net';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Clock } from '../ports.ts';
 import type { PollPolicy } from '../retry.ts';
+import { isOtherDirectoryFor } from '../system/process-paths.ts';
 import { isExiting } from '../system/process-state.ts';
 import type { ServerPaths } from './configuration.ts';
 import { HAS_PROC, trackedPids } from './tracked-process.ts';
@@ -30,7 +31,7 @@ function isOwnServer(pid: number, paths: ServerPaths, program: string): boolean 
     const executable = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '');
     const argv = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
     const isServer = executable === program || executable.endsWith('/nats-server');
-    return isServer && argv.includes(paths.configuration);
+    return isServer && argv.includes(paths.configuration) && !isOtherDirectoryFor(pid, paths.directory);
   } catch {
     return false;
   }

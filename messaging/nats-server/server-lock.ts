@@ -1,18 +1,16 @@
 // Lets one nats-server run in a directory for as long as any process uses it. Each start has two named pipes:
 //
-// - The server holds the read end of `ID.lock`. A process opens its own lock first, and starts a server only if it then
-//   finds no other open lock. So among processes on one kernel, at most one server runs.
+// - The server holds `ID.lock` (see pipe-lock.ts), so among processes on one kernel, at most one server runs.
 // - Each user holds a write end of `ID.users`. A shell in the server's process group, the watchdog, reads that pipe,
 //   and stops the server at its end of file.
 //
 // See docs/decisions/0098-local-store.md.
-import { randomBytes } from 'node:crypto';
-import { closeSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, openSync } from 'node:fs';
 import type { Clock } from '../ports.ts';
 import { poll } from '../retry.ts';
 import type { ServerPaths } from './configuration.ts';
-import { createPipe, hasReader, hasWriter, isPipe, openWriteEnd, toolPath } from './named-pipe.ts';
+import { createPipe, hasReader, hasWriter, openWriteEnd, toolPath } from './named-pipe.ts';
+import { createLock, openLocks, removePipes } from './pipe-lock.ts';
 import { polling } from './process.ts';
 import { type SpawnedServer, spawnServer } from './spawn.ts';
 import { HAS_PROC, removeUnusedPipes } from './tracked-process.ts';
@@ -52,7 +50,7 @@ export class ServerHold {
 
   /** Undefined unless a server is starting or running, and has its watchdog. */
   static take(paths: ServerPaths): ServerHold | undefined {
-    for (const pipes of openLocks(paths)) {
+    for (const pipes of serverLocks(paths)) {
       const end = openWriteEnd(`${pipes}.users`);
       if (end !== undefined) return new ServerHold(paths, pipes, end);
     }
@@ -97,13 +95,11 @@ export async function spawnLocked(
   program: string,
   configure: () => Promise<void>,
 ): Promise<{ readonly server: Omit<SpawnedServer, 'pid'>; readonly hold: ServerHold } | undefined> {
-  const pipes = join(paths.directory, randomBytes(8).toString('hex'));
-  const opened = [createPipe(`${pipes}.new`)];
+  const { pipes, descriptor } = createLock(paths.directory);
+  const opened = [descriptor];
   let end: number | undefined;
   try {
-    // A lock has its name only once it is open, so any process may remove one that is closed.
-    renameSync(`${pipes}.new`, `${pipes}.lock`);
-    if (openLocks(paths).some((other) => other !== pipes)) return undefined;
+    if (serverLocks(paths).some((other) => other !== pipes)) return undefined;
     await configure();
     const first = createPipe(`${pipes}.users`);
     end = openWriteEnd(`${pipes}.users`)!;
@@ -130,21 +126,9 @@ export async function spawnLocked(
 }
 
 export function isLocked(paths: ServerPaths): boolean {
-  return openLocks(paths).length > 0;
+  return serverLocks(paths).length > 0;
 }
 
-/** Returns their paths without the extension, and removes the pipes of closed locks. */
-function openLocks({ directory }: ServerPaths): string[] {
-  return readdirSync(directory).flatMap((entry) => {
-    const id = /^([0-9a-f]{16})\.lock$/.exec(entry)?.[1];
-    if (id === undefined) return [];
-    const pipes = join(directory, id);
-    if (isPipe(`${pipes}.lock`) && hasReader(`${pipes}.lock`)) return [pipes];
-    removePipes(pipes);
-    return [];
-  });
-}
-
-function removePipes(pipes: string): void {
-  for (const extension of ['users', 'lock']) rmSync(`${pipes}.${extension}`, { force: true });
+function serverLocks({ directory }: ServerPaths): string[] {
+  return openLocks(directory).flatMap(({ pipes, group }) => (group === undefined ? [pipes] : []));
 }

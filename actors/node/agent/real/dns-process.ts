@@ -6,10 +6,11 @@ import { once } from 'node:events';
 import { mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { createConnection, type Socket } from 'node:net';
 import { setPriority } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import { packageFile } from '../../../../messaging/system/index.ts';
+import { isOtherDirectoryFor } from '../../../../messaging/system/process-paths.ts';
 import { isRunning } from '../../../../messaging/system/process-state.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
@@ -51,8 +52,8 @@ export function dnsProcesses(bridge: string): number[] {
 }
 
 function isDnsProcess(pid: number, bridge: string): boolean {
-  const [, program = '', first] = commandLine(pid);
-  return basename(program) === PROGRAM && first === bridge;
+  const [, program = '', first, , , socket = '/'] = commandLine(pid);
+  return basename(program) === PROGRAM && first === bridge && !isOtherDirectoryFor(pid, dirname(socket));
 }
 
 /** The agent must not be running, or it starts another. */

@@ -5,6 +5,7 @@ import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { type PollPolicy, poll } from '../../../../messaging/retry.ts';
+import { isOtherDirectoryFor } from '../../../../messaging/system/process-paths.ts';
 import { isRunning, statOf } from '../../../../messaging/system/process-state.ts';
 
 /** The flag of a listening socket in /proc/net/unix. */
@@ -54,7 +55,12 @@ function readCommandLine(pid: number): string[] {
 /** True while `pid` is the containerd that was started with this configuration. Errors: EMFILE, ENFILE. */
 export function isContainerd(pid: number, configPath: string): boolean {
   const [program, ...rest] = readCommandLine(pid);
-  return program !== undefined && path.basename(program) === 'containerd' && rest.includes(configPath);
+  return (
+    program !== undefined &&
+    path.basename(program) === 'containerd' &&
+    rest.includes(configPath) &&
+    !isOtherDirectoryFor(pid, path.dirname(configPath))
+  );
 }
 
 /** Returns the PID of the containerd that was started with this configuration. */
@@ -67,7 +73,7 @@ export function shimsOf(socket: string): number[] {
   return allProcesses().filter((pid) => {
     const [program, ...rest] = readCommandLine(pid);
     if (program === undefined || !path.basename(program).startsWith('containerd-shim')) return false;
-    return rest[rest.indexOf('-address') + 1] === socket;
+    return rest[rest.indexOf('-address') + 1] === socket && !isOtherDirectoryFor(pid, path.dirname(socket));
   });
 }
 

@@ -1,0 +1,112 @@
+// Lets one nats-server write a store. The server itself holds the lock, since it can outlive the process that started it.
+import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import { closeSync, existsSync } from 'node:fs';
+import { findServer } from '../../messaging/nats-server/binary.ts';
+import type { ServerPaths } from '../../messaging/nats-server/configuration.ts';
+import { toolPath } from '../../messaging/nats-server/named-pipe.ts';
+import {
+  createLock,
+  type OwnLock,
+  openLocks,
+  type PipeLock,
+  removePipes,
+} from '../../messaging/nats-server/pipe-lock.ts';
+import { runningServerPid } from '../../messaging/nats-server/process.ts';
+import { poll } from '../../messaging/retry.ts';
+import { systemClock } from '../../messaging/system/clock.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
+import { serverProcesses } from '../supervision/roles.ts';
+
+/** A killed process keeps its lock until it has exited. */
+const WAIT_MS = 3_000;
+/** A directory with one of these errors cannot be written either. Its user reports that. */
+const UNUSABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'EIO', 'ELOOP', 'ENAMETOOLONG'];
+
+/** Call when a holder has exited: some tools cannot copy a directory that has a pipe. */
+export function removeClosedLocks(directory: string): void {
+  locksIn(directory);
+}
+
+function locksIn(directory: string): PipeLock[] {
+  try {
+    return openLocks(directory);
+  } catch (error) {
+    if (UNUSABLE.includes((error as NodeJS.ErrnoException).code ?? '')) return [];
+    throw error;
+  }
+}
+
+/**
+ * Resolves to undefined if no lock conflicts but no pipe can be created, as on a full disk or without `mkfifo`.
+ * Errors: `SETUP`.
+ */
+export async function takeLock(
+  directory: string,
+  group: string | undefined,
+  conflicts: (other: PipeLock) => boolean,
+): Promise<OwnLock | undefined> {
+  let own: OwnLock | undefined;
+  const isFree = () => !locksIn(directory).some((other) => other.pipes !== own?.pipes && conflicts(other));
+  await waitOrRefuse(directory, () => {
+    if (!isFree()) return false;
+    own = orElse(undefined, () => createLock(directory, group));
+    if (isFree()) return true;
+    if (own) releaseLock(own);
+    return false;
+  });
+  return own;
+}
+
+export function releaseLock({ descriptor, pipes }: OwnLock): void {
+  closeSync(descriptor);
+  orElse(undefined, () => removePipes(pipes));
+}
+
+const isOfServer = ({ group }: PipeLock): boolean => group === undefined;
+
+/** Resolves to the descriptors that the server must inherit, and that the caller then closes. Errors: `SETUP`. */
+export async function lockStore({ directory }: ServerPaths): Promise<number[]> {
+  const lock = await takeLock(directory, undefined, isOfServer);
+  if (!lock && process.platform === 'linux')
+    process.emitWarning(`mkfifo failed in ${directory}, so the store is not locked against other containers`);
+  return lock ? [lock.descriptor] : [];
+}
+
+/** Errors: `SETUP` if the store has a server that this process can neither adopt nor stop. */
+export function checkNoHiddenServer(paths: ServerPaths): Promise<void> {
+  const { directory } = paths;
+  return waitOrRefuse(
+    directory,
+    () =>
+      !(locksIn(directory).some(isOfServer) || hasLogWriter(paths)) ||
+      serverProcesses(directory).length > 0 ||
+      runningServerPid(
+        paths,
+        orElse('', () => findServer(process.env)),
+      ) !== undefined,
+  );
+}
+
+/** Prints 1 if the first file gets a read lease (F_SETLEASE), so the file system has leases, and the second is busy. */
+const LEASE_TRIAL = `sub lease { my $file; open($file, '<', shift) && fcntl($file, 1024, 0) ? 0 : $! + 0 }
+print lease($ARGV[0]) == 0 && lease($ARGV[1]) == 11`;
+
+// COMPAT(0.8.0): its servers hold no lock, but keep their log open. Linux grants no read lease on a file that any process
+// has open for writing. Node.js cannot request a lease, so without Perl such a server is not found.
+function hasLogWriter({ configuration, log }: ServerPaths): boolean {
+  if (process.platform !== 'linux' || !existsSync(log)) return false;
+  const options = { env: { PATH: toolPath() }, encoding: 'utf8', timeout: WAIT_MS } as const;
+  return spawnSync('perl', ['-e', LEASE_TRIAL, configuration, log], options).stdout === '1';
+}
+
+async function waitOrRefuse(directory: string, attempt: () => boolean): Promise<void> {
+  // The delay is random, so that processes that have withdrawn together do not meet again.
+  const delayMs = () => randomInt(20, 200);
+  if (await poll({ clock: systemClock(), delayMs, withinMs: WAIT_MS }, undefined, attempt)) return;
+  throw new TroupeError(
+    'SETUP',
+    `${directory} is in use by another cluster, in another container or under another path: ` +
+      'stop it there, or choose another directory',
+  );
+}
