@@ -77,7 +77,13 @@ export {
   startSimulatedNode,
   systemClock,
 } from './library/building-blocks.ts';
-export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
+export {
+  Cluster,
+  type ClusterOptions,
+  type NatsTarget,
+  type NodeSettings,
+  startCluster,
+} from './library/cluster.ts';
 export type { ActiveFault, ClusterFaults } from './library/cluster-faults.ts';
 export type { ClusterStreams } from './library/cluster-streams.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';

@@ -5,6 +5,7 @@ import {
   OPTIONAL_CONTROLLERS,
   type OptionalController,
 } from '../actors/disabled-controllers.ts';
+import type { NodeConfig } from '../actors/node/agent/real/node-config.ts';
 import {
   imageReference,
   type SimulatedImage,
@@ -20,6 +21,8 @@ import type { Retention } from '../actors/runtime/index.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
+import type { NodeSettings } from '../daemon/node/settings/node-settings.ts';
+import { NODE_SETTINGS_OPTION, parseNodeSettings } from '../daemon/node/settings/parse.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import { CLUSTER_NAME_RULE, isClusterName } from '../messaging/subjects.ts';
@@ -63,6 +66,11 @@ export interface ClusterOptions {
    * all registries. Default: none.
    */
   readonly registryMirrors?: Readonly<Record<string, string>>;
+  /**
+   * The node of `runtime: 'containerd'` has these settings, which are the node flags of `troupe up` in camel case. They
+   * are not remembered, so pass them at each start. Default: none.
+   */
+  readonly nodeSettings?: NodeSettings;
   /**
    * If true, the cluster serves the Kubernetes API on a free loopback port, and sets `cluster.kubeconfigPath`.
    * Default: false.
@@ -200,6 +208,7 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
     must('an http or https URL', (url) => /^https?:\/\//.test(String(url)) && URL.canParse(String(url))),
     must('a registry name', (name) => /^\w[\w.:-]*$/.test(String(name))),
   ),
+  nodeSettings: NODE_SETTINGS_OPTION,
   api: ofType('boolean'),
   apiOnly: ofType('boolean'),
   time: oneOf('real', 'virtual'),
@@ -282,6 +291,14 @@ export function checkClusterOptions(options: ClusterOptions): void {
     [isReal && nodes !== 1, 'nodes', 'must be 1 with runtime: "containerd"'],
     [isReal && options.images, 'images', 'requires runtime: "simulated"'],
     [!isReal && options.registryMirrors, 'registryMirrors', 'requires runtime: "containerd"'],
+    [!isReal && options.nodeSettings, 'nodeSettings', 'requires runtime: "containerd"'],
   ];
   for (const [found, option, reason] of conflicts) if (found) refuse(`options.${option}`, reason);
+}
+
+/** Errors: `BAD_REQUEST`, which names the setting, and `SETUP` for a file that a setting names. */
+export function nodeConfigOf({ nodeSettings = {}, registryMirrors, directory }: ClusterOptions): NodeConfig {
+  return parseNodeSettings(nodeSettings, { registryMirrors, directory }, (name, _value, reason) =>
+    refuse(`options.nodeSettings.${name}`, reason),
+  );
 }

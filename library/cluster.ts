@@ -24,7 +24,7 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
-import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
+import { type ClusterOptions, checkClusterOptions, nodeConfigOf } from './cluster-options.ts';
 import { ClusterStreams, createStreams } from './cluster-streams.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { EmbeddedMember } from './embedded-member.ts';
@@ -42,6 +42,7 @@ import { applicationTracing } from './tracing.ts';
 import { openTransport } from './transport.ts';
 import { VirtualTime } from './virtual-time.ts';
 
+export type { NodeSettings } from '../daemon/node/settings/node-settings.ts';
 export type { ClusterOptions } from './cluster-options.ts';
 export type { NatsTarget } from './nats-target.ts';
 
@@ -235,6 +236,7 @@ async function openRealComputer(
   return openComputer({
     ...options,
     ...resolved,
+    config: nodeConfigOf(options),
     directory: options.directory!,
     isEphemeral: !isDurable(options),
   });

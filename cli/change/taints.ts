@@ -1,6 +1,6 @@
 // Parses `key=value:Effect`, `key:Effect-` and `key-` arguments and applies them to a node's taints, with kubectl's
 // rules and messages. Pure.
-import { labelValueErrors, qualifiedNameErrors } from '../../schemas/names.ts';
+import { parseTaint } from '../../daemon/node/settings/taint-text.ts';
 import type { Taint } from '../../schemas/pod/affinity.ts';
 import { UsageError } from '../errors.ts';
 
@@ -10,15 +10,13 @@ export interface TaintChange {
   readonly remove: readonly { readonly key: string; readonly effect?: string }[];
 }
 
-const EFFECTS: readonly string[] = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
-
 export function parseTaintChange(words: readonly string[]): TaintChange {
   const add: Taint[] = [];
   const remove: { key: string; effect?: string }[] = [];
   const seen = new Set<string>();
   for (const word of words) {
     const isRemoval = word.endsWith('-');
-    const { key, value, effect } = parse(isRemoval ? word.slice(0, -1) : word);
+    const { key, value, effect } = parseTaint(isRemoval ? word.slice(0, -1) : word);
     if (isRemoval) {
       remove.push(effect === undefined ? { key } : { key, effect });
       continue;
@@ -38,18 +36,6 @@ export function parseTaintChange(words: readonly string[]): TaintChange {
       );
   }
   return { add, remove };
-}
-
-function parse(text: string): { key: string; value: string; effect: string | undefined } {
-  const [pair = '', effect, ...more] = text.split(':');
-  const [key = '', value = '', ...rest] = pair.split('=');
-  if (more.length > 0 || rest.length > 0 || key === '') throw new UsageError(`invalid taint spec: ${text}`);
-  if (effect !== undefined && !EFFECTS.includes(effect)) {
-    throw new UsageError(`invalid taint effect: ${effect}, unsupported taint effect`);
-  }
-  const errors = [...qualifiedNameErrors(key), ...(value === '' ? [] : labelValueErrors(value))];
-  if (errors.length > 0) throw new UsageError(`invalid taint spec: ${text}, ${errors.join('; ')}`);
-  return { key, value, effect };
 }
 
 /** Returns the taints after the change. Throws kubectl's error message if the change cannot be applied. */

@@ -14,25 +14,21 @@ import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../jo
 import { givenNodeConnection } from '../join/connection.ts';
 import { joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
-import { declareNodeLimits, type NodeLimitFlags } from '../up/node-flags.ts';
-import { declareProxy } from '../up/proxy-flags.ts';
+import { declareNodeSettings, parseNodeFlags } from '../up/node-flags.ts';
 import { declareSavedFlags } from '../up/remembered-flags.ts';
-import { parseSettings } from '../up/settings.ts';
 
-interface NodeFlags extends NodeLimitFlags, JoinFlags {
+interface NodeFlags extends JoinFlags {
   readonly name?: string;
   readonly directory?: string;
-  readonly criSocket?: string;
   readonly drain?: boolean;
 }
 
 export const command: CommandDefinition<NodeFlags> = {
   declare: (on: Command) =>
     declareSavedFlags(
-      declareJoin(declareProxy(declareNodeLimits(on)), 'node')
+      declareJoin(declareNodeSettings(on), 'node')
         .option('--directory <path>', DIRECTORY_HELP)
         .option('--name <name>', 'node name (default: the hostname)')
-        .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
         .option('--drain', 'also stop the containers when the agent is stopped'),
       ['server'],
     ),
@@ -46,11 +42,10 @@ export const command: CommandDefinition<NodeFlags> = {
     const contextFile = globals.contextFile ?? candidates.find(existsSync) ?? candidates[0]!;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const name = flags.name ?? computerName();
-    const { criSocket, drain } = flags;
+    const { drain } = flags;
     const { signal } = io;
-    const settings = parseSettings(flags, 'node', parseRuntime(flags, 'node'), undefined, directory);
-    const { registriesFile, sandboxImage, nodeIp, limits, imageThresholds, evictionHard, reserved, proxy } =
-      settings;
+    const runtime = flags.runtime === undefined ? undefined : parseRuntime(flags, 'node');
+    const config = parseNodeFlags(flags, 'node', directory);
     const hasContext =
       hasJoinToken(flags, io) || globals.contextFile !== undefined || existsSync(contextFile);
     const given = await givenNodeConnection(session, cluster, hasContext);
@@ -62,22 +57,9 @@ export const command: CommandDefinition<NodeFlags> = {
       given,
       directory,
       version: `v${version}`,
-      criSocket,
       drain,
-      registriesFile,
-      sandboxImage,
-      runtime: flags.runtime === undefined ? undefined : settings.runtime,
-      registryMirrors: flags.registryMirror && settings.registryMirrors,
-      labels: settings.nodeLabels,
-      taints: settings.nodeTaints,
-      secretsOnDisk: settings.secretsOnDisk,
-      volumeDirectory: settings.volumeDirectory,
-      nodeIp,
-      limits,
-      imageThresholds,
-      evictionHard,
-      reserved,
-      proxy,
+      runtime,
+      config,
       clock,
       trace,
       signal,

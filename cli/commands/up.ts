@@ -30,7 +30,7 @@ import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/supervision/
 import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { parseClusterName } from '../cluster-name.ts';
-import { type CommandDefinition, collectRepeated } from '../command.ts';
+import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
@@ -44,10 +44,8 @@ import { declareBackups } from '../up/backup-flags.ts';
 import { declareClusterLimits } from '../up/cluster-limit-flags.ts';
 import { groupFlags } from '../up/flag-groups.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
-import { declareNodeLimits } from '../up/node-flags.ts';
+import { declareNodeSettings, TAINTS_UNCHANGED } from '../up/node-flags.ts';
 import { Progress } from '../up/progress.ts';
-import { declareProxy } from '../up/proxy-flags.ts';
-import { TAINTS_UNCHANGED } from '../up/registration-flags.ts';
 import {
   declareSavedFlags,
   type ForgetFlags,
@@ -86,11 +84,10 @@ const FLAG_GROUPS = [
   declareRetention,
   declareStore,
   declareBackups,
-  declareNodeLimits,
+  declareNodeSettings,
   declareReplicas,
   declareClusterLimits,
   declareLiveness,
-  declareProxy,
   declareServices,
   declareApi,
   declareAudit,
@@ -103,8 +100,6 @@ function declare(on: Command): void {
     .option('--systemd', 'like --detach, in a systemd unit that also starts at boot')
     .option('--directory <path>', DIRECTORY_HELP)
     .option('--node <name>', 'node name (default: the hostname)')
-    .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
-    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", collectRepeated)
     .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
     .option('--api-only', 'serve the API without a node, controllers or garbage collection, as envtest does')
     .option(

@@ -9,12 +9,11 @@ import { shellWord } from '../../daemon/printed-command.ts';
 import { computerName } from '../../daemon/start.ts';
 import { type PlanSettings, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
-import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
-import { TAINTS_UNCHANGED } from '../up/registration-flags.ts';
+import { TAINTS_UNCHANGED } from '../up/node-flags.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
 import { givenNodeConnection } from './connection.ts';
@@ -35,9 +34,7 @@ export function declareJoin(on: Command, role: JoinRole): Command {
     )
     .option('--wait <duration>', 'join: maximum time to wait for readiness', '60s');
   if (role === 'host') return on;
-  return on
-    .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
-    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", collectRepeated);
+  return on.option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root');
 }
 
 export async function runJoinCommand(

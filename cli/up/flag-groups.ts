@@ -7,11 +7,14 @@ const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
   ['NATS', /^(nats-.*|leafnode-.*|replicas)$/],
   ['Store', /^(sync-always|accept-data-loss|encryption-.*|history-.*|fact-.*)$/],
   ['Backup', /^backup-/],
-  ['Network', /^(node-ip|cluster-cidr|service-.*|load-balancer-.*|proxy-mode|ipvs-.*)$/],
+  [
+    'Network',
+    /^(node-ip|cluster-cidr|service-.*|load-balancer-.*|proxy-mode|ipvs-.*|disable-forward-chain)$/,
+  ],
   ['Image', /registry|image/],
   [
     'Node',
-    /^(node(-label|-taint)?|cri-socket|volume-directory|container-.*|pod-.*|eviction-.*|.*-reserved)$/,
+    /^(node(-label|-taint)?|cri-socket|volume-directory|container.*|max-pods|pod-.*|eviction-.*|.*-reserved)$/,
   ],
   ['Control Plane', /^(max-.*|terminated-pod-.*|node-monitor-.*|node-eviction-.*)$/],
   ['Audit', /^audit-/],

@@ -8,23 +8,12 @@ import { type AuditFlags, parseAuditFlags } from './audit-flags.ts';
 import { type BackupFlags, parseBackupFlags } from './backup-flags.ts';
 import { type ClusterLimitFlags, parseClusterLimits } from './cluster-limit-flags.ts';
 import { type LivenessFlags, parseLivenessFlags } from './liveness-flags.ts';
-import {
-  type NodeLimitFlags,
-  parseEvictionHard,
-  parseImageGcFlags,
-  parseNodeIpFlag,
-  parseNodeLimits,
-  parseReservedFlags,
-} from './node-flags.ts';
-import { type ProxyFlags, parseProxyFlags } from './proxy-flags.ts';
-import { parseNodeLabels, parseNodeTaints } from './registration-flags.ts';
-import { parseRegistryFlags, type RegistryFlags } from './registry-flags.ts';
+import { type NodeSettingFlags, parseNodeFlags } from './node-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 import { parseReplicasFlag } from './replicas.ts';
 import { parseFactRetention, parseHistoryRetention, type RetentionFlags } from './retention-flags.ts';
 import { parseLoadBalancerPool, parseServiceRangeFlags, type ServiceFlags } from './service-flags.ts';
 import { parseSignerFlags, type SignerFlags } from './signer-flags.ts';
-import { parseVolumeDirectory, type VolumeFlags } from './volume-flags.ts';
 
 export interface SettingFlags
   extends ApiFlags,
@@ -33,17 +22,11 @@ export interface SettingFlags
     ClusterLimitFlags,
     ForgetFlags,
     LivenessFlags,
-    NodeLimitFlags,
-    ProxyFlags,
-    RegistryFlags,
+    NodeSettingFlags,
     RetentionFlags,
     ServiceFlags,
-    SignerFlags,
-    VolumeFlags {
-  readonly criSocket?: string;
-  readonly registryMirror?: string[];
+    SignerFlags {
   readonly replicas?: string;
-  readonly runtime?: string;
 }
 
 /** `directory` is the state directory, if it is known yet. Errors: a UsageError. */
@@ -56,18 +39,7 @@ export function parseSettings(
 ): PlanSettings {
   return {
     runtime,
-    criSocket: flags.criSocket,
-    ...parseRegistryFlags(flags, command),
-    nodeIp: parseNodeIpFlag(flags, command),
-    nodeLabels: parseNodeLabels(flags, command),
-    nodeTaints: parseNodeTaints(flags, command),
-    secretsOnDisk: flags.secretsOnDisk,
-    volumeDirectory: parseVolumeDirectory(flags, command, directory),
-    limits: parseNodeLimits(flags, command),
-    imageThresholds: parseImageGcFlags(flags, command),
-    evictionHard: parseEvictionHard(flags, command),
-    reserved: parseReservedFlags(flags, command),
-    proxy: parseProxyFlags(flags, command),
+    ...parseNodeFlags(flags, command, directory),
     apiListen: parseApiListen(flags, command),
     tlsSans: parseTlsSans(flags, command),
     audit: parseAuditFlags(flags, command),

@@ -2,7 +2,8 @@
 // `troupe up`, so that `troupe down` can clean up after a program that was killed.
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RealNode, RealNodeOptions } from '../../actors/node/agent/real/real.ts';
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import { type RealNode, type RealNodeOptions, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
@@ -30,12 +31,12 @@ import {
   writePlan,
 } from '../state/state-directory.ts';
 import { checkNamesAreFree, stateFiles } from '../state/state-files.ts';
-import { startPlannedNode } from './planned-node.ts';
 
 const READY_MS = 60_000;
 const REPORT_MS = 20_000;
 
-export interface ComputerOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
+export interface ComputerOptions extends Pick<ClusterPlan, 'services'> {
+  readonly config: NodeConfig;
   readonly directory: string;
   readonly cluster: string;
   /** True if the store is in memory. Pods from an earlier run are then orphaned, and are removed at startup. */
@@ -64,10 +65,10 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   if (process.platform !== 'linux' || process.getuid?.() !== 0) {
     throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
   }
-  const { cluster, clock, trace, services, registryMirrors = {} } = options;
+  const { cluster, clock, trace, services, config } = options;
   const { version } = JSON.parse(await readFile(packageFile('package.json'), 'utf8')) as { version: string };
   const paths = statePaths(options.directory);
-  const shared = { ...nodeResourceNames(paths.directory), cluster, node: 'n1', registryMirrors };
+  const shared = { ...config, ...nodeResourceNames(paths.directory), cluster, node: 'n1' };
   const plan: ClusterPlan = {
     ...shared,
     services,
@@ -102,7 +103,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
     startNode(given) {
       ownsNode = !hadContainers;
-      return startPlannedNode(paths, plan, { ...given, cluster, node: plan.node, version: `v${version}` });
+      return startRealNode({ ...given, ...node, version: `v${version}` });
     },
     withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
     takeOver() {

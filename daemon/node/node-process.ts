@@ -4,19 +4,16 @@
 import { startAgent } from '../../actors/node/agent/agent.ts';
 import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../../actors/node/agent/api/event-batches.ts';
-import type { Threshold } from '../../actors/node/agent/eviction/thresholds.ts';
-import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import type { ShutdownGroup } from '../../actors/node/agent/pod/node-shutdown.ts';
 import { watchAddress } from '../../actors/node/agent/real/address-watch.ts';
-import type { RealNode } from '../../actors/node/agent/real/real.ts';
+import { type NodeConfig, overrideConfig } from '../../actors/node/agent/real/node-config.ts';
+import { type RealNode, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { joinWorld } from '../../actors/node/agent/registration/joined-world.ts';
-import type { ReservedResources } from '../../actors/node/agent/resources/reserved.ts';
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import type { ProxyChoice } from '../../actors/node/drivers/network/packet-rules.ts';
 import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';
 import { EventRecorder, KERNEL_LIMITS } from '../../actors/resources/index.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
@@ -24,24 +21,22 @@ import { parseServerUrl } from '../../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
-import type { Taint } from '../../schemas/pod/affinity.ts';
 import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext } from '../context.ts';
 import { untilAborted, waitAtMost } from '../host-process.ts';
 import { keepCredentialRenewed } from '../join/renewal.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { clearReadyMarker, writeReadyMarker } from '../state/ready-marker.ts';
-import type { NodeLimits } from '../state/state-directory.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
+  nodeResourceNames,
   readPlan,
   type StateDirectory,
 } from '../state/state-directory.ts';
 import { startTracing } from '../tracing/start.ts';
 import { serveSuspension } from './agent-suspension.ts';
 import { type NodeConnection, nodeConnection } from './node-connection.ts';
-import { agentSettings, startPlannedNode } from './planned-node.ts';
 import { driversOf, type SimulatedComputer, simulatedComputer } from './simulated-computer.ts';
 
 const STOP_MS = 5_000;
@@ -55,23 +50,10 @@ export interface NodeProcessOptions {
   readonly given?: Context;
   readonly directory: string;
   readonly version: string;
-  readonly criSocket?: string;
   readonly drain?: boolean;
-  /** This option and the following ones override the plan. */
+  /** This option and the next override the plan. */
   readonly runtime?: ClusterPlan['runtime'];
-  readonly registryMirrors?: ClusterPlan['registryMirrors'];
-  readonly nodeIp?: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly taints?: readonly Taint[];
-  readonly secretsOnDisk?: boolean;
-  readonly volumeDirectory?: string;
-  readonly limits?: NodeLimits;
-  readonly imageThresholds?: ImageThresholds;
-  readonly evictionHard?: readonly Threshold[];
-  readonly reserved?: ReservedResources;
-  readonly proxy?: ProxyChoice;
-  readonly registriesFile?: string;
-  readonly sandboxImage?: string;
+  readonly config: NodeConfig;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly signal: AbortSignal;
@@ -214,19 +196,22 @@ async function savedServers(contextFile: string): Promise<string[]> {
 async function startNodeAgent(options: AgentStartOptions, connection: NodeConnection): Promise<RunningAgent> {
   const { paths, name, world } = options;
   const plan: Partial<ClusterPlan> = readPlan(paths) ?? {};
-  const own = agentSettings(plan, options);
+  const config = overrideConfig(plan, options.config);
   if ((options.runtime ?? plan.runtime) === 'simulated')
-    return startSimulatedAgent({ ...options, ...own }, paths.node);
+    return startSimulatedAgent({ ...options, config }, paths.node);
   if (!(await protectFromOomKiller()))
     world.trace.log('info', 'the node is not protected from the OOM killer: CAP_SYS_RESOURCE is missing');
-  const node = await startPlannedNode(paths, plan, {
+  const node = await startRealNode({
+    ...config,
     ...options,
+    ...nodeResourceNames(paths.directory),
+    directory: paths.node,
     node: name,
     // Servers that the user chose may be a leaf node, which says nothing about reaching the cluster.
     natsServers: connection.chosen ? undefined : () => savedServers(options.contextFile),
   });
   const isAlone = plan.privateServer === true && !plan.listen;
-  superviseAgent(node, options, { isFixed: own.nodeIp !== undefined, isAlone });
+  superviseAgent(node, options, { isFixed: config.nodeIp !== undefined, isAlone });
   return { ready: node.agent.ready, stop: (drain) => node.stop({ drain }) };
 }
 
@@ -264,8 +249,8 @@ function superviseAgent(
  * Simulated containers stop with this process. Init containers and Jobs complete, so that charts with hooks install.
  */
 async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
-  const { cluster, name, world, shards, recordEvent, version, limits, nodeIp, labels, taints } = options;
-  const computer = await readComputerInfo(nodeIp);
+  const { cluster, name, world, shards, recordEvent, version, config } = options;
+  const computer = await readComputerInfo(config.nodeIp);
   const simulated: SimulatedComputer = simulatedComputer({
     world,
     recreatesVolumes: true,
@@ -279,12 +264,12 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     files: await openFiles(realNodePaths(directory).files),
     shards,
     recordEvent,
-    limits,
-    labels,
-    taints,
-    secretsOnDisk: options.secretsOnDisk,
+    limits: config.limits,
+    labels: config.nodeLabels,
+    taints: config.nodeTaints,
+    secretsOnDisk: config.secretsOnDisk,
     // Simulated pods consume no resources, so the node advertises a large capacity.
-    capacity: { ...computer.capacity, cpuMillis: 1_000_000, pods: 10_000 },
+    capacity: { ...computer.capacity, cpuMillis: 1_000_000, pods: config.maxPods ?? 10_000 },
     addresses: [{ type: 'InternalIP', address: computer.address }],
     info: { ...computer.info, kubeletVersion: version },
     identity: { boot: computer.info.bootID },

@@ -4,18 +4,13 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { Threshold } from '../../actors/node/agent/eviction/thresholds.ts';
-import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
-import type { AgentLimits } from '../../actors/node/agent/limits.ts';
-import type { ReservedResources } from '../../actors/node/agent/resources/reserved.ts';
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
-import type { ProxyChoice } from '../../actors/node/drivers/network/packet-rules.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { Retention } from '../../actors/runtime/index.ts';
 import type { ServiceRanges } from '../../actors/service/cluster-ranges.ts';
 import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Taint } from '../../schemas/pod/affinity.ts';
 import type { AuditOptions } from '../audit/options.ts';
 import type { BackupSchedule } from '../store/backup-schedule.ts';
 import { ERASING_PLAN, stateFiles } from './state-files.ts';
@@ -55,7 +50,7 @@ export function statePaths(directory: string) {
 export type StateDirectory = ReturnType<typeof statePaths>;
 
 /** The settings with which `up` started the cluster. Contains no secrets. */
-export interface ClusterPlan {
+export interface ClusterPlan extends NodeConfig {
   readonly cluster: string;
   readonly node: string;
   /** True if this computer runs a private nats-server from the state directory. */
@@ -85,31 +80,6 @@ export interface ClusterPlan {
   readonly runtime: 'containerd' | 'simulated';
   /** Only the API is served: no node, controller or garbage collection runs. Fixed when the cluster is created. */
   readonly apiOnly?: true;
-  /** The socket of an existing CRI runtime. Default: a private containerd. */
-  readonly criSocket?: string;
-  /** The node's InternalIP. Default: the address of the default route. */
-  readonly nodeIp?: string;
-  readonly nodeLabels?: Readonly<Record<string, string>>;
-  /** The taints with which the Node is created. */
-  readonly nodeTaints?: readonly Taint[];
-  readonly secretsOnDisk?: boolean;
-  /** The absolute path below which new local volumes are created. Default: in the state directory. */
-  readonly volumeDirectory?: string;
-  /** The capacity that the node advertises. Default: the computer's. */
-  readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
-  readonly registryMirrors: Readonly<Record<string, string>>;
-  /** The absolute path of a registries.yaml. */
-  readonly registriesFile?: string;
-  /** The full name of the pause image. */
-  readonly sandboxImage?: string;
-  /** Overrides of the agent's default limits. */
-  readonly limits?: NodeLimits;
-  readonly imageThresholds?: ImageThresholds;
-  readonly evictionHard?: readonly Threshold[];
-  /** Resources that are reserved for the system and not allocatable to pods. */
-  readonly reserved?: ReservedResources;
-  /** The Service proxy's backend and IPVS scheduler. */
-  readonly proxy?: ProxyChoice;
   /** When hosts consider a node unreachable. */
   readonly liveness?: Partial<LivenessLimits>;
   readonly historyRetention?: Retention;
@@ -229,7 +199,3 @@ export async function beginErasing({ directory, plan }: StateDirectory): Promise
 export function readPlanToErase(paths: StateDirectory): ClusterPlan | undefined {
   return readPlan(paths) ?? readPlan({ ...paths, plan: join(paths.directory, ERASING_PLAN) });
 }
-
-export type NodeLimits = Partial<
-  Pick<AgentLimits, 'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>
->;

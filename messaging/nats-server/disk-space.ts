@@ -6,7 +6,9 @@ import type { Clock } from '../ports.ts';
 /** Below this the disk counts as full. */
 const MIN_FREE_BYTES = 1024 ** 2;
 const SAMPLE_MS = 10;
-const RESERVE_BYTES = { min: 64 * 2 ** 20, max: 512 * 2 ** 20 };
+/** The store's reserve on a disk that has room for all of it. */
+export const STORE_RESERVE_BYTES = 512 * 2 ** 20;
+const RESERVE_BYTES = { min: 64 * 2 ** 20, max: STORE_RESERVE_BYTES };
 
 /** Returns false if the directory's file system is almost full. */
 export function hasFreeDiskSpace(directory: string): boolean {

@@ -153,7 +153,7 @@ test(
     const changed = await printed(`up --detach --node-taint a=b:NoSchedule ${on(m1)}`);
     expect(
       await follow(
-        'cli/up/registration-flags.ts: taint',
+        'cli/up/node-flags.ts: taint',
         changed,
         `${OPERANDS.taint!.replace('n1', 'm1')} ${client}`,
       ),

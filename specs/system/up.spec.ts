@@ -258,7 +258,7 @@ test('up reports invalid options with a fix, and leaves nothing behind', async (
   const mirror = await troupe(['up', '--runtime', 'simulated', '--registry-mirror', 'docker.io=ftp://x']);
   expect([mirror.code, mirror.stderr.split('\n')[0]]).toEqual([
     1,
-    'error: invalid --registry-mirror "docker.io=ftp://x": use NAME=URL, such as docker.io=http://127.0.0.1:5000',
+    'error: invalid argument "docker.io=ftp://x" for "--registry-mirror" flag: use NAME=URL, such as docker.io=http://127.0.0.1:5000',
   ]);
   const emptyDirectory = await mkdtemp('/tmp/troupe-spec-');
   const args = ['up', '--detach', '--directory', emptyDirectory, '--runtime', 'simulated', '--wait', '2s'];

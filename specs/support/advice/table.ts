@@ -17,7 +17,7 @@ export const RUN_IN_MEMORY = [
   'cli/errors.ts: ‹command› --help',
   'cli/resources.ts: api-resources',
   'cli/run.ts: --help',
-  'cli/up/registration-flags.ts: label nodes',
+  'daemon/node/settings/registration.ts: label nodes',
   'client/diagnosis.ts: actor edit',
   'client/failures.ts: ‹words›',
 ];
@@ -47,7 +47,7 @@ export const RUN_ON_MACHINES = [
   'cli/members/invite.ts: up --detach --forget replicas',
   'cli/members/list.ts: member reset',
   'cli/members/remove.ts: member invite',
-  'cli/up/registration-flags.ts: taint',
+  'cli/up/node-flags.ts: taint',
   'cli/up/summary.ts: create deployment web --image=nginx',
   'cli/up/summary.ts: facts',
   'cli/up/summary.ts: get pods -o wide',

@@ -168,7 +168,7 @@ describe('advice on a cluster in memory [long]', () => {
     ['cli/errors.ts: ‹command› --help', 'get --nonsense', '', 'Usage: troupe get'],
     ['cli/resources.ts: api-resources', 'get', '', 'configmaps'],
     [
-      'cli/up/registration-flags.ts: label nodes',
+      'daemon/node/settings/registration.ts: label nodes',
       'node join --node-label node-role.kubernetes.io/a=b',
       'n1 node-role.kubernetes.io/a=b',
       'labeled',

@@ -1,14 +1,16 @@
 // The flags of an edge node and its hub: labels, taints and the port for leaf nodes.
-import { parseNodeLabels, parseNodeTaints } from '../../../cli/up/registration-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { parseLeafnodePort } from '../../../daemon/listen.ts';
 
 test('labels and taints can be repeated or separated by commas', () => {
-  expect(parseNodeLabels({ nodeLabel: ['a=b,c=', 'topology.kubernetes.io/zone=z'] }, 'up')).toEqual({
-    a: 'b',
-    c: '',
-    'topology.kubernetes.io/zone': 'z',
-  });
-  expect(parseNodeTaints({ nodeTaint: ['a=b:NoSchedule,a:NoExecute'] }, 'up')).toEqual([
+  expect(parseNodeFlags({ nodeLabel: ['a=b,c=', 'topology.kubernetes.io/zone=z'] }, 'up').nodeLabels).toEqual(
+    {
+      a: 'b',
+      c: '',
+      'topology.kubernetes.io/zone': 'z',
+    },
+  );
+  expect(parseNodeFlags({ nodeTaint: ['a=b:NoSchedule,a:NoExecute'] }, 'up').nodeTaints).toEqual([
     { key: 'a', value: 'b', effect: 'NoSchedule' },
     { key: 'a', effect: 'NoExecute' },
   ]);
@@ -20,7 +22,9 @@ test.each([
   ['a=b,a=c', 'the key "a" is set twice'],
   ['node-role.kubernetes.io/edge=', 'a node may not set this label on itself'],
 ])('refuses --node-label %s', (text, reason) => {
-  expect(() => parseNodeLabels({ nodeLabel: [text] }, 'up')).toThrow(`for "--node-label" flag: ${reason}`);
+  expect(() => parseNodeFlags({ nodeLabel: [text] }, 'up').nodeLabels).toThrow(
+    `for "--node-label" flag: ${reason}`,
+  );
 });
 
 test.each([
@@ -30,7 +34,9 @@ test.each([
   ['a=b:NoSchedule,a=c:NoSchedule', 'taints must be unique by key and effect'],
   ['node.kubernetes.io/unschedulable:NoSchedule', "this taint is derived from the node's state"],
 ])('refuses --node-taint %s', (text, reason) => {
-  expect(() => parseNodeTaints({ nodeTaint: [text] }, 'up')).toThrow(`for "--node-taint" flag: ${reason}`);
+  expect(() => parseNodeFlags({ nodeTaint: [text] }, 'up').nodeTaints).toThrow(
+    `for "--node-taint" flag: ${reason}`,
+  );
 });
 
 test('--leafnode-port needs a port of its own on the --listen address', () => {

@@ -1,5 +1,5 @@
 // The image garbage collection threshold flags of `up` and `node`.
-import { parseImageGcFlags } from '../../../cli/up/node-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 
 test.each([
   [{}, undefined],
@@ -9,7 +9,7 @@ test.each([
     { highPercent: 1, lowPercent: 0 },
   ],
 ])('parses the flags %j as %j', (flags, thresholds) => {
-  expect(parseImageGcFlags(flags, 'up')).toEqual(thresholds);
+  expect(parseNodeFlags(flags, 'up').imageThresholds).toEqual(thresholds);
 });
 
 test.each([
@@ -27,5 +27,5 @@ test.each([
   ],
   [{ imageGcHighThreshold: '70' }, 'LowThresholdPercent 80 can not be higher than HighThresholdPercent 70'],
 ])('rejects the flags %j', (flags, message) => {
-  expect(() => parseImageGcFlags(flags, 'up')).toThrow(message);
+  expect(() => parseNodeFlags(flags, 'up').imageThresholds).toThrow(message);
 });

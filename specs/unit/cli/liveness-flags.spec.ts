@@ -1,11 +1,11 @@
 // Parsing of the flags for node liveness and eviction.
 import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thresholds.ts';
 import { parseLivenessFlags } from '../../../cli/up/liveness-flags.ts';
-import { parseEvictionHard, parseNodeLimits } from '../../../cli/up/node-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 
 test('keeps the Kubernetes defaults when no flags are given', () => {
   expect(parseLivenessFlags({}, 'up')).toBeUndefined();
-  expect(parseEvictionHard({}, 'up')).toBeUndefined();
+  expect(parseNodeFlags({}, 'up').evictionHard).toBeUndefined();
 });
 
 test('converts the grace period and the eviction rate to milliseconds', () => {
@@ -25,14 +25,14 @@ test.each([
 
 test('parses eviction thresholds and the pressure transition period', () => {
   const text = 'memory.available<1Gi';
-  expect(parseEvictionHard({ evictionHard: text }, 'up')).toEqual(parseEvictionThresholds(text));
-  expect(() => parseEvictionHard({ evictionHard: 'memory<1' }, 'up')).toThrow(
+  expect(parseNodeFlags({ evictionHard: text }, 'up').evictionHard).toEqual(parseEvictionThresholds(text));
+  expect(() => parseNodeFlags({ evictionHard: 'memory<1' }, 'up').evictionHard).toThrow(
     /"memory<1" for "--eviction-hard" flag: "memory<1" is not a threshold/,
   );
-  expect(parseNodeLimits({ evictionPressureTransitionPeriod: '30s' }, 'up')).toEqual({
+  expect(parseNodeFlags({ evictionPressureTransitionPeriod: '30s' }, 'up').limits).toEqual({
     pressureTransitionMs: 30_000,
   });
-  expect(() => parseNodeLimits({ evictionPressureTransitionPeriod: 'x' }, 'up')).toThrow(
+  expect(() => parseNodeFlags({ evictionPressureTransitionPeriod: 'x' }, 'up').limits).toThrow(
     /must be a duration/,
   );
 });

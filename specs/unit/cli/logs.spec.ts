@@ -1,5 +1,5 @@
 // `troupe logs` for several containers and pods, and its errors, which match kubectl's.
-import { parseNodeLimits } from '../../../cli/up/node-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
 
@@ -105,13 +105,13 @@ test('a container without a log stops the command, unless --ignore-errors is giv
 
 test("parses the node's log and PID limits under the kubelet's flag names", () => {
   expect(
-    parseNodeLimits({ containerLogMaxSize: '1Mi', containerLogMaxFiles: '3', podMaxPids: '64' }, 'up'),
+    parseNodeFlags({ containerLogMaxSize: '1Mi', containerLogMaxFiles: '3', podMaxPids: '64' }, 'up').limits,
   ).toEqual({
     logFileBytes: 2 ** 20,
     logFiles: 3,
     podProcesses: 64,
   });
-  expect(parseNodeLimits({ podMaxPids: '-1' }, 'up')).toEqual({});
+  expect(parseNodeFlags({ podMaxPids: '-1' }, 'up').limits).toEqual({});
   const wrong: [object, string][] = [
     [
       { containerLogMaxSize: '1MB' },
@@ -121,5 +121,5 @@ test("parses the node's log and PID limits under the kubelet's flag names", () =
     [{ containerLogMaxFiles: '1' }, 'must be greater than 1'],
     [{ podMaxPids: '0' }, 'must be -1 or greater than 0'],
   ];
-  for (const [flags, problem] of wrong) expect(() => parseNodeLimits(flags, 'up')).toThrow(problem);
+  for (const [flags, problem] of wrong) expect(() => parseNodeFlags(flags, 'up').limits).toThrow(problem);
 });

@@ -1,6 +1,6 @@
 // The Service proxy flags of `up`, `node` and `node join`.
 
-import { parseProxyFlags } from '../../../cli/up/proxy-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { parseSettings } from '../../../cli/up/settings.ts';
 
 test.each([
@@ -12,7 +12,7 @@ test.each([
   ],
   [{ ipvsScheduler: 'sh' }, { scheduler: 'sh' }],
 ])('parses the flags %j as %j', (flags, choice) => {
-  expect(parseProxyFlags(flags, 'up')).toEqual(choice);
+  expect(parseNodeFlags(flags, 'up').proxy).toEqual(choice);
 });
 
 test.each([
@@ -26,10 +26,10 @@ test.each([
   ],
   [
     { proxyMode: 'nftables', ipvsScheduler: 'rr' },
-    '--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables',
+    '"--ipvs-scheduler" flag: the proxy mode nftables has no scheduler',
   ],
 ])('rejects the flags %j', (flags, message) => {
-  expect(() => parseProxyFlags(flags, 'up')).toThrow(message);
+  expect(() => parseNodeFlags(flags, 'up').proxy).toThrow(message);
 });
 
 test('a joining machine saves all node flags in its settings', () => {

@@ -3,7 +3,7 @@
 import { bridgeName } from '../../../actors/node/drivers/network/cni.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
 import { socketCheck } from '../../../cli/doctor/socket-check.ts';
-import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { commandName, nextStepHints } from '../../../cli/up/summary.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { computerChecks } from '../../../daemon/checks/preflight.ts';
@@ -80,14 +80,21 @@ test.each([
 });
 
 test('parses per-registry mirrors and a default mirror', () => {
-  expect(parseRegistryMirrors(['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'])).toEqual({
+  expect(
+    parseNodeFlags(
+      { registryMirror: ['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'] },
+      'up',
+    ).registryMirrors,
+  ).toEqual({
     'docker.io': 'http://127.0.0.1:5000',
     _default: 'https://mirror.example/a=b',
   });
-  expect(() => parseRegistryMirrors(['docker.io'])).toThrow(
-    'invalid --registry-mirror "docker.io": use NAME=URL',
+  expect(() => parseNodeFlags({ registryMirror: ['docker.io'] }, 'up').registryMirrors).toThrow(
+    '"docker.io" for "--registry-mirror" flag: use NAME=URL',
   );
-  expect(() => parseRegistryMirrors(['../x=http://a'])).toThrow('invalid --registry-mirror');
+  expect(() => parseNodeFlags({ registryMirror: ['../x=http://a'] }, 'up').registryMirrors).toThrow(
+    'use NAME=URL',
+  );
 });
 
 test('names the program the way the user invoked it', () => {

@@ -5,7 +5,7 @@ import { openStorage } from '../../../actors/node/drivers/storage/real.ts';
 import { dataFolder } from '../../../actors/node/drivers/storage/real-locations.ts';
 import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
-import { parseVolumeDirectory } from '../../../cli/up/volume-flags.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
 import { takeDown } from '../../../daemon/take-down.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 
@@ -119,7 +119,7 @@ test.each(['/proc', '/nonexistent'])(
 );
 
 test('the check of the flag leaves no file', () => {
-  parseVolumeDirectory({ volumeDirectory: at('disk') }, 'up');
+  parseNodeFlags({ volumeDirectory: at('disk') }, 'up');
   expect(tree('disk')).toEqual(USERS_FILES);
 });
 
@@ -135,7 +135,7 @@ test.each([
   fs.symlinkSync('/proc', at('proc'));
   fs.symlinkSync(at('nothing'), at('broken'));
   fs.writeFileSync(at('file'), '');
-  const parse = (flags: object) => parseVolumeDirectory(flags, 'up', at('state'));
+  const parse = (flags: object) => parseNodeFlags(flags, 'up', at('state')).volumeDirectory;
   expect(() => parse({ volumeDirectory: at(path) })).toThrow(reason);
   expect(parse({ volumeDirectory: at('state2/new') })).toBe(at('state2/new'));
   expect(() => parse({ volumeDirectory: at('disk'), runtime: 'simulated' })).toThrow('in memory');

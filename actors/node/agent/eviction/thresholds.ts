@@ -66,20 +66,26 @@ export function evictionReserve(signal: Signal, capacity: number, thresholds: re
   return threshold ? Math.min(capacity, minAvailableOf(threshold, { capacity })) : 0;
 }
 
+export function isDiskSpace({ signal }: Threshold): boolean {
+  return SIGNALS[signal].resource === 'ephemeral-storage';
+}
+
+/** The free bytes below which a disk that holds both pods and images is under pressure. */
+export function diskEvictionBytes(capacity: number, thresholds: readonly Threshold[]): number {
+  return Math.max(0, ...thresholds.filter(isDiskSpace).map((one) => minAvailableOf(one, { capacity })));
+}
+
 /** Formats bytes as a quantity such as `100Mi`, and counts as plain numbers. */
 export function quantityOf(resource: string, amount: number): string {
   return resource === 'inodes' || resource === 'pids' ? String(amount) : formatBytes(amount);
 }
 
-/**
- * Parses `memory.available<100Mi,nodefs.available<10%`. Unlisted signals keep kubelet's defaults. Throws an Error that
- * describes invalid input.
- */
+/** Parses `memory.available<100Mi,nodefs.available<10%`. Throws an Error that describes invalid input. */
 export function parseEvictionThresholds(text: string): readonly Threshold[] {
   const given = text.split(',').map((part) => parseThreshold(part.trim()));
   const named = new Set(given.map(({ signal }) => signal));
   if (named.size < given.length) throw new Error(`${JSON.stringify(text)} lists an eviction signal twice`);
-  return [...given, ...DEFAULT_EVICTION_HARD.filter(({ signal }) => !named.has(signal))];
+  return given;
 }
 
 function parseThreshold(text: string): Threshold {

@@ -2,6 +2,7 @@
 // exits is restarted while its containers keep running. Stopping the node leaves pods running for the next agent to
 // adopt, unless `drain` is set. real-removal.ts removes a node from the computer.
 
+import { diskSpace } from '../../../../messaging/nats-server/disk-space.ts';
 import type { Clock, World } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
@@ -15,7 +16,7 @@ import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
-import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
+import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
 import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
@@ -38,30 +39,27 @@ import { openVolumes } from '../../drivers/volumes/real.ts';
 import type { Cgroups, ComputerLevels, Signal } from '../../ports/computer.ts';
 import { UNMANAGED_FIREWALL } from '../../ports/firewall.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import { type AgentOptions, startManagedAgent } from '../agent.ts';
+import { startManagedAgent } from '../agent.ts';
 import type { ManagedAgent } from '../agent-handle.ts';
-import type { Threshold } from '../eviction/thresholds.ts';
-import type { ImageThresholds } from '../images/thresholds.ts';
-import type { AgentLimits } from '../limits.ts';
+import { diskEvictionBytes, type Threshold } from '../eviction/thresholds.ts';
 import type { DnsTarget } from '../network/dns/supervised-server.ts';
 import type { ComputerIdentity } from '../registration/membership.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
 import { connectDnsProcess } from './dns-process.ts';
+import type { NodeConfig } from './node-config.ts';
+import { evictionThresholdsOf, type NodeDefaults, proxyOf, settleNodeDefaults } from './node-defaults.ts';
 import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
 import { type RealNodeLocation, realNodePaths, resumePausedPods } from './real-removal.ts';
 import { computerDns } from './real-resolver.ts';
-import { type RegistryOptions, superviseContainerd } from './supervised-containerd.ts';
+import { superviseContainerd } from './supervised-containerd.ts';
 
 /** A generous timeout: containerd loads a new network configuration within milliseconds. */
 const NETWORK_TIMEOUT_MS = 10_000;
 const POLL_MS = 20;
 
-export interface RealNodeOptions
-  extends RealNodeLocation,
-    RegistryOptions,
-    Pick<AgentOptions, 'labels' | 'taints' | 'secretsOnDisk'> {
+export interface RealNodeOptions extends RealNodeLocation, NodeConfig {
   readonly world: World;
   /** The cluster's number of shards. */
   readonly shards: number;
@@ -69,26 +67,19 @@ export interface RealNodeOptions
   readonly podNetwork?: string;
   /** Reported as the kubelet version. */
   readonly version: string;
-  /** The computer's address to use as the InternalIP. Default: the address of the default route. */
-  readonly nodeIp?: string;
   /** Replaces the default of `nodeIp`, after the computer's address has changed. */
   readonly newAddress?: string;
-  /** The capacity to report. Default: the computer's. */
-  readonly capacity?: Pick<NodeCapacity, 'cpuMillis' | 'memoryBytes'>;
-  /** The directory below which new local volumes are created. Default: in `directory`. */
-  readonly volumeDirectory?: string;
-  /** Disk usage thresholds for image garbage collection. */
-  readonly imageThresholds?: ImageThresholds;
-  /** Hard eviction thresholds. */
-  readonly evictionHard?: readonly Threshold[];
-  /** Resources reserved for processes other than pods. */
-  readonly reserved?: ReservedResources;
-  /** The Service proxy backend. Default: IPVS if the kernel supports it, otherwise nftables. */
-  readonly proxy?: ProxyChoice;
+  /** Called only at the node's first start. Default: overlayfs. */
+  readonly chooseSnapshotter?: () => Promise<NodeDefaults['snapshotter']>;
   /** Returns the URLs of all NATS servers of the cluster. Without it, load balancer IPs are held without a lease. */
   readonly natsServers?: () => Promise<readonly string[]>;
   readonly recordEvent?: RecordEvent;
-  readonly limits?: Partial<AgentLimits>;
+}
+
+/** The options with the node's defaults applied. */
+interface SettledOptions extends RealNodeOptions {
+  readonly defaults: NodeDefaults;
+  readonly evictionHard: readonly Threshold[];
 }
 
 export interface RealNode {
@@ -101,9 +92,12 @@ export interface RealNode {
 
 /** Resolves when the runtime is available and the agent has started; see also `agent.ready`. Errors: `SETUP`. */
 export async function startRealNode(options: RealNodeOptions): Promise<RealNode> {
+  const defaults = await settleNodeDefaults(options.directory, options.chooseSnapshotter);
+  const evictionHard = evictionThresholdsOf(options, defaults, diskSpace(options.directory).totalBytes);
+  const proxy = proxyOf(options, defaults);
   const shutdown = sharedAbortController();
   try {
-    return await startComponents(shutdown, options);
+    return await startComponents(shutdown, { ...options, defaults, evictionHard, proxy });
   } catch (error) {
     // Background tasks would keep the failed process alive, so its supervisor would never restart it.
     shutdown.abort();
@@ -111,7 +105,7 @@ export async function startRealNode(options: RealNodeOptions): Promise<RealNode>
   }
 }
 
-async function startComponents(shutdown: AbortController, options: RealNodeOptions): Promise<RealNode> {
+async function startComponents(shutdown: AbortController, options: SettledOptions): Promise<RealNode> {
   const { world, directory, bridge, cluster, node, shards, recordEvent, limits, cgroupRoot, criSocket } =
     options;
   const { clock } = world;
@@ -182,7 +176,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
 /** The agent's options that describe the computer. */
 function describeComputer(
   computerInfo: ComputerInfo,
-  { version, bridge, labels, taints, secretsOnDisk }: RealNodeOptions,
+  { version, bridge, nodeLabels: labels, nodeTaints: taints, secretsOnDisk }: RealNodeOptions,
   proxyName = '',
 ) {
   return {
@@ -214,7 +208,7 @@ async function openRuntime(
  * Opens the agent's files, volumes and persistent storage. `isSeen` is false if the runtime cannot see this node's
  * mounts.
  */
-async function openDisk(options: RealNodeOptions) {
+async function openDisk(options: SettledOptions) {
   const { directory, criSocket, volumeDirectory } = options;
   const { clock, trace } = options.world;
   const paths = realNodePaths(directory);
@@ -222,7 +216,16 @@ async function openDisk(options: RealNodeOptions) {
   const volumes = await openVolumes(paths.volumes, criSocket, paths.kubelet);
   const { persistent, registry } = paths;
   const folder = volumeDirectory && dataFolder(volumeDirectory, options);
-  const storage = await openStorage({ directory: persistent, folder, registry, volumes, clock, trace });
+  const evictionBytes = (diskBytes: number) => diskEvictionBytes(diskBytes, options.evictionHard);
+  const storage = await openStorage({
+    directory: persistent,
+    folder,
+    evictionBytes,
+    registry,
+    volumes,
+    clock,
+    trace,
+  });
   const mountsTokens = volumes.isSeen !== false;
   if (!mountsTokens) trace.log('warn', "pods get no API token: the runtime cannot see this node's mounts");
   return { files, volumes, storage, mountsTokens };
@@ -286,12 +289,17 @@ function logOf({ trace }: World): (line: string) => void {
 }
 
 /** The computer's properties, with the capacity overrides applied. */
-async function computerInfoFor({ capacity, nodeIp, newAddress }: RealNodeOptions): Promise<ComputerInfo> {
+async function computerInfoFor({
+  capacity,
+  maxPods,
+  nodeIp,
+  newAddress,
+}: RealNodeOptions): Promise<ComputerInfo> {
   const computerInfo = await readComputerInfo(nodeIp);
   return {
     ...computerInfo,
     address: newAddress ?? computerInfo.address,
-    capacity: { ...computerInfo.capacity, ...capacity },
+    capacity: { ...computerInfo.capacity, ...capacity, pods: maxPods ?? computerInfo.capacity.pods },
   };
 }
 

@@ -8,6 +8,8 @@ import { type Containerd, startContainerd } from '../../drivers/runtime/containe
 import { readRegistriesFile } from '../../drivers/runtime/containerd/registries-file.ts';
 import { connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { watchSilence } from '../runtime/runtime-health.ts';
+import type { NodeConfig } from './node-config.ts';
+import type { NodeDefaults } from './node-defaults.ts';
 import { realNodePaths } from './real-removal.ts';
 
 const FIRST_RESTART_MS = 100;
@@ -20,18 +22,13 @@ export interface SupervisedContainerd {
   release(): void;
 }
 
-/** Where the private containerd pulls images from. */
-export interface RegistryOptions {
-  readonly registryMirrors?: Readonly<Record<string, string>>;
-  /** The absolute path of a registries.yaml. */
-  readonly registriesFile?: string;
-  /** The full name of the pause image. */
-  readonly sandboxImage?: string;
-}
-
 /** Starts containerd, and restarts it with back-off whenever it exits or hangs before `signal` is aborted. */
 export async function superviseContainerd(
-  options: RegistryOptions & { readonly world: World; readonly directory: string },
+  options: NodeConfig & {
+    readonly defaults: NodeDefaults;
+    readonly world: World;
+    readonly directory: string;
+  },
   signal: AbortSignal,
 ): Promise<SupervisedContainerd> {
   const { world, directory, registryMirrors, registriesFile, sandboxImage } = options;
@@ -47,6 +44,7 @@ export async function superviseContainerd(
       registryMirrors,
       registries,
       sandboxImage,
+      defaults: options.defaults,
       clock,
       log,
     });

@@ -70,8 +70,7 @@ function amountText(key: keyof ReservedResources, amount: number): string {
   return key === 'cpuMillis' ? `${amount}m` : formatBytes(amount);
 }
 
-const UNLIMITED: CgroupLimits = {
-  cpuShares: 1_024,
+const UNLIMITED: Omit<CgroupLimits, 'cpuShares'> = {
   cpuQuotaMicros: undefined,
   memoryBytes: undefined,
   processes: undefined,
@@ -79,7 +78,7 @@ const UNLIMITED: CgroupLimits = {
 
 /**
  * Limits all pods together to the unreserved resources, and clears limits from an earlier configuration.
- * `cgroups.bound` sets the limits, and `boundsOf` reads them.
+ * Their CPU weight is that of the unreserved CPUs, also if nothing is reserved.
  */
 export async function limitPodsCgroup(
   cgroups: Cgroups,
@@ -88,11 +87,9 @@ export async function limitPodsCgroup(
   reserved: ReservedResources,
 ): Promise<void> {
   const { cpuMillis: cpu = 0, memoryBytes = 0, processes = 0 } = reserved;
-  const isUnlimited = cpu + memoryBytes + processes === 0;
-  if (isUnlimited && (await cgroups.boundsOf(cgroupRoot)) === undefined) return;
   await cgroups.bound(cgroupRoot, {
     ...UNLIMITED,
-    ...(cpu > 0 && { cpuShares: cpuSharesOf(capacity.cpuMillis - cpu) }),
+    cpuShares: cpuSharesOf(capacity.cpuMillis - cpu),
     ...(memoryBytes > 0 && { memoryBytes: capacity.memoryBytes - memoryBytes }),
     ...(processes > 0 && capacity.processes !== undefined && { processes: capacity.processes - processes }),
   });

@@ -1,5 +1,5 @@
-// Selects the Service proxy mode: IPVS if the kernel supports it and the node can use it exclusively, otherwise
-// nftables. See docs/decisions/0043-ipvs-proxy.md.
+// Selects the Service proxy. The mode `auto` is IPVS if the kernel supports it and the node can use it exclusively,
+// and otherwise nftables. See docs/decisions/0043-ipvs-proxy.md.
 import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';

@@ -66,6 +66,8 @@ const STAGED = 'staged';
 const WORLD_WRITABLE_MODE = 0o777;
 
 export interface RealStorageOptions {
+  /** The free bytes below which the node evicts pods, for a disk of this size. Default: it evicts none. */
+  readonly evictionBytes?: (diskBytes: number) => number;
   /** Has an entry for each volume that was provisioned on this node. */
   readonly directory: string;
   /** Holds the data of new volumes. Default: `directory`. */
@@ -104,11 +106,11 @@ class RealStorage implements InternalStorage {
   private readonly quotaMounts = new Map<string, string | undefined>();
   private readonly listeners = new Set<() => void>();
 
-  constructor({ directory, folder, volumes, registry, clock, trace }: RealStorageOptions) {
+  constructor({ directory, folder, volumes, registry, clock, trace, evictionBytes }: RealStorageOptions) {
     this.directory = directory;
     this.folder = folder;
     this.volumes = volumes;
-    this.snapshots = new ResticSnapshots(directory, clock);
+    this.snapshots = new ResticSnapshots(directory, clock, evictionBytes);
     const onChange = () => {
       for (const changed of this.listeners) changed();
     };

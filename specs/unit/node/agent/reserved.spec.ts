@@ -9,7 +9,7 @@ import {
   sumReserved,
 } from '../../../../actors/node/agent/resources/reserved.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
-import { parseReservedFlags } from '../../../../cli/up/node-flags.ts';
+import { parseNodeFlags } from '../../../../cli/up/node-flags.ts';
 
 const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
@@ -20,7 +20,7 @@ test('subtracts both reservations and the hard eviction thresholds from allocata
     systemReserved: 'cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
     kubeReserved: 'cpu=0.3, memory=524Mi',
   };
-  const reserved = parseReservedFlags(flags, 'up')!;
+  const reserved = parseNodeFlags(flags, 'up').reserved!;
   expect(reserved).toEqual({
     cpuMillis: 500,
     memoryBytes: GIBIBYTE,
@@ -34,7 +34,7 @@ test('subtracts both reservations and the hard eviction thresholds from allocata
     pods: 110,
     storageBytes: 89 * GIBIBYTE,
   });
-  expect(parseReservedFlags({}, 'up')).toBeUndefined();
+  expect(parseNodeFlags({}, 'up').reserved).toBeUndefined();
 });
 
 test.each([
@@ -44,7 +44,7 @@ test.each([
   ['memory', 'malformed pair, expect string=string'],
 ])("rejects %s with kubelet's message", (text, message) => {
   expect(() => parseReserved(text)).toThrow(message);
-  expect(() => parseReservedFlags({ systemReserved: text }, 'node')).toThrow(
+  expect(() => parseNodeFlags({ systemReserved: text }, 'node').reserved).toThrow(
     `invalid argument ${JSON.stringify(text)} for "--system-reserved" flag: ${message}`,
   );
 });
@@ -67,7 +67,7 @@ test("limits the pods' cgroup to the unreserved capacity, and lifts the limit wh
   const cgroups = new MemoryCgroups();
   const capacity = { ...CAPACITY, processes: 32_768 };
   await limitPodsCgroup(cgroups, '/troupe', capacity, {});
-  expect(await cgroups.boundsOf('/troupe')).toBeUndefined();
+  expect(await cgroups.boundsOf('/troupe')).toEqual({ cpuShares: 4_096 });
   await limitPodsCgroup(cgroups, '/troupe', capacity, parseReserved('cpu=1,memory=512Mi,pid=768'));
   expect(await cgroups.boundsOf('/troupe')).toEqual({
     cpuShares: 3_072,

@@ -46,13 +46,12 @@ test('orders memory before disk signals, and checks PIDs only if a threshold is 
   });
 });
 
-test("parses thresholds in kubelet's syntax, and keeps the defaults for other signals", () => {
+test("parses thresholds in kubelet's syntax", () => {
   const read = parseEvictionThresholds('memory.available<1Gi, nodefs.available<2.5%');
-  expect(read.slice(0, 2)).toEqual([
+  expect(read).toEqual([
     { signal: 'memory.available', amount: 1_024 * MEBIBYTE },
     { signal: 'nodefs.available', percent: 2.5 },
   ]);
-  expect(read).toHaveLength(DEFAULT_EVICTION_HARD.length);
   expect(() => parseEvictionThresholds('memory<1Gi')).toThrow(
     '"memory<1Gi" is not a threshold such as memory.available<100Mi',
   );

@@ -11,7 +11,7 @@ import {
   hostsFiles,
   writeHostsFiles,
 } from '../../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
-import { parseRegistryFlags } from '../../../../cli/up/registry-flags.ts';
+import { parseNodeFlags } from '../../../../cli/up/node-flags.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-certs-'));
@@ -96,12 +96,10 @@ test('any document is either accepted with safe file names, or rejected with a c
 });
 
 test('the flags normalize the pause image, and need the private containerd', () => {
-  expect(parseRegistryFlags({ pauseImage: 'me/pause' }, 'up').sandboxImage).toBe('docker.io/me/pause:latest');
-  expect(() => parseRegistryFlags({ pauseImage: 'a b' }, 'up')).toThrow('invalid --pause-image');
-  expect(() => parseRegistryFlags({ pauseImage: 'a', criSocket: '/s' }, 'up')).toThrow(
-    '--cri-socket does not',
-  );
-  expect(() => parseRegistryFlags({ privateRegistry: directory }, 'up')).toThrow('not a regular file');
+  expect(parseNodeFlags({ pauseImage: 'me/pause' }, 'up').sandboxImage).toBe('docker.io/me/pause:latest');
+  expect(() => parseNodeFlags({ pauseImage: 'a b' }, 'up')).toThrow('for "--pause-image" flag');
+  expect(() => parseNodeFlags({ pauseImage: 'a', criSocket: '/s' }, 'up')).toThrow('--cri-socket does not');
+  expect(() => parseNodeFlags({ privateRegistry: directory }, 'up')).toThrow('not a regular file');
 });
 
 test("replaces generated files, including those of 0.2.0, and keeps the user's", async () => {

@@ -42,7 +42,19 @@ export interface ImageSettings {
   readonly registries?: Registries;
 }
 
+/** What a node chose for its containerd at its first start. */
+export interface RuntimeDefaults {
+  /** The other one runs the containers if this one is missing or too old. */
+  readonly ociRuntime: 'crun' | 'runc';
+  readonly snapshotter: 'overlayfs' | 'native';
+  /** Any user in a pod may bind ports below 1024, and ping. If it is absent, only containerd 2 allows that. */
+  readonly unprivilegedPorts?: true;
+  /** The containers' limit of open files. If it is absent, they inherit that of the agent. */
+  readonly openFiles?: number;
+}
+
 export interface ConfigInput extends ImageSettings {
+  readonly defaults?: RuntimeDefaults;
   readonly cniConfDir: string;
   readonly cniBinDir: string;
   /** Names and paths of the installed OCI runtimes. The first is the default. */
@@ -78,6 +90,9 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
     '  disable = true',
     `[${CRI}]`,
     sandboxImageLine(input),
+    ...(input.defaults?.unprivilegedPorts
+      ? ['  enable_unprivileged_ports = true', '  enable_unprivileged_icmp = true']
+      : []),
     '  restrict_oom_score_adj = true',
     '  netns_mounts_under_state_dir = true',
     '  image_pull_with_sync_fs = true',
@@ -87,7 +102,7 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
     `    bin_dir = ${quoted(input.cniBinDir)}`,
     `    conf_dir = ${quoted(input.cniConfDir)}`,
     `  [${CRI}.containerd]`,
-    '    snapshotter = "overlayfs"',
+    `    snapshotter = ${quoted(input.defaults?.snapshotter ?? 'overlayfs')}`,
     `    default_runtime_name = ${quoted(input.ociRuntimes[0]!.name)}`,
     ...runtimes,
     registrySection(paths, input),

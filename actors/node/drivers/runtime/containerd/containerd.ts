@@ -32,6 +32,7 @@ import {
   containerdPaths,
   hasImageSettings,
   type ImageSettings,
+  type RuntimeDefaults,
 } from './containerd-config.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
@@ -75,7 +76,11 @@ ${HIDE_UNIFIED_SCRIPT}
 exec "$program" -c "$config"
 `;
 
+/** Containers inherit containerd's limit. Without CAP_SYS_RESOURCE, it cannot exceed the current hard limit. */
+const OPEN_FILES_SCRIPT = 'ulimit -n "$1" 2>/dev/null || ulimit -n "$(ulimit -Hn)"; shift; exec "$@"';
+
 export interface ContainerdOptions extends ImageSettings {
+  readonly defaults?: RuntimeDefaults;
   /** The private directory, created if missing. Keep it short: a socket path is limited to 104 bytes. */
   readonly directory: string;
   /** Where the agent writes the CNI configuration. */
@@ -141,7 +146,12 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
  */
 export async function launchContainerd(
   paths: ContainerdPaths,
-  { clock, log, volumesDirectory }: Pick<ContainerdOptions, 'clock' | 'log' | 'volumesDirectory'>,
+  {
+    clock,
+    log,
+    volumesDirectory,
+    defaults,
+  }: Pick<ContainerdOptions, 'defaults' | 'clock' | 'log' | 'volumesDirectory'>,
 ): Promise<Containerd> {
   const program = await requiredProgram('containerd', 'containerd');
   const shim = shimsOf(paths.socket)[0];
@@ -156,6 +166,7 @@ export async function launchContainerd(
     shim === undefined
       ? [...unshare, program, paths.config, ...(await sharedMounts(volumesDirectory))]
       : ['nsenter', '-t', String(shim), '-m', program, '-c', paths.config];
+  if (defaults?.openFiles) argv.unshift('sh', '-c', OPEN_FILES_SCRIPT, 'sh', String(defaults.openFiles));
   await rm(paths.socket, { force: true });
   await rotate(paths.log);
   const output = await open(paths.log, 'a', 0o600);
@@ -283,13 +294,17 @@ function checkComputer(paths: ContainerdPaths): void {
 }
 
 async function writeConfig(paths: ContainerdPaths, options: ContainerdOptions): Promise<void> {
-  const { ociRuntimes, summary } = await selectOciRuntimes({ program: findProgram, run: runProgram });
+  const { ociRuntimes, summary } = await selectOciRuntimes(
+    { program: findProgram, run: runProgram },
+    options.defaults?.ociRuntime,
+  );
   options.log?.(`using ${summary}`);
   const text = containerdConfig(paths, {
     cniConfDir: options.cniConfDir,
     cniBinDir: await cniBinDir(),
     sandboxImage: options.sandboxImage,
     registries: options.registries,
+    defaults: options.defaults,
     ociRuntimes,
   });
   await writeFile(paths.config, text, { mode: 0o600 });

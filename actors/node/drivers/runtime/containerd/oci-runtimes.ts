@@ -26,7 +26,10 @@ export interface OciSelection {
 }
 
 /** Errors: `SETUP`, as "cause. Remedy", if no installed combination can start a container. */
-export async function selectOciRuntimes(programs: Programs): Promise<OciSelection> {
+export async function selectOciRuntimes(
+  programs: Programs,
+  preferred: 'crun' | 'runc' = 'crun',
+): Promise<OciSelection> {
   const [containerd, crun, runc] = await Promise.all(
     ['containerd', 'crun', 'runc'].map((name) => installed(programs, name)),
   );
@@ -36,7 +39,9 @@ export async function selectOciRuntimes(programs: Programs): Promise<OciSelectio
     const remedy = `Install runc, or crun ${CRUN_FOR_CONTAINERD_2} or newer`;
     throw setupError(`${label(crun)} is too old for ${label(containerd)}`, remedy);
   }
-  const ociRuntimes = (isCrunTooOld ? [runc, crun] : [crun, runc]).filter((one) => one !== undefined);
+  const ociRuntimes = (isCrunTooOld || preferred === 'runc' ? [runc, crun] : [crun, runc]).filter(
+    (one) => one !== undefined,
+  );
   if (!ociRuntimes[0]) throw notFound('crun or runc', 'runc');
   const skipped = isCrunTooOld ? ` (${label(crun)} is too old for it)` : '';
   return { ociRuntimes, summary: `${label(containerd)} with ${label(ociRuntimes[0])}${skipped}` };

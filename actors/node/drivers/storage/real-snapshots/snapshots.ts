@@ -58,16 +58,18 @@ const DATA = 'data';
 const MAX_LIVE_ROUNDS = 3;
 /** So little changes during a round of this length that another would not shorten the pause. */
 const SHORT_ROUND_MS = 1_000;
-/** The share of the disk that the copy leaves free. By default, the node evicts pods at 15%. */
-const RESERVED_SHARE = 0.16;
+/** The copy leaves this share of the disk free, besides the eviction threshold. */
+const MARGIN_SHARE = 0.01;
 const REPOSITORY_ID = /^[\da-f]{64}$/;
 const MIB = 2 ** 20;
 
+type EvictionBytes = (diskBytes: number) => number;
 type Secrets = TakeSnapshot['secrets'];
 
 export class ResticSnapshots {
   private readonly directory: string;
   private readonly clock: Clock;
+  private readonly evictionBytes: EvictionBytes;
   private readonly closed = new AbortController();
   /** The disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
   private readonly inTurn = oneAtATime();
@@ -75,7 +77,8 @@ export class ResticSnapshots {
   private readonly deletions = oneAtATime();
 
   /** `directory` has the entries of the node's volumes. */
-  constructor(directory: string, clock: Clock) {
+  constructor(directory: string, clock: Clock, evictionBytes: EvictionBytes = () => 0) {
+    this.evictionBytes = evictionBytes;
     this.directory = directory;
     this.clock = clock;
   }
@@ -185,7 +188,7 @@ export class ResticSnapshots {
     const uploadFrom = async (folder: string, signal: AbortSignal) => {
       const restic = this.restic(repository, request.secrets, cacheOf(this.directory), signal);
       await checkApparentSize(path, signal);
-      const copyPercent = await checkRoom(path, folder, signal);
+      const copyPercent = await checkRoom(path, folder, this.evictionBytes, signal);
       const copy = await this.copyLive(path, folder, signal);
       const takenAt = this.clock.now();
       const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
@@ -257,12 +260,17 @@ export async function checkApparentSize(path: string, signal: AbortSignal): Prom
 }
 
 /** Resolves to the percentage of the spare room that a copy needs. */
-async function checkRoom(volume: string, folder: string, signal: AbortSignal): Promise<number> {
+async function checkRoom(
+  volume: string,
+  folder: string,
+  evictionBytes: EvictionBytes,
+  signal: AbortSignal,
+): Promise<number> {
   const isSameDisk = (await stat(volume)).dev === (await stat(folder)).dev;
   if (isSameDisk && (await sharesBlocks(folder))) return 0;
   const neededBytes = await measure(volume, [], signal);
   const { bavail, blocks, bsize } = await statfs(folder);
-  const spareBytes = Math.max(0, (bavail - blocks * RESERVED_SHARE) * bsize);
+  const spareBytes = Math.max(0, (bavail - blocks * MARGIN_SHARE) * bsize - evictionBytes(blocks * bsize));
   if (neededBytes <= spareBytes) return Math.floor((100 * neededBytes) / Math.max(1, spareBytes));
   throw new VolumeProblem(
     `a temporary copy of the volume needs ${Math.ceil(neededBytes / MIB)} MiB, ` +

@@ -1,40 +1,12 @@
-// `--volume-directory`: where the built-in provisioners create volumes.
+// Checks the directory in which the built-in provisioners create volumes.
 import { existsSync, lstatSync, mkdtempSync, realpathSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import type { Command } from 'commander';
-import { UsageError } from '../errors.ts';
+import { fail } from './values.ts';
 
-export interface VolumeFlags {
-  readonly volumeDirectory?: string;
-  readonly runtime?: string;
-}
-
-export function declareVolumes(on: Command): Command {
-  return on.option(
-    '--volume-directory <path>',
-    'directory for new local-path and loop volumes (default: in the state directory)',
-    // The flag is remembered, and the next start may have another working directory.
-    (path) => path && resolve(path),
-  );
-}
-
-/** `state` is the state directory. Errors: a UsageError. */
-export function parseVolumeDirectory(
-  flags: VolumeFlags,
-  command: string,
-  state?: string,
-): string | undefined {
-  const { volumeDirectory: path } = flags;
-  if (path === undefined) return undefined;
-  if (flags.runtime === 'simulated')
-    throw new UsageError(
-      '--volume-directory does not apply: --runtime simulated keeps volumes in memory',
-      command,
-    );
-  const problem = path === '' ? 'a path is needed' : problemOf(path, state);
-  if (problem)
-    throw new UsageError(`invalid --volume-directory ${JSON.stringify(path)}: ${problem}`, command);
-  return path;
+/** Returns `path`. `state` is the state directory. Throws an Error that says why the path cannot be used. */
+export function checkVolumeDirectory(path: string, state: string | undefined): string {
+  const problem = problemOf(path, state);
+  return problem ? fail(problem) : path;
 }
 
 function problemOf(path: string, state: string | undefined): string | undefined {
@@ -51,7 +23,7 @@ function problemOf(path: string, state: string | undefined): string | undefined 
     return undefined;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    // The flag is remembered, and a node must start on a full disk to reclaim volumes.
+    // The setting is remembered, and a node must start on a full disk to reclaim volumes.
     return code === 'ENOSPC' || code === 'EDQUOT' ? undefined : `${existing} is not writable (${code})`;
   }
 }
