@@ -2,6 +2,7 @@
 // once, not applied, kept in the list of failures, cancelled, or ended with its actor. Each applied call of a handler
 // belongs to a run that has returned or refused, or else that list names it. This file imports nothing of Troupe.
 import { type Answer, type Journal, type Life, type Piece, tokenOf, type Version } from './journal.ts';
+import { hasRunOnOtherState, needsLostState } from './lost-state.ts';
 import { changesIdentity, childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 
 export const CONCURRENCY = 1;
@@ -141,14 +142,15 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const { failedAt, hasRefused } = runs.at(-1) ?? {};
     if (!work.via.startsWith('call') || kindOf(work.to) === 'Job' || !(failedAt || hasRefused)) return false;
     const hasFailedBy = (end = Infinity) =>
-      hasRefused || failedAt! <= end + COMMIT_MS || isDisturbed(end, failedAt);
+      hasRefused || failedAt! <= end + COMMIT_MS || isDisturbed(end, end + COMMIT_MS);
     const caller = journal.find(parent!.token, parent!.to);
     const version = caller.commits[0]?.version;
     if (version) return !version.calls[parent!.token]?.includes(work.token) && hasFailedBy(version.at);
     const run = caller.runs.at(-1);
     if (run?.hasRefused) return !run.calls.has(work.token) && hasFailedBy(caller.ranUntil);
-    if (caller.answer === 'declined' || caller.wasErrorSeen) return hasFailedBy(caller.answeredAt);
-    return hasFailedWithCaller(caller);
+    if (caller.answer === 'declined' || caller.wasErrorSeen)
+      return hasFailedBy(caller.answeredAt ?? caller.ranUntil);
+    return hasFailedBy(caller.ranUntil) && hasFailedWithCaller(caller);
   }
 
   /** The dead letter of a timer outlasts `cancel` if its call has failed before, or has found no method. */
@@ -176,14 +178,18 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     childrenOf(work).some((call) => call.via.startsWith('call') && hasListedCalls(call));
 
   /** A person decides about work whose state has ended with its actor, or that a deletion stopped before any call. */
-  function hasLostActor({ run = '{}', code, final, calls, message }: any): boolean {
-    const { hadState, uid } = JSON.parse(run) ?? {};
-    if (hadState && lives.some((life) => life.uid === uid && life.endedAt !== undefined)) return true;
-    return final === 'Reported' && ((code === 'UNREACHABLE' && !calls) || /actor that is gone/.test(message));
+  function hasLostActor({ work, startedAt }: Piece, letter: any): boolean {
+    const { run = '{}', code, final, calls } = letter;
+    const wasDeleted =
+      operated(DELETIONS, work.to, startedAt).length > 0 &&
+      lives.some(({ uid, endedAt }) => uid === JSON.parse(run)?.uid && endedAt !== undefined);
+    const isCancelled = wasDeleted && final === 'Reported' && code === 'UNREACHABLE' && !calls;
+    return isCancelled || needsLostState(journal, work, letter);
   }
 
   /** After the last `retry`, work is kept only if it was refused or reported, or has lost its actor or a call's outcome. */
-  function isListed({ work, runs }: Piece): boolean {
+  function isListed(piece: Piece): boolean {
+    const { work, runs } = piece;
     const mayStay =
       work.conduct === 'refuse' ||
       runs.some(({ hasRefused }) => hasRefused) ||
@@ -196,7 +202,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     return entriesOf(work).some((spec) =>
       spec.review
         ? spec.review === 'PartlyApplied' && needsReview(spec)
-        : mayStay || hasLostActor(spec) || (spec.final === 'Reported' && hasListedCalls(work)),
+        : mayStay || hasLostActor(piece, spec) || (spec.final === 'Reported' && hasListedCalls(work)),
     );
   }
 
@@ -231,6 +237,12 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
       must('work is applied at most once', commits.length <= 1, name);
       const isOtherCall = changesIdentity(work) || isForgotten(piece);
       must('work keeps its idempotency key', keys.size <= 1 || isOtherCall, `${name}: ${[...keys]}`);
+      if (!isOtherCall)
+        must(
+          'work runs again only on the state that it started from',
+          !hasRunOnOtherState(journal, piece),
+          name,
+        );
       if (answer === 'declined') must('declined work is never applied', !commit, name);
       if (answer === 'cancelled' && work.conduct === 'succeed' && !hasFailedBeforeCancel(piece))
         must('a cancelled timer makes no call', !commit, name);
@@ -442,6 +454,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   }
 
   for (const error of journal.uncaught) must('a late use of a scope cannot end the process', false, error);
+  for (const advice of journal.badAdvice) must('an advised command does what it says', false, advice);
   for (const { sort, reason, message, needsReview } of rest.failures)
     must('after the fix and retry, no failure is left', needsReview, `${sort} ${reason}: ${message}`);
   for (const id of has('projection') ? plan.actors : []) {

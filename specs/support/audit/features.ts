@@ -135,6 +135,7 @@ const GROUPS = {
     'outbox.failed': JOB,
     'edited machine': JOB,
     onRefused: WALLET,
+    'endless policy': { ...WALLET, ...VIRTUAL },
     'renamed method': WALLET,
     'mutation becomes handler': WALLET,
   },

@@ -12,6 +12,8 @@ export interface Run {
   readonly at: number;
   /** The tokens of the calls that it has made. */
   readonly calls: Set<string>;
+  /** What a handler has read from its actor's state. */
+  readonly amount?: number;
   hasRefused?: boolean;
   /** When it has thrown, or has returned a state that cannot be stored. */
   failedAt?: number;
@@ -31,6 +33,8 @@ export interface Piece {
   /** Code that was waiting has got its error, although `answer` may not show that. */
   wasErrorSeen?: boolean;
   wasDiscarded?: boolean;
+  /** When an operator first redelivered its dead letter by name. */
+  redeliveredAt?: number;
   /** Why the auditor demands less of it. A range of seeds counts these. */
   excuse?: 'overlapping repeats' | 'failed with its caller';
   /** The idempotency keys of its runs. Work that has one has begun. */
@@ -49,6 +53,8 @@ export interface State {
   readonly answers: Answers;
   /** For each token, the calls of the run that has committed it. */
   readonly calls: Record<string, readonly string[]>;
+  /** What its handlers pay. It is 0 until the first work that the actor applies sets it to the number of its token. */
+  readonly amount: number;
   readonly isOpen: boolean;
   readonly schedule: string;
   /** When each run of the schedule was due. */
@@ -113,6 +119,8 @@ export class Journal {
   readonly starts: { from: number; to: number }[] = [];
   /** The exceptions in callbacks that nothing would catch. */
   readonly uncaught: string[] = [];
+  /** The commands that `failures` has advised, and that have not done what they say. */
+  readonly badAdvice: string[] = [];
   /** What is left at the end. */
   readonly rest = { letters: [] as any[], failures: [] as any[], projected: new Map<string, string[]>() };
   /** For the report. */

@@ -1,4 +1,5 @@
 // What the audit's operator does while clients act, and at the end.
+import { followAdvice } from './advice.ts';
 import { leaving, operating, recordAnswer } from './callers.ts';
 import { type Answer, answerOf, type Operation, tokenOf } from './journal.ts';
 import { kindOf, type Step, type Work } from './plan.ts';
@@ -107,6 +108,14 @@ async function letterFor(service: Service, id: string) {
   );
 }
 
+async function redeliver(service: Service, id: string): Promise<void> {
+  const { journal, web } = service;
+  const letter = await letterFor(service, id);
+  if (!letter) return;
+  journal.find(tokenOf(letter.spec)!, id).redeliveredAt ??= journal.now();
+  await web.app.redeliver(letter.metadata.name);
+}
+
 export const OPERATIONS: Record<string, Act> = {
   ...Object.fromEntries(
     ['retry', 'cancel', 'delete', 'forceDelete', 'erase'].flatMap((verb) => [
@@ -132,10 +141,7 @@ export const OPERATIONS: Record<string, Act> = {
     if (ms >= 50) return service.actor(to).apply({}, { labels: { audit: 'yes' } });
     return service.actor(to).patch({ metadata: { labels: { audit: null } } });
   },
-  async redeliver(service, { work }) {
-    const letter = await letterFor(service, work.to);
-    if (letter) await service.web.app.redeliver(letter.metadata.name);
-  },
+  redeliver: (service, { work }) => redeliver(service, work.to),
   async discard(service, { work }) {
     const letter = await letterFor(service, work.to);
     if (!letter) return;
@@ -171,18 +177,24 @@ export const OPERATIONS: Record<string, Act> = {
   },
 };
 
-/** Resumes the actors, and retries what `failures` lists. So work that is not listed stays undone. */
-export async function repair(service: Service): Promise<void> {
+/**
+ * Resumes the actors, and follows the advice of `failures`. So work that is not listed stays undone. Other repairs could
+ * hide bad advice, so only the first round of half the seeds uses them.
+ */
+export async function repair(service: Service, isFirst: boolean): Promise<void> {
   const { journal, site, web } = service;
   const noted = (error: any) => journal.note(`the repair fails: ${operating(error).code} ${error.message}`);
   for (const { id } of journal.lives.filter(({ endedAt }) => endedAt === undefined))
     await restart(service, id).catch(noted);
-  for (const { kind, cause, samples, message } of await web.app.failures()) {
-    journal.note(`retry of ${kind}: ${message}`);
-    const letter = site.random.next() < 0.3 && (await letterFor(service, samples[0]?.id));
-    if (letter) await web.app.redeliver(letter.metadata.name).catch(noted);
-    if (site.random.next() < 0.5) await setOf(service, kind, { cause }).retry().catch(noted);
-    else for (const { id } of samples) await service.actor(id).retry().catch(noted);
+  const usesOthers = isFirst && journal.plan.seed % 4 >= 2;
+  for (const failure of await web.app.failures()) {
+    const { kind, cause, samples, message, command, needsReview } = failure;
+    journal.note(`${command}: ${message}`);
+    if (usesOthers && site.random.next() < 0.3) await redeliver(service, samples[0]?.id).catch(noted);
+    if (usesOthers) for (const { id } of samples) await service.actor(id).retry().catch(noted);
+    else await followAdvice(service, failure).catch(noted);
+    // This must skip them.
+    if (needsReview) await setOf(service, kind, { cause }).retry().catch(noted);
   }
 }
 

@@ -71,6 +71,7 @@ export class Program {
       applied: {},
       answers: {},
       calls: {},
+      amount: 0,
       isOpen: true,
       schedule: '',
       ticks: [],
@@ -142,6 +143,7 @@ export class Program {
     this.met(work, id);
     state.note = this.#bug(conduct, ['throw', 'unstorable'], id);
     state.applied[token] = (state.applied[token] ?? 0) + 1;
+    state.amount ||= Number(token.slice(1));
     state[this.#counter].all += 1;
     if (this.hasChanged('added field')) state.added.all += 1;
     Object.assign(state.answers, outcome?.answers);
@@ -156,12 +158,12 @@ export class Program {
   }
 
   /** The part of the work that waits. */
-  async perform(work: Work, { id, key, signal }: any, means: Partial<Means> = {}): Promise<Outcome> {
+  async perform(work: Work, { id, key, signal, state }: any, means: Partial<Means> = {}): Promise<Outcome> {
     const { journal } = this.outside;
     const { conduct, next } = work;
     const piece = journal.find(work.token, id);
     const running = { work, signal };
-    const run: Run = { at: journal.now(), calls: new Set() };
+    const run: Run = { at: journal.now(), calls: new Set(), amount: state?.amount };
     const ask = (call: Work) => (call.via === "app's handle" ? this.#askThroughApp(call) : means.ask!(call));
     const body = new BodyRun(this, work, { ...means, signal, ask }, run);
     this.met(work, id);

@@ -81,7 +81,7 @@ async function settle(service: Service): Promise<Result['violations']> {
   const progress = () => JSON.stringify(latest().map(({ applied, answers }) => [applied, answers]));
   for (let round = 1, quiet = 0; ; round += 1) {
     const before = progress();
-    await repair(service);
+    await repair(service, round === 1);
     await site.clock.sleep(site.restMs / (round === 1 ? 5 : 1));
     for (const projection of service.replicas[0]!.projections) await projection.caughtUp();
     journal.rest.letters = await lettersOf(service);

@@ -3,6 +3,13 @@ import * as library from '../../../library/actors/index.ts';
 import { callsOf, childrenOf, isImmediate, kindOf, type Work } from './plan.ts';
 import { eventOf, type Outcome, type Program, sendsOf, WORK_SCHEMA } from './program.ts';
 
+/** The attempts get the stored exception of a call, so only an operator's `retry` gets the handler past it. */
+const ENDLESS = {
+  attempts: Infinity,
+  backOffMs: 20_000,
+  retryIf: ({ code, details }: any) => code === 'STEP_FAILED' && !details?.lost,
+};
+
 /** True if a handler changes the key of a call, and has another call with the same receiver and method. */
 function mixesKeys(work: Work): boolean {
   const calls = callsOf(work).filter(({ via }) => via.startsWith('call'));
@@ -62,7 +69,9 @@ export function walletOf(program: Program) {
       const options =
         via === 'call with a key' || isKeyed ? coverage.given('call', { key: token }) : undefined;
       const input = variant.endsWith('now') ? { ...call, at: scope.now } : call;
-      return pass(scope.call, input, options);
+      // The amount can be set between two runs, and only a call with a key may change its input.
+      const paid = via === 'call with a key' && { amount: scope.state.amount };
+      return pass(scope.call, { ...input, ...paid }, options);
     }
     const means = { ask, send: (sent: Work) => pass(scope.send, sent), refuse: scope.refuse };
     return apply(scope, work, await program.perform(work, scope, means));
@@ -72,11 +81,12 @@ export function walletOf(program: Program) {
   if (journal.plan.steps.some(({ work }) => mixesKeys(work)))
     run.toString = () => `run with keys: ${hasKeys()}`;
 
+  const isEndless = program.has('endless policy');
   const isNoteAsync = program.hasChanged('mutation becomes handler');
   const options = {
     ...program.optionsOf('Wallet', troupe.upgradeState),
     state: program.initial,
-    retry: program.retryPolicy,
+    retry: isEndless ? { ...program.retryPolicy, ...ENDLESS } : program.retryPolicy,
     inputs: program.has('schemas') ? { note: WORK_SCHEMA, run: WORK_SCHEMA } : undefined,
     internal: [ring, 'refused', 'tick'],
     publicState: ({ applied }: any) => ({ applied }),

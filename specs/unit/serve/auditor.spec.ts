@@ -1,4 +1,5 @@
 // The auditor accepts each documented exception to its rules, and finds a bug that is planted beside it.
+import { App } from '../../../library/actors/app.ts';
 import { audit } from '../../support/audit/auditor.ts';
 import type { Journal } from '../../support/audit/journal.ts';
 import { planOf, type Work } from '../../support/audit/plan.ts';
@@ -6,20 +7,25 @@ import { runInMemory } from '../../support/audit/run.ts';
 import { timelineOf } from '../../support/audit/shrink.ts';
 
 const NO_END = 'accepted work has an end that somebody can see';
+const OTHER_STATE = 'work runs again only on the state that it started from';
 
 function work(token: string, via: string, fields: Partial<Work> = {}): Work {
   return { token, via, to: 'w1', place: 'handler', conduct: 'succeed', ms: 50, delayMs: 1, ...fields };
 }
 
 /** `timeline` has the steps by their second. */
-async function cleanRun(options: string[], timeline: Record<number, Work>): Promise<Journal> {
+function runOf(options: string[], timeline: Record<number, Work>) {
   const steps = Object.entries(timeline).map(([second, one]) => ({
     atMs: Number(second) * 1_000,
     name: one.via,
     work: one,
     selector: 'all',
   }));
-  const result = await runInMemory({ ...planOf(1), actors: ['w1', 'w2'], options, steps });
+  return runInMemory({ ...planOf(1), actors: ['w1', 'w2'], options, steps });
+}
+
+async function cleanRun(options: string[], timeline: Record<number, Work>): Promise<Journal> {
+  const result = await runOf(options, timeline);
   expect(result.violations.length > 0 ? timelineOf(result) : '').toBe('');
   return result.journal;
 }
@@ -67,6 +73,18 @@ describe('an unawaited call of a handler that throws to its caller', () => {
     journal.rest.letters = [];
     expect(violatedRules(journal)).toEqual([NO_END]);
   });
+
+  test('must not be lost if that caller is another handler, or after a fault', async () => {
+    const late = work('t3', 'call', { to: 'w3', conduct: 'throw late' });
+    const body = [{ token: 's4', form: 'no await', calls: [late] }];
+    const next = work('t2', 'call', { to: 'w2', conduct: 'throw', body });
+    const journal = await cleanRun([], { 0: work('t1', 'ask', { next }), 30: work('t5', 'freeze') });
+    const { commits, runs } = journal.find('t3', 'w3');
+    commits.splice(0);
+    runs.splice(1);
+    journal.rest.letters = [];
+    expect(violatedRules(journal)).toEqual([NO_END]);
+  });
 });
 
 test('a timer whose method a rollback has removed outlasts cancel only if it was due before', async () => {
@@ -79,4 +97,81 @@ test('a timer whose method a rollback has removed outlasts cancel only if it was
   expect(journal.letters[0].message).toContain('a deploy has removed the method');
   for (const letter of journal.letters) letter.storedAt = journal.now();
   expect(violatedRules(journal)).toEqual(['a cancelled timer makes no call']);
+});
+
+const awaiting = (call: Work) => [{ token: 's9', form: 'await', calls: [call] }];
+
+describe('a handler that has failed after a call, and whose actor is then deleted', () => {
+  const body = awaiting(work('t3', 'call with a key', { to: 'w2' }));
+  const fromInitial = { 1: work('t2', 'send', { conduct: 'throw', body }), 5: work('t4', 'delete') };
+  const fromState = { 0: work('t1', 'ask'), ...fromInitial };
+
+  test('runs again if it has started from the initial state', async () => {
+    const journal = await cleanRun([], fromInitial);
+    expect(journal.find('t2', 'w1').commits).toHaveLength(1);
+  });
+
+  test.each<[string, (journal: Journal) => unknown]>([
+    ['its actor still exists', ({ lives }) => delete lives[0]!.endedAt],
+    ['its state was the initial one', ({ lives }) => lives[0]!.versions.splice(1)],
+    ['the list does not show it', ({ rest }) => rest.failures.splice(0)],
+  ])('must not be left undone if %s', async (_, plant) => {
+    const journal = await cleanRun([], fromState);
+    plant(journal);
+    expect(violatedRules(journal)).toContain(NO_END);
+  });
+
+  test('reads the amount of a later actor only if an operator names its dead letter', async () => {
+    const journal = await cleanRun([], { ...fromState, 10: work('t5', 'redeliver') });
+    const piece = journal.find('t2', 'w1');
+    expect(piece.runs.slice(0, 2)).toMatchObject([{ amount: 1 }, { amount: 0 }]);
+    piece.redeliveredAt = undefined;
+    expect(violatedRules(journal)).toEqual([OTHER_STATE]);
+  });
+});
+
+test("a client's repeat runs on a later actor only if no call was applied", async () => {
+  const body = awaiting(work('t3', 'call', { to: 'w2', conduct: 'refuse' }));
+  const journal = await cleanRun(['rerunFailed'], {
+    0: work('t1', 'ask'),
+    1: work('t2', 'repeated request ID', { delayMs: 8_000, body }),
+    5: work('t4', 'delete'),
+  });
+  expect(journal.find('t2', 'w1').runs).toMatchObject([{ amount: 1 }, { amount: 0 }]);
+  journal.find('t3', 'w2').commits.push(...journal.find('t1', 'w1').commits);
+  expect(violatedRules(journal)).toContain(OTHER_STATE);
+});
+
+test('a handler without a state or a call is left undone after a deletion, but not after an expiry', async () => {
+  const journal = await cleanRun(['expireAfter'], {
+    0: work('t1', 'send', { conduct: 'slow' }),
+    5: work('t2', 'delete'),
+  });
+  journal.operations.splice(0);
+  expect(violatedRules(journal)).toEqual([NO_END]);
+});
+
+describe('the command that `failures` advises', () => {
+  test('finishes a handler whose policy keeps getting the exception of a call', async () => {
+    const body = awaiting(work('t2', 'call', { to: 'w2', conduct: 'throw' }));
+    const journal = await cleanRun(['endless policy'], { 0: work('t1', 'send', { body }) });
+    expect(journal.find('t1', 'w1').commits).toHaveLength(1);
+    expect(journal.lines.join()).toContain('troupe actor retry wallets --cause');
+  });
+
+  test.each([
+    ['throw', 'troupe actor retry wallets --cause 00000000', 'leaves the failure'],
+    ['refuse', 'troupe actor redeliver --field-selector spec.code=GONE', 'omits a dead letter'],
+    ['refuse', 'troupe actor retry wallets --cause 00000000', 'does not suit'],
+  ])('is a violation after a %s if it is `%s`', async (conduct, command, problem) => {
+    const { failures } = App.prototype;
+    using _ = jest.spyOn(App.prototype, 'failures').mockImplementation(async function (this: App) {
+      return (await failures.call(this)).map((failure) => ({ ...failure, command }));
+    });
+    const { violations } = await runOf([], { 0: work('t1', 'send', { conduct }) });
+    expect(violations).toContainEqual({
+      rule: 'an advised command does what it says',
+      detail: expect.stringContaining(problem),
+    });
+  });
 });
