@@ -1,6 +1,13 @@
 // Conformance spec for the real and in-memory Cgroups adapters.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
+import { CGROUP_ROOT, isCgroupV2, removeCgroup } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
+import {
+  containerMemory,
+  containerTasks,
+} from '../../actors/node/drivers/runtime/cgroups/container-cgroup.ts';
 import { MemoryCgroups } from '../../actors/node/drivers/runtime/cgroups/memory-cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import type { CgroupLimits } from '../../actors/node/ports/computer.ts';
@@ -50,6 +57,46 @@ describe.each(
 });
 
 describeReal('the real side', () => {
+  // A hybrid layout has a tree of version 2 too. Each of its groups is like the root that a container sees.
+  test("moves the processes out of a container's cgroup before it creates that of a pod", async () => {
+    const root = await mkdtemp(`${CGROUP_ROOT}${isCgroupV2() ? '' : '/unified'}/spec-container-`);
+    const child = spawn('sleep', ['60']);
+    try {
+      await writeFile(`${root}/cgroup.procs`, String(child.pid));
+      await podCgroups(root).bound('/troupe/pod1', unlimited);
+      expect(await readFile(`${root}/cgroup.procs`, 'utf8')).toBe('');
+      expect(await readFile(`${root}/init/cgroup.procs`, 'utf8')).toBe(`${child.pid}\n`);
+      expect(await readFile(`${root}/cgroup.type`, 'utf8')).toBe('domain\n');
+    } finally {
+      child.kill();
+      await once(child, 'exit');
+      await removeCgroup(`/${path.basename(root)}`);
+    }
+  });
+
+  test("reads a container's limits on cgroup v2", async () => {
+    const root = await mkdtemp('/tmp/troupe-cgroup2-');
+    const levelsWith = async (files: Record<string, string>) => {
+      for (const [name, text] of Object.entries(files)) await writeFile(`${root}/${name}`, `${text}\n`);
+      return [await containerMemory(root), await containerTasks(root)];
+    };
+    try {
+      expect(await levelsWith({ 'cgroup.controllers': 'memory pids' })).toEqual([undefined, undefined]);
+      expect(await levelsWith({ 'memory.max': 'max', 'pids.max': 'max' })).toEqual([undefined, undefined]);
+      const use = {
+        'memory.current': '700',
+        'memory.stat': 'active_file 1\ninactive_file 200',
+        'pids.current': '48',
+      };
+      expect(await levelsWith({ ...use, 'memory.max': '1100', 'pids.max': '2048' })).toEqual([
+        { capacity: 1_100, available: 600 },
+        { capacity: 2_048, available: 2_000 },
+      ]);
+    } finally {
+      await rm(root, { recursive: true });
+    }
+  });
+
   /** Uses a fake cgroup v2 tree in a temporary directory, so that the spec also runs on cgroup v1. */
   test('writes cgroup v2 weights and limits, and enables the controllers in ancestors', async () => {
     const root = await mkdtemp('/tmp/troupe-cgroup2-');

@@ -56,11 +56,20 @@ export function podDnsOf(resolver: Resolver, pod: Pod): { dns: PodDns; omitted: 
 function dnsForPolicy({ machine, clusterServers, clusterDomain }: Resolver, { spec, metadata }: Pod): PodDns {
   const { dnsPolicy = 'ClusterFirst', hostNetwork } = spec!;
   if (dnsPolicy === 'None') return EMPTY_DNS;
-  const own = dnsPolicy === 'Default' || (dnsPolicy === 'ClusterFirst' && hostNetwork);
-  if (own || clusterServers.length === 0) return machine();
+  if (clusterServers.length === 0 || (hostNetwork && dnsPolicy !== 'ClusterFirstWithHostNet'))
+    return machine();
+  if (dnsPolicy === 'Default') {
+    const own = machine();
+    // The pod cannot reach a resolver on the computer's loopback, such as Docker's, but the node's server forwards to it.
+    return isOnLoopback(own) ? { ...own, servers: clusterServers } : own;
+  }
   const services = `svc.${clusterDomain}`;
   const searches = [`${metadata.namespace ?? 'default'}.${services}`, services, clusterDomain];
   return { servers: clusterServers, searches: [...searches, ...machine().searches], options: ['ndots:5'] };
+}
+
+export function isOnLoopback({ servers }: PodDns): boolean {
+  return servers.length > 0 && servers.every((server) => server.startsWith('127.') || server === '::1');
 }
 
 const unique = (values: readonly string[]) => [...new Set(values)];

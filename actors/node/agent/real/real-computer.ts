@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { arch, availableParallelism, hostname, networkInterfaces, release, totalmem } from 'node:os';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { containerMemory } from '../../drivers/runtime/cgroups/container-cgroup.ts';
 import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { NodeInfo } from '../registration/registration.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
@@ -25,6 +26,7 @@ export async function readComputerInfo(nodeIp?: string): Promise<ComputerInfo> {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
   const machineID = await readText('/etc/machine-id');
+  const memoryBytes = Math.min(totalmem(), (await containerMemory())?.capacity ?? Number.POSITIVE_INFINITY);
   return {
     hostname: hostname(),
     info: {
@@ -35,7 +37,7 @@ export async function readComputerInfo(nodeIp?: string): Promise<ComputerInfo> {
       osImage: await osImage(),
       systemUUID: (await readText('/sys/class/dmi/id/product_uuid')) || machineID,
     },
-    capacity: { cpuMillis: availableParallelism() * 1_000, memoryBytes: totalmem(), pods: MAX_PODS },
+    capacity: { cpuMillis: availableParallelism() * 1_000, memoryBytes, pods: MAX_PODS },
     address: nodeIp ?? defaultAddress(await ipv4Routes()),
   };
 }
@@ -46,7 +48,10 @@ const TICKS = 100;
 /** The computer's CPU and memory usage, or undefined if /proc does not report it. */
 export async function machineUse(): Promise<ComputerUse | undefined> {
   const [stat, memory] = await Promise.all([readText('/proc/stat'), readText('/proc/meminfo')]);
-  return parseComputerUse(stat, memory);
+  const use = parseComputerUse(stat, memory);
+  // The usage must be that of the container whose limit is the node's capacity.
+  const own = await containerMemory();
+  return use && own ? { cpuNanos: use.cpuNanos, memoryBytes: own.capacity - own.available } : use;
 }
 
 /** Parses the contents of /proc/stat and /proc/meminfo. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { type PodDns, parseResolvConf } from '../pod/dns.ts';
+import { isOnLoopback, type PodDns, parseResolvConf } from '../pod/dns.ts';
 
 const RESOLV_CONF = '/etc/resolv.conf';
 /** The file in which systemd-resolved lists its upstream servers. */
@@ -29,9 +29,7 @@ export function computerNameServers(clock: Clock): () => readonly string[] {
 /** The settings for a pod's resolv.conf. Pods cannot reach a resolver on loopback, so they get its upstream servers. */
 export function computerDns(): PodDns {
   const own = read(RESOLV_CONF);
-  const isLocal =
-    own.servers.length > 0 && own.servers.every((server) => server.startsWith('127.') || server === '::1');
-  const upstream = isLocal ? read(UPSTREAM_RESOLV_CONF) : own;
+  const upstream = isOnLoopback(own) ? read(UPSTREAM_RESOLV_CONF) : own;
   return upstream.servers.length > 0 ? upstream : own;
 }
 

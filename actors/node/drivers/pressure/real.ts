@@ -1,7 +1,8 @@
 // The real ComputerLevels adapter: reads the available memory, disk space, inodes and PIDs from the kernel. Omits
-// signals that it cannot read.
+// signals that it cannot read. In a container, its limits apply too.
 import { readFile, statfs } from 'node:fs/promises';
 import type { ComputerLevels, Level, Levels } from '../../ports/computer.ts';
+import { containerMemory, containerTasks } from '../runtime/cgroups/container-cgroup.ts';
 
 export interface RealLevelsOptions {
   /** A path on the node's file system (nodefs). */
@@ -15,8 +16,8 @@ export function realLevels({ nodePath, imagePath }: RealLevelsOptions): Computer
     async read(): Promise<Levels> {
       const images = await imagePath().catch(() => undefined);
       const [memory, pids, nodefs, imagefs] = await Promise.all([
-        readOrEmpty('/proc/meminfo').then(memoryLevel),
-        pidLevel(),
+        lowerOf(readOrEmpty('/proc/meminfo').then(memoryLevel), containerMemory()),
+        lowerOf(pidLevel(), containerTasks()),
         diskLevels(nodePath),
         images === undefined ? NO_DISK_LEVELS : diskLevels(images),
       ]);
@@ -48,6 +49,13 @@ export async function diskLevels(path: string): Promise<DiskLevels> {
     // Some file systems allocate inodes dynamically and report a total of 0.
     ...(files > 0 && { inodes: { capacity: files, available: ffree } }),
   };
+}
+
+async function lowerOf(...readings: Promise<Level | undefined>[]): Promise<Level | undefined> {
+  const levels = (await Promise.all(readings)).filter((level) => level !== undefined);
+  if (levels.length === 0) return undefined;
+  const lowest = (field: keyof Level) => Math.min(...levels.map((level) => level[field]));
+  return { capacity: lowest('capacity'), available: lowest('available') };
 }
 
 /** Parses the contents of /proc/meminfo. */

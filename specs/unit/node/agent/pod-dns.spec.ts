@@ -51,6 +51,8 @@ test('an FQDN that is too long for the kernel keeps the pod Pending, with an Eve
 const machine = { servers: ['192.0.2.1'], searches: ['lan'], options: ['timeout:1', 'rotate'] };
 const none: Resolver = { ...NO_RESOLVER, machine: () => machine };
 const cluster: Resolver = { ...none, clusterServers: ['10.96.0.10'] };
+const onLoopback = { ...machine, servers: ['127.0.0.11'] };
+const inDocker = { ...cluster, machine: () => onLoopback };
 const CLUSTER = {
   servers: ['10.96.0.10'],
   searches: ['default.svc.cluster.local', 'svc.cluster.local', 'cluster.local', 'lan'],
@@ -61,6 +63,18 @@ test.each<[string, Resolver, object, object]>([
   ['with cluster DNS', cluster, {}, CLUSTER],
   ['without cluster DNS', none, {}, machine],
   ['dnsPolicy Default', cluster, { dnsPolicy: 'Default' }, machine],
+  [
+    'dnsPolicy Default with a resolver on loopback',
+    inDocker,
+    { dnsPolicy: 'Default' },
+    { ...onLoopback, servers: CLUSTER.servers },
+  ],
+  [
+    'hostNetwork with a resolver on loopback',
+    inDocker,
+    { dnsPolicy: 'Default', hostNetwork: true },
+    onLoopback,
+  ],
   ['hostNetwork', cluster, { hostNetwork: true }, machine],
   [
     'hostNetwork with ClusterFirstWithHostNet',

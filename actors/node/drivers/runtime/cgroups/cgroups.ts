@@ -6,6 +6,8 @@ import path from 'node:path';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
+/** cgroup v1 reports "no limit" as a huge page-aligned number, above this value. */
+export const UNLIMITED_BYTES = 2 ** 62;
 
 export function isCgroupV2(root = CGROUP_ROOT): boolean {
   return existsSync(path.join(root, 'cgroup.controllers'));

@@ -1,19 +1,17 @@
 // The real Cgroups adapter: creates a pod's cgroup and writes its limits, on cgroup v1 (one hierarchy per controller)
-// or v2 (unified). It uses the kernel's file names and units, and moves no processes. `bound` sets the limits, and
-// `boundsOf` reads them.
+// or v2 (unified). It uses the kernel's file names and units. `bound` sets the limits, and `boundsOf` reads them.
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { CgroupLimits, Cgroups } from '../../../ports/computer.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
-import { CGROUP_ROOT, isCgroupV2, removeCgroup } from './cgroups.ts';
+import { CGROUP_ROOT, isCgroupV2, removeCgroup, UNLIMITED_BYTES } from './cgroups.ts';
+import { vacateContainerCgroup } from './container-cgroup.ts';
 import { whileFrozen } from './freezer.ts';
 
 export const PERIOD_MICROS = 100_000;
 const CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
 type Controller = (typeof CONTROLLERS)[number];
-/** cgroup v1 reports "no limit" as a huge page-aligned number, above this value. */
-const UNLIMITED_BYTES = 2 ** 62;
 
 /** `root` is the cgroup mount point. Only specs override it. */
 export function podCgroups(root = CGROUP_ROOT): Cgroups {
@@ -66,6 +64,7 @@ async function writeV2Limits(root: string, groupName: string, bounds: CgroupLimi
   const usable = CONTROLLERS.filter((controller) => available.includes(controller));
   for (const controller of CONTROLLERS)
     if (!usable.includes(controller)) assertNotRequired(controller, bounds);
+  await vacateContainerCgroup(usable, root);
   const folder = path.join(root, groupName);
   await mkdir(folder, { recursive: true });
   // A controller is available in a cgroup only if every ancestor enables it for its subtree.
