@@ -8,19 +8,32 @@ const isChanged = (version: Version) =>
   [version.applied, version.answers, version.online].some((field) => Object.keys(field).length > 0) ||
   'added' in version;
 
-const hasLostState = ({ endedAt, versions }: Life, failedAt: number) =>
-  endedAt !== undefined && versions.some((version) => version.at <= failedAt && isChanged(version));
-
 const ownCallsOf = (work: Work) => childrenOf(work).filter(({ via }) => via.startsWith('call'));
+
+function hasAppliedCall(journal: Journal, work: Work, by: number): boolean {
+  return ownCallsOf(work).some(({ token, to }) =>
+    journal.find(token, to).commits.some(({ version }) => version.at <= by),
+  );
+}
+
+/** A later actor can continue work from the initial state, unless that has made calls and the actor has changed. */
+function hasLostState({ lives }: Journal, life: Life, failedAt: number, hasCalls: boolean): boolean {
+  if (life.endedAt === undefined) return false;
+  if (life.versions.some((version) => version.at <= failedAt && isChanged(version))) return true;
+  const later = lives.slice(lives.indexOf(life) + 1).filter(({ id }) => id === life.id);
+  return hasCalls && later.some(({ versions }) => versions.some(isChanged));
+}
 
 /** True if the work of this dead letter, or a handler that it calls, has started from a state that is gone. */
 export function needsLostState(journal: Journal, work: Work, { run, final, message }: any): boolean {
   const { uid } = JSON.parse(run ?? '{}') ?? {};
   const { storedAt = 0 } = journal.letters.findLast((spec) => spec.run === run) ?? {};
-  const lost = journal.lives.filter((life) => hasLostState(life, storedAt));
-  const isLost = (call: Work): boolean =>
-    lost.some(({ id }) => id === call.to) || ownCallsOf(call).some(isLost);
-  if (lost.some((life) => life.uid === uid)) return true;
+  function lostBy({ token, to }: Work): Life[] {
+    const hasCalls = journal.find(token, to).runs.some(({ calls }) => calls.size > 0);
+    return journal.lives.filter((life) => life.id === to && hasLostState(journal, life, storedAt, hasCalls));
+  }
+  const isLost = (call: Work): boolean => lostBy(call).length > 0 || ownCallsOf(call).some(isLost);
+  if (lostBy(work).some((life) => life.uid === uid)) return true;
   return final === 'Reported' && /actor that is gone/.test(message) && ownCallsOf(work).some(isLost);
 }
 
@@ -35,7 +48,5 @@ export function hasRunOnOtherState(journal: Journal, { work, runs, redeliveredAt
   // Until a call is applied, a client's repeat is as good as a new request.
   const isRepeat =
     journal.plan.options.includes('rerunFailed') && /request ID|page|app's handle/.test(work.via);
-  const isApplied = ({ token, to }: Work) =>
-    journal.find(token, to).commits.some(({ version }) => version.at < other.at);
-  return !isRepeat || ownCallsOf(work).some(isApplied);
+  return !isRepeat || hasAppliedCall(journal, work, other.at);
 }

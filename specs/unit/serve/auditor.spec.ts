@@ -121,6 +121,12 @@ describe('a handler that has failed after a call, and whose actor is then delete
     expect(violatedRules(journal)).toContain(NO_END);
   });
 
+  test('is left undone beside a later actor with another state only because of its call', async () => {
+    const journal = await cleanRun([], { ...fromInitial, 10: work('t5', 'ask') });
+    journal.find('t2', 'w1').runs[0]!.calls.clear();
+    expect(violatedRules(journal)).toEqual([NO_END]);
+  });
+
   test('reads the amount of a later actor only if an operator names its dead letter', async () => {
     const journal = await cleanRun([], { ...fromState, 10: work('t5', 'redeliver') });
     const piece = journal.find('t2', 'w1');
