@@ -14,6 +14,7 @@ const PACKAGES = {
   prometheus: 'prometheus=2',
   // Debian's build cannot serve S3.
   rclone: 'rclone=1',
+  'docker-compose': 'docker-compose=5',
   etcd: 'etcd=3',
   coredns: 'coredns=1',
   'node-20': 'nodejs=20',

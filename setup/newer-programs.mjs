@@ -98,14 +98,20 @@ function copyToCache(fetched, cache, { name, companion }) {
   renameSync(draft, join(cache, name));
 }
 
-/** Downloads and unpacks the programs in `directory`. Resolves to an error message, or to undefined. */
-async function fetchInto(directory, programs, suite) {
+/** Writes `own.sources` for a suite into `directory`. Returns apt's options for it, or undefined without a source. */
+export function prepareApt(directory, suite) {
   const sources = sourcesOf({ files: sourceFiles(), codename: codename(), suite });
-  if (sources === '') return `no source in ${APT} names this Debian`;
+  if (sources === '') return undefined;
   writeFileSync(join(directory, 'own.sources'), sources);
   for (const folder of ['lists/partial', 'cache/archives/partial'])
     mkdirSync(join(directory, folder), { recursive: true });
-  const options = [...APT_OPTIONS, ...isolationOptions(directory)];
+  return [...APT_OPTIONS, ...isolationOptions(directory)];
+}
+
+/** Downloads and unpacks the programs in `directory`. Resolves to an error message, or to undefined. */
+async function fetchInto(directory, programs, suite) {
+  const options = prepareApt(directory, suite);
+  if (!options) return `no source in ${APT} names this Debian`;
   const runOptions = { quiet: true, cwd: directory, boundMs: TIMEOUT_MS, env: { LC_ALL: 'C' } };
   const update = await run('apt-get', ['update', ...options], runOptions);
   const names = programs.map(({ name }) => name);

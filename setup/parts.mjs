@@ -10,6 +10,7 @@ const PARTS = {
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
   lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats sim-nats-verdicts'),
+  docker: named('system', 'docker'),
   members: named('system', 'members? hosts bad-week'),
   data: named(
     'system',

@@ -38,6 +38,7 @@ jobs:
           - { command: "npm run test:system -- --part=faults", minutes: 35 }
           - { command: "npm run test:system -- --part=exclusive", minutes: 35 }
           - { command: "npm run test:system -- --part=lab", minutes: 35 }
+          - { command: "npm run test:system -- --part=docker", minutes: 35 }
           - { command: "npm run test:system -- --part=members", minutes: 35 }
           - { command: "npm run test:system -- --part=data", minutes: 35 }
           - { command: "npm run test:system -- --part=nodes", minutes: 35 }

@@ -52,19 +52,10 @@ export async function startIsolatedMachine(init = 'sleep 900 & wait'): Promise<I
     const shell = ['sh', '-ec', `cd ${directory}; PATH=${directory}:$PATH; ${script}`];
     return runProgram('nsenter', ['-t', String(pid), '-m', '-n', '-p', '-C', ...shell], input, WITHIN_MS);
   };
-  const run = async (script: string, input?: string) => {
-    const { exitCode, stdout, stderr } = await attempt(script, input);
-    if (exitCode !== 0) throw new Error(`${script}\nexited with ${exitCode}:\n${stdout}${stderr}`);
-    return stdout.trim();
-  };
   return {
     directory,
     pid,
-    attempt,
-    run,
-    eventually: (script) =>
-      run(`end=$(($(date +%s) + 90))
-      until (${script}) >out 2>err; do [ $(date +%s) -lt $end ] || { cat out err; exit 1; }; sleep 1; done; cat out`),
+    ...shellOf(attempt),
     async remove() {
       process.kill(pid, 'SIGKILL');
       await exited;
@@ -73,7 +64,25 @@ export async function startIsolatedMachine(init = 'sleep 900 & wait'): Promise<I
   };
 }
 
-async function storeImages(directory: string): Promise<void> {
+export function shellOf(
+  attempt: IsolatedMachine['attempt'],
+): Pick<IsolatedMachine, 'attempt' | 'run' | 'eventually'> {
+  const run = async (script: string, input?: string) => {
+    const { exitCode, stdout, stderr } = await attempt(script, input);
+    if (exitCode !== 0) throw new Error(`${script}\nexited with ${exitCode}:\n${stdout}${stderr}`);
+    return stdout.trim();
+  };
+  return {
+    attempt,
+    run,
+    eventually: (script) =>
+      run(`end=$(($(date +%s) + 90))
+      until (${script}) >out 2>err; do [ $(date +%s) -lt $end ] || { cat out err; exit 1; }; sleep 1; done; cat out`),
+  };
+}
+
+/** Writes a registry with busybox and the pause image to `registry` in the directory. */
+export async function storeImages(directory: string): Promise<void> {
   const registry = await startRegistry({ directory: `${directory}/registry` });
   try {
     await pushImage(registry.url, 'library/busybox', 'latest', await buildBusybox(directory));
