@@ -7,6 +7,7 @@ import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemo
 import { apiAuthoritySecret } from '../../daemon/gateway/certificates.ts';
 import { collectStreamBuffers, limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
+import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/start.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
@@ -49,7 +50,8 @@ export const command: CommandDefinition<HostFlags> = {
     if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
-    const name = flags.name ?? `${computerName()}-host`;
+    const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);
+    const name = flags.name ?? joinedName(statePaths(stateDirectory), 'host') ?? `${computerName()}-host`;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
     const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
@@ -61,7 +63,6 @@ export const command: CommandDefinition<HostFlags> = {
     const tlsSans = parseTlsSans(flags, 'host') ?? plan?.tlsSans;
     const audit = parseAuditFlags(flags, 'host') ?? plan?.audit;
     const { signal } = io;
-    const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     await joinIfNeeded({
       flags,
       role: 'host',

@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { collectStreamBuffers } from '../../daemon/heap.ts';
+import { joinedName } from '../../daemon/join/join.ts';
 import { runNode } from '../../daemon/node/node-process.ts';
 import { computerName } from '../../daemon/start.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
@@ -41,7 +42,7 @@ export const command: CommandDefinition<NodeFlags> = {
     const candidates = [contextPath(cluster, io.env), statePaths(directory).context];
     const contextFile = globals.contextFile ?? candidates.find(existsSync) ?? candidates[0]!;
     const trace = jsonTrace({ sink: io.stderr, clock });
-    const name = flags.name ?? computerName();
+    const name = flags.name ?? joinedName(statePaths(directory), 'node') ?? computerName();
     const { drain } = flags;
     const { signal } = io;
     const runtime = flags.runtime === undefined ? undefined : parseRuntime(flags, 'node');

@@ -85,6 +85,14 @@ export function hasJoined(paths: StateDirectory, role: JoinRole, now: number): b
   return expiresAt > now;
 }
 
+/** The name that the saved credential is valid for, whatever the hostname is now. */
+export function joinedName(paths: StateDirectory, role: JoinRole): string | undefined {
+  const creds = credsFile(paths, role);
+  if (!existsSync(creds)) return undefined;
+  const { name } = readCreds(readFileSync(creds, 'utf8'), creds);
+  return name.startsWith(`${role}-`) ? name.slice(role.length + 1) : undefined;
+}
+
 const credsFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.creds`);
 export const keyFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.nk`);
 
