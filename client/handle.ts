@@ -20,6 +20,7 @@ import { waitForActor } from '../messaging/system/waiter.ts';
 import { requestsDryRun } from '../messaging/verb-options.ts';
 import { retryWarnings } from '../schemas/custom/failure-text.ts';
 import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
+import { isOrdinary } from '../schemas/json.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { refuse } from '../schemas/options.ts';
@@ -127,12 +128,13 @@ export class ActorRef<
     const called = this.#kind.functions?.get(event?.type);
     const [isQuery, isCall] = [called === 'query', called === 'handler'];
     try {
-      // A machine's query stores nothing either, so NaN may arrive as null.
-      const body = !called && this.#kind.queries?.includes(event?.type) ? taggedJson(event) : event;
+      // A query stores nothing, so NaN may arrive as null.
+      const body =
+        this.#kind.queries?.includes(event?.type) && !isOrdinary(event) ? taggedJson(event) : event;
       const { value } =
         options?.until === undefined
           ? await this.#rawClient.ask('ask', this.id, { body, options, isQuery, isCall })
-          : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
+          : await askUntil(this.#rawClient.requester, this.id, body, options, isCall);
       if (isReply(value) && value.isTicket)
         throw appliedWithoutResult('its first attempt had until; repeat it with that');
       return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;

@@ -1,11 +1,14 @@
 // The low-level client of the NATS API: any verb with its options, replies with their warnings, and the retained
 // changes after a revision. Only the Client's watch relists automatically.
 
-import type { ActorId } from '../messaging/identity.ts';
+import { type ActorId, fromToken } from '../messaging/identity.ts';
 import type { Options } from '../messaging/verb-options.ts';
+import { definitionKind } from '../schemas/custom/definition.ts';
+import { announcesQuery, releasesOf } from '../schemas/custom/releases.ts';
 import { eventJson, taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { isOrdinary } from '../schemas/json.ts';
+import type { KubeObject } from '../schemas/object.ts';
 import { patchTypeOf } from '../schemas/patch/apply-patch.ts';
 import { type ListBatches, type ListResult, type PageLimiter, readBatches, readList } from './listing.ts';
 import { type ApiRequest, type ApiResponse, callApi, clientBackoffMs, type Requester } from './request.ts';
@@ -44,17 +47,32 @@ export class RawClient {
   /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
   ask(verb: string, id: ActorId, request: Omit<ApiRequest, 'verb' | 'id'> = {}): Promise<ApiResponse> {
     const { body, options, isMinimal, isQuery, isCall, acceptsBatch } = request;
-    const needsTags = (verb === 'send' || verb === 'ask') && !isOrdinary(body);
-    return callApi(this.#requester, {
-      verb,
-      id,
-      body: needsTags ? (isQuery ? taggedJson : eventJson)(body) : body,
-      options,
-      isMinimal,
-      isQuery,
-      isCall,
-      acceptsBatch,
-    });
+    const send = (json: unknown) =>
+      callApi(this.#requester, { verb, id, body: json, options, isMinimal, isQuery, isCall, acceptsBatch });
+    if ((verb !== 'send' && verb !== 'ask') || isOrdinary(body)) return send(body);
+    try {
+      return send(isQuery ? taggedJson(body) : eventJson(body));
+    } catch (refusal) {
+      if (verb === 'send' || isQuery !== undefined || !hasCode(refusal, 'BAD_REQUEST')) throw refusal;
+      // A query stores nothing, so NaN may arrive as null.
+      const event = taggedJson(body);
+      return this.#isQuery(id, Object(event).type).then((is) => (is ? send(event) : Promise.reject(refusal)));
+    }
+  }
+
+  /** False also if this client may not read the kind's CustomResourceDefinition. */
+  async #isQuery({ plural }: ActorId, type: string): Promise<boolean> {
+    try {
+      const { value } = await this.ask('get', {
+        plural: definitionKind.plural,
+        namespace: '',
+        name: fromToken(plural),
+      });
+      return announcesQuery(releasesOf(value as KubeObject), type);
+    } catch (error) {
+      if (hasCode(error, 'NOT_FOUND', 'FORBIDDEN')) return false;
+      throw error;
+    }
   }
 
   /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */

@@ -9,6 +9,9 @@ export const ROLLBACK = 'troupe.dev/rollback';
 
 const FORMAT_MARK = 'format-5';
 
+/** The hash in `handlers` of an event that has a reply and no transition. */
+export const QUERY_HASH = '6eb105e4';
+
 export interface StartedRelease {
   /** Unlike the digest, it also covers the handlers. Replicas announce it in their heartbeats. */
   readonly id: string;
@@ -115,6 +118,14 @@ export function hasLongKeys({ checked }: Releases, own: { readonly shortKeys: bo
 /** The releases by their last start, the latest first. */
 export function latestFirst({ started }: Pick<Releases, 'started'>): StartedRelease[] {
   return [...started].sort((left, right) => right.serial - left.serial);
+}
+
+/** For a sender without the kind's definition: true if the event is a query in the release that started last. */
+export function announcesQuery(releases: Releases, type: string): boolean {
+  const { handlers = {} } = latestFirst(releases)[0] ?? {};
+  const isWildcard = (descriptor: string) =>
+    descriptor.endsWith('*') && type.startsWith(descriptor.slice(0, -1));
+  return handlers[type] === QUERY_HASH && !Object.keys(handlers).some(isWildcard);
 }
 
 function parse<T>(text: string | undefined, isValid: (value: T) => boolean): T | undefined {

@@ -2,6 +2,7 @@
 
 import type { AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { QUERY_HASH } from '../../../schemas/custom/releases.ts';
 import { type Charts, describes, nodesOf } from './charts.ts';
 
 /** These stand for the writes of the object, and for the functions that turn stream messages into events. */
@@ -33,9 +34,8 @@ function hashOf(uses: readonly unknown[]): string {
 
 /** The descriptors that have a transition, unlike those of queries. */
 export function transitionTypes(handlers: Handlers): string[] {
-  const query = hashOf([REPLY]);
   return Object.keys(handlers).filter(
-    (type) => type !== WRITES && type !== STREAMS && handlers[type] !== query,
+    (type) => type !== WRITES && type !== STREAMS && handlers[type] !== QUERY_HASH,
   );
 }
 

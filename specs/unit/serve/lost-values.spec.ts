@@ -1,6 +1,7 @@
 // NaN where nothing stores it: in the input of a query, and in a result.
 import { createMachine } from 'xstate';
 import { defineHandlers, defineKind, serve } from '../../../library/actors/index.ts';
+import { meteredService } from '../../support/growth/service.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const means = () => ({ means: [1, NaN] });
@@ -29,6 +30,18 @@ test('a query gets null for NaN', async () => {
     await app.actor(Meter, 'a').ask({ type: 'echo', input }),
   ]).toEqual(Array(3).fill({ limit: null }));
   await expect(app.actor(Meter, 'a').ask({ type: 'add', input })).rejects.toThrow('input.limit is NaN');
+});
+
+test.each([
+  ['handlers', Feed, 'change'],
+  ['a machine', Meter, 'add'],
+])('a client without the definition can send NaN only to a query of %s', async (_, kind, change) => {
+  const { client, run, start } = meteredService();
+  await run(start([kind]));
+  const id = { plural: kind.kind.plural, namespace: 'default', name: 'a' };
+  const ask = (type: string) => run(client.raw.ask('ask', id, { body: { type, input: { limit: NaN } } }));
+  expect((await ask('echo')).value).toMatchObject({ value: { limit: null } });
+  for (const type of [change, 'unknown']) await expect(ask(type)).rejects.toThrow('input.limit is NaN');
 });
 
 test.each<[string, (app: any) => Promise<unknown>]>([
