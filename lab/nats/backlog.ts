@@ -9,15 +9,22 @@ const MIN_WORK_MS = 25;
 /** A message has waited for the one before it if it ends later by this share of the time that it takes alone. */
 const SERIAL_SHARE = 0.75;
 
+type Timed = Pick<MessageHistory, 'name' | 'deliveredMs' | 'acknowledgedMs'>;
+
 /** The shortest time for a message, if the program has got several and handled one at a time. Otherwise 0. */
-function serialWorkMs(burst: readonly MessageHistory[], undisturbed: readonly MessageHistory[]): number {
+export function serialWorkMs(burst: readonly Timed[], undisturbed: readonly Timed[]): number {
   const alone = groupBy(undisturbed, ({ name }) => name);
-  const times = burst.flatMap(({ name, deliveredMs, acknowledgedMs }, index) => {
-    const previousMs = burst[index - 1]?.acknowledgedMs ?? -Infinity;
-    if (deliveredMs > previousMs) return [];
-    const aloneMs = Math.min(...(alone.get(name) ?? []).map((one) => one.acknowledgedMs! - one.deliveredMs));
-    const laterMs = acknowledgedMs! - previousMs;
-    return laterMs < SERIAL_SHARE * aloneMs ? 0 : Math.min(laterMs, aloneMs);
+  const aloneMsOf = ({ name }: Timed) =>
+    Math.min(...(alone.get(name) ?? []).map((one) => one.acknowledgedMs! - one.deliveredMs));
+  const times = burst.flatMap((message, index) => {
+    const previous = burst[index - 1];
+    if (!previous || message.deliveredMs > previous.acknowledgedMs!) return [];
+    const aloneMs = aloneMsOf(message);
+    const laterMs = message.acknowledgedMs! - previous.acknowledgedMs!;
+    // The computer may have been busier in the runs without faults, so the nearer prediction is enough.
+    const concurrentMs = Math.max(0, aloneMs - aloneMsOf(previous));
+    const isSerial = laterMs >= Math.min(SERIAL_SHARE * aloneMs, (aloneMs + concurrentMs) / 2);
+    return isSerial ? Math.min(laterMs, aloneMs) : 0;
   });
   return times.length > 0 ? Math.min(...times) : 0;
 }

@@ -78,7 +78,7 @@ async function handle(message) {
   const timer = has('progress') && setInterval(() => message.working(), 200);
   try {
     if (has('slow')) await sleep(1_500);
-    if (has('pauses')) await sleep(200);
+    if (has('pauses')) await sleep(600);
     await effects[effect](message.json());
     if (!has('no-ack')) message.ack?.();
     message.respond?.('done');
