@@ -10,7 +10,7 @@ import {
   isCgroupV2,
   removeCgroup,
 } from '../../../actors/node/drivers/runtime/cgroups/cgroups.ts';
-import { vacateContainerCgroup } from '../../../actors/node/drivers/runtime/cgroups/container-cgroup.ts';
+import { podCgroups } from '../../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import { withDescendants } from '../../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../../actors/node/drivers/runtime/programs.ts';
 import { condaProgram } from '../conda-programs.ts';
@@ -110,7 +110,9 @@ function sharedDirectories(node: string): string[] {
 /** Returns the group's directory in each hierarchy. The machine's own processes run in its child `init`. */
 async function createCgroups(group: string): Promise<string[]> {
   const hierarchies = readdirSync(CGROUP_ROOT, { withFileTypes: true }).filter((one) => one.isDirectory());
-  if (isCgroupV2()) await vacateContainerCgroup(['cpu', 'memory', 'pids']);
+  // By default, a whole machine would get the CPU time of one process on a busy computer.
+  const unlimited = { cpuQuotaMicros: undefined, memoryBytes: undefined, processes: undefined };
+  await podCgroups().bound(group, { ...unlimited, cpuShares: 8 * 1_024 });
   const names = isCgroupV2() ? [''] : hierarchies.map(({ name }) => name);
   for (const name of names) await mkdir(path.join(CGROUP_ROOT, name, group, 'init'), { recursive: true });
   // On cgroup v1, a cpuset accepts no process until it has CPUs and memory nodes.
