@@ -30,11 +30,11 @@ const ENGINES =
 const BASE = ['libatomic1', 'mount'];
 
 const sha256 = (data) => createHash('sha256').update(data).digest('hex');
-const run = (program, args, cwd) =>
+export const run = (program, args, cwd) =>
   execFileSync(program, args, { cwd, encoding: 'utf8', stdio: 'pipe', timeout: TIMEOUT_MS });
 
 /** Calls `fill` once for each value of `inputs`. The directory appears atomically, even with concurrent callers. */
-function cached(name, inputs, fill) {
+export function cached(name, inputs, fill) {
   mkdirSync(CACHE, { recursive: true });
   const target = join(realpathSync(CACHE), `${name}-${sha256(JSON.stringify([SUITE, inputs])).slice(0, 8)}`);
   if (existsSync(target)) return target;
@@ -63,7 +63,7 @@ function write(file, text) {
   writeFileSync(file, text);
 }
 
-function addAptRepository({ tree, aptOptions }, base, packages) {
+export function addAptRepository({ tree, aptOptions }, base, packages) {
   const folder = join(tree, 'srv/apt');
   mkdirSync(join(folder, 'partial'), { recursive: true });
   const own = [`Dir::State::Status=${base}/var/lib/dpkg/status`, `Dir::Cache::Archives=${folder}`];
@@ -100,7 +100,9 @@ function offlineFiles(base) {
   });
 }
 
-const base = debian('base', BASE);
-process.stdout.write(
-  JSON.stringify({ base, offline: offlineFiles(base), engines: debian('engines', ENGINES) }),
-);
+export const enginesTree = () => debian('engines', ENGINES);
+
+if (realpathSync(process.argv[1]) === import.meta.filename) {
+  const base = debian('base', BASE);
+  process.stdout.write(JSON.stringify({ base, offline: offlineFiles(base), engines: enginesTree() }));
+}
