@@ -1,12 +1,15 @@
 // The demo's two servers that must outlive it with --keep, each in a process that `troupe down` terminates: the
-// dashboard, and a registry mirror with images from Debian's packages for when the public registry is unreachable.
+// dashboard, and a registry mirror with images from Debian's packages for when the public ones cannot be pulled.
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { isAlive } from '../../daemon/supervision/roles.ts';
 import { spawnRole } from '../../daemon/supervision/supervised-process.ts';
-import { serveDebianImages } from '../../lab/registry/mirror.ts';
+import { pullHandler } from '../../lab/registry/memory-registry.ts';
+import { buildDebianImages } from '../../lab/registry/mirror.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { DemoOptions } from './context.ts';
@@ -27,8 +30,14 @@ const urlFile = (directory: string, server: Server): string => join(directory, `
 
 export async function serveImages(options: ServerOptions): Promise<void> {
   const { directory, log, signal } = options;
-  const served = await serveDebianImages({ directory, progress: log, signal });
-  await announceAndWait('images', served.url, options).finally(served.stop);
+  const images = await buildDebianImages(join(directory, 'registry-work'), { progress: log, signal });
+  const server = createServer(pullHandler(images)).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  try {
+    await announceAndWait('images', `http://127.0.0.1:${(server.address() as AddressInfo).port}`, options);
+  } finally {
+    server.close().closeAllConnections();
+  }
 }
 
 export async function serveDemoDashboard(options: ServerOptions): Promise<void> {

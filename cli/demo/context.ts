@@ -8,7 +8,6 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Progress } from '../up/progress.ts';
 
-/** The first pull from the public registry can be slow. */
 export const STEP_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
 /** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */

@@ -9,7 +9,7 @@ import { shellWord } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
-import { takeDown } from '../../daemon/take-down.ts';
+import { stopCluster, takeDown } from '../../daemon/take-down.ts';
 import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -18,6 +18,7 @@ import { startServer } from './background.ts';
 import { type ComputerState, computerState, type Difference, diffComputerState } from './computer-state.ts';
 import { type DemoOptions, temporaryDirectory } from './context.ts';
 import { printKeptCluster, printNextSteps } from './next-steps.ts';
+import { pullProblem } from './pull-trial.ts';
 import { CLUSTER, connectToDemo, realCluster } from './real-cluster.ts';
 import { runDemoSteps } from './steps.ts';
 
@@ -50,30 +51,32 @@ export async function realDemo(options: DemoOptions): Promise<number> {
 }
 
 async function startDemoCluster(directory: string, options: DemoOptions): Promise<StartedCluster> {
-  const { clock, progress, print, signal } = options;
-  const step = progress.step('checking the public registry');
-  const isPublic = await publicRegistryReachable();
-  step.done();
-  if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
-  let registryMirrors: Record<string, string> = {};
-  if (isPublic) print('images come from the public registry');
-  else {
-    print("the public registry cannot be reached: images are built from Debian's packages");
-    const url = await startServer('images', directory, options);
-    registryMirrors = { 'docker.io': url, 'registry.k8s.io': url };
-  }
-  const up = await bringUp({
-    directory,
-    cluster: CLUSTER,
-    settings: { registryMirrors },
-    clock,
-    progress,
-    signal,
-  });
-  print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
-  print(nodeLine(up.node));
-  logWarnings(progress, up.warnings);
+  const up = await startWithImages(directory, options);
+  options.print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
+  options.print(nodeLine(up.node));
+  logWarnings(options.progress, up.warnings);
   return up;
+}
+
+/** Uses the public images if the node can pull them, and otherwise a mirror with images that are built here. */
+async function startWithImages(directory: string, options: DemoOptions): Promise<StartedCluster> {
+  const { clock, progress, print, signal } = options;
+  const start = (registryMirrors: Record<string, string>) =>
+    bringUp({ directory, cluster: CLUSTER, settings: { registryMirrors }, clock, progress, signal });
+  const step = progress.step('checking the public registry');
+  const isReachable = await publicRegistryReachable();
+  step.done();
+  const up = isReachable && !signal.aborted ? await start({}) : undefined;
+  const problem = up ? await pullProblem(directory, options) : 'the public registry cannot be reached';
+  if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
+  if (up && problem === undefined) {
+    print('images come from the public registry');
+    return up;
+  }
+  print(`${problem}: images are built from Debian's packages`);
+  if (up) await stopCluster({ directory, clock, progress });
+  const url = await startServer('images', directory, options);
+  return start({ 'docker.io': url, 'registry.k8s.io': url });
 }
 
 async function cleanUp(directory: string, { clock, progress, print }: DemoOptions): Promise<void> {

@@ -7,7 +7,7 @@ import { gunzip, gzip } from 'node:zlib';
 import { TroupeError } from '../../schemas/errors.ts';
 import { tarOfDirectory, tarOfFiles } from './tar.ts';
 
-const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
+export const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
 const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
 const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar+gzip';
 const EPOCH = '1970-01-01T00:00:00Z';

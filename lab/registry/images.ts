@@ -2,8 +2,9 @@
 // from a generated program. It installs nothing and runs no package scripts. All work happens in a private temporary
 // directory.
 import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { buildImage, computerArchitecture, type Image } from './image.ts';
 import { librariesOf } from './libraries.ts';
@@ -164,7 +165,7 @@ async function runApt(
       await runTool('apt-get', ['update', '-q'], { timeoutMs: DOWNLOAD_TIMEOUT_MS, signal });
       return await run();
     } catch (cause) {
-      const reason = `Debian’s nginx package cannot be downloaded: ${(cause as Error).message}`;
+      const reason = `Debian’s packages cannot be downloaded: ${(cause as Error).message}`;
       throw new TroupeError('SETUP', `${reason}; check that apt-get update works on this machine`, { cause });
     }
   }
@@ -192,18 +193,28 @@ async function finishNginx(root: string): Promise<void> {
 async function addBusybox(root: string): Promise<void> {
   await addDirectory(root, 'bin');
   const program = join(root, 'bin/busybox');
-  await copyFile(BUSYBOX, program).catch((cause: unknown) => {
-    const hint = 'apt-get install -y --no-install-recommends busybox-static';
-    throw new TroupeError('SETUP', `${BUSYBOX} is missing; run: ${hint}`, { cause });
+  const names = await withTempDirectory(dirname(root), 'package', async (work) => {
+    const source = await staticBusybox(work);
+    await copyFile(source, program);
+    return (await runTool(source, ['--list'], { timeoutMs: TOOL_TIMEOUT_MS })).split('\n').filter(Boolean);
   });
   await chmod(program, 0o755);
-  const names = (await runTool(BUSYBOX, ['--list'], { timeoutMs: TOOL_TIMEOUT_MS }))
-    .split('\n')
-    .filter(Boolean);
   for (const name of names) {
     if (name === 'busybox') continue;
     await symlink('busybox', join(root, 'bin', name)).catch(ignoreAlreadyExists);
   }
+}
+
+/** Returns the path of a static busybox. Debian installs a dynamic one, whose package conflicts with busybox-static. */
+async function staticBusybox(work: string): Promise<string> {
+  // ldd fails for a static program.
+  const libraries = await runTool('ldd', [BUSYBOX], { timeoutMs: TOOL_TIMEOUT_MS }).catch(() => '');
+  if (existsSync(BUSYBOX) && !libraries.includes('=>')) return BUSYBOX;
+  await runApt('apt-get', ['download', 'busybox-static'], work);
+  const [archive] = await readdir(work);
+  await runTool('dpkg', ['-x', join(work, archive!), work], { timeoutMs: TOOL_TIMEOUT_MS });
+  const merged = join(work, 'usr', BUSYBOX);
+  return existsSync(merged) ? merged : join(work, BUSYBOX);
 }
 
 async function addAccounts(root: string): Promise<void> {

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Image, pushImage } from './image.ts';
-import { buildBusybox, buildNginx, buildPause, type Progress } from './images.ts';
+import { type BuildOptions, buildBusybox, buildNginx, buildPause, type Progress } from './images.ts';
 import { startRegistry } from './registry.ts';
 
 const PUBLIC_REGISTRY = 'https://registry-1.docker.io/v2/';
@@ -72,8 +72,6 @@ export async function publicRegistryReachable(url = PUBLIC_REGISTRY): Promise<bo
 export async function serveDebianImages(options: DebianImagesOptions): Promise<DebianImages> {
   await mkdir(options.directory, { recursive: true, mode: 0o700 });
   const directory = await mkdtemp(join(options.directory, 'registry-'));
-  const cache = options.cache ?? packageCache();
-  const { progress, signal } = options;
   let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
   const stop = async () => {
     await registry?.stop();
@@ -82,22 +80,41 @@ export async function serveDebianImages(options: DebianImagesOptions): Promise<D
   try {
     registry = await startRegistry({ directory });
     const { url } = registry;
-    progress?.(`serving images at ${url}`);
-    const work = join(directory, 'work');
+    options.progress?.(`serving images at ${url}`);
     const images: ServedImage[] = [];
-    const serve = async (host: string, repository: string, tag: string, image: Image) => {
+    for (const { host, repository, tag, image } of await buildDebianImages(
+      join(directory, 'work'),
+      options,
+    )) {
       const digest = await pushImage(url, repository, tag, image);
       images.push({ reference: `${host}/${repository}:${tag}`, repository, tag, digest });
-    };
-    await serve('registry.k8s.io', 'pause', '3.6', await buildPause(work));
-    await serve('docker.io', 'library/busybox', 'latest', await buildBusybox(work));
-    await serve('docker.io', 'library/nginx', 'latest', await buildNginx(work, { cache, progress, signal }));
+    }
     return { url, mirrors: { 'docker.io': url, 'registry.k8s.io': url }, images, stop };
   } catch (error) {
     await stop();
     if (error instanceof TroupeError) throw error;
     throw new TroupeError('SETUP', `images cannot be served: ${(error as Error).message}`, { cause: error });
   }
+}
+
+export interface NamedImage {
+  readonly host: string;
+  readonly repository: string;
+  readonly tag: string;
+  readonly image: Image;
+}
+
+/** `work` is a private directory for temporary files. Errors: `SETUP`. */
+export async function buildDebianImages(
+  work: string,
+  { cache = packageCache(), progress, signal }: BuildOptions,
+): Promise<NamedImage[]> {
+  const nginx = await buildNginx(work, { cache, progress, signal });
+  return [
+    { host: 'registry.k8s.io', repository: 'pause', tag: '3.6', image: await buildPause(work) },
+    { host: 'docker.io', repository: 'library/busybox', tag: 'latest', image: await buildBusybox(work) },
+    { host: 'docker.io', repository: 'library/nginx', tag: 'latest', image: nginx },
+  ];
 }
 
 /** The image cache in this package's node_modules, or undefined if the package has no node_modules. */

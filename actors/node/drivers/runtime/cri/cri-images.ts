@@ -19,7 +19,12 @@ export const PULL_LIMITS = {
 
 type ImageCalls = 'imageStatus' | 'listImages' | 'pullImage' | 'removeImage' | 'imageFsInfo';
 
-export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pick<Runtime, ImageCalls> {
+export function imageCalls(
+  call: Call,
+  content: ContentCalls,
+  clock: Clock,
+  firstStallMs?: number,
+): Pick<Runtime, ImageCalls> {
   return {
     async imageStatus(image) {
       const response = await call('ImageStatus', { image: { image } }, { deadlineMs: DEADLINE_MS.read });
@@ -33,7 +38,7 @@ export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pic
       const sandboxImage = shapes.sandboxImageFromWire(status.info ?? {});
       return response.images.map((image: shapes.Wire) => shapes.imageFromWire(image, sandboxImage));
     },
-    pullImage: pullCall(call, content, clock),
+    pullImage: pullCall(call, content, clock, firstStallMs),
     removeImage: (image) => ignoreRuntimeNotFound(call('RemoveImage', { image: { image } })),
     async imageFsInfo() {
       const response = await call('ImageFsInfo', {}, { deadlineMs: DEADLINE_MS.read });
@@ -42,10 +47,15 @@ export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pic
   };
 }
 
-function pullCall(call: Call, content: ContentCalls, clock: Clock): Runtime['pullImage'] {
+function pullCall(
+  call: Call,
+  content: ContentCalls,
+  clock: Clock,
+  firstStallMs?: number,
+): Runtime['pullImage'] {
   const extendedMs = new Map<string, number>();
   return async (image, auth, onProgress, cancellation) => {
-    const stallMs = extendedMs.get(image) ?? PULL_LIMITS.stallMs;
+    const stallMs = extendedMs.get(image) ?? firstStallMs ?? PULL_LIMITS.stallMs;
     const ended = new AbortController();
     const signal = cancellation ? AbortSignal.any([ended.signal, cancellation]) : ended.signal;
     const name = parseImageName(image);

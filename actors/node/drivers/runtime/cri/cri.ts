@@ -32,6 +32,8 @@ export interface CriOptions {
   /** Path of the runtime's unix socket. */
   readonly socket: string;
   readonly clock: Clock;
+  /** Default: `PULL_LIMITS.stallMs`. */
+  readonly pullStallMs?: number;
 }
 
 /**
@@ -47,7 +49,8 @@ export function connectCri(options: CriOptions): Runtime {
   const stubs = openStubs(options.socket);
   const call = callOn(stubs, options.clock);
   const closing = sharedAbortController();
-  const [general, images] = [generalCalls(call), imageCalls(call, stubs.content, options.clock)];
+  const general = generalCalls(call);
+  const images = imageCalls(call, stubs.content, options.clock, options.pullStallMs);
   return {
     ...general,
     ...sandboxCalls(call),
