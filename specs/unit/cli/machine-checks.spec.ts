@@ -1,0 +1,141 @@
+// What `doctor`, a start and the demo make of each fault of a fake machine.
+import { readFileSync } from 'node:fs';
+import { CNI_BIN_DIRS } from '../../../actors/node/drivers/runtime/containerd/containerd.ts';
+import { containerProblem } from '../../../cli/demo/demo.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
+import { chooseSnapshotter } from '../../../daemon/checks/disk-checks.ts';
+import { computerChecks, startProblems } from '../../../daemon/checks/preflight.ts';
+import type { CheckInput, NodeSetup } from '../../../daemon/checks/table.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+
+const GIB = 1024 ** 3;
+const HYBRID = Object.entries({ 'cpu,cpuacct': 'cgroup', memory: 'cgroup', unified: 'cgroup2' })
+  .map(([name, type], at) => `${at + 2} 1 0:2 / /sys/fs/cgroup/${name} rw - ${type} ${type} rw`)
+  .join('\n');
+
+interface Faults {
+  /** By base name. */
+  readonly files?: Record<string, string>;
+  readonly absent?: RegExp;
+  /** The command lines that fail, by default as mount(8) does. */
+  readonly failing?: RegExp;
+  readonly exitCode?: number;
+  readonly ldd?: string;
+  /** Of 100 GiB, and of 100 inodes. */
+  readonly freeGib?: number;
+  readonly freeInodes?: number;
+  readonly takenPort?: number;
+}
+
+function machine(faults: Faults, setup: NodeSetup = {}): CheckInput {
+  const { absent, failing, exitCode = 32, ldd, freeGib = 50, freeInodes = 50 } = faults;
+  const files: Record<string, string> = {
+    status: 'CapEff:\tffffffff\n',
+    mountinfo: '2 1 0:2 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n',
+    'cgroup.controllers': 'cpu memory pids\n',
+    filesystems: 'nodev\toverlay\n',
+    'bridge-nf-call-iptables': '1\n',
+    ...faults.files,
+  };
+  const probe: ComputerProbe = {
+    read: async (path) => files[path.split('/').at(-1)!],
+    list: async () => [],
+    program: async (name) => (absent?.test(name) ? undefined : name),
+    mode: async (path) => (absent?.test(path) ? undefined : 0o755),
+    run: async (program, args) =>
+      failing?.test([program, ...args].join(' '))
+        ? { exitCode, stdout: '', stderr: 'denied\n' }
+        : { exitCode: 0, stdout: { nft: '{"nftables":[]}', ldd }[program] ?? '', stderr: '' },
+    disk: async () => ({
+      bytes: { capacity: 100 * GIB, available: freeGib * GIB },
+      inodes: { capacity: 100, available: freeInodes },
+    }),
+    isPortTaken: async (port) => port === faults.takenPort,
+  };
+  return { probe, uid: 0, clock: systemClock(), directory: '/none', setup };
+}
+
+const NO_CGROUP = /trial-troupe/;
+const NO_OVERLAY = /-t overlay/;
+
+test.each<[string, Faults, string, string, string]>([
+  ['no fault', {}, '', '', 'real'],
+  ['12% of the disk free', { freeGib: 12 }, '', '', 'real'],
+  ['4% of the disk free', { freeGib: 4 }, 'warning eviction', 'warns', 'simulated'],
+  ['4% of the inodes free', { freeInodes: 4 }, 'warning eviction', 'warns', 'simulated'],
+  ['no overlay', { failing: NO_OVERLAY }, 'warning overlayfs', 'warns', 'real'],
+  ['read-only cgroups', { failing: NO_CGROUP }, 'missing cgroups', 'refuses', 'simulated'],
+  [
+    'read-only cgroups under a node that has run',
+    { failing: NO_CGROUP, files: { 'node.json': '{"podCIDR":"10.244.0.0/24"}' } },
+    'missing cgroups',
+    'warns',
+    'simulated',
+  ],
+  ['hybrid cgroups', { files: { mountinfo: HYBRID } }, '', '', 'real'],
+  [
+    'a v2 tree that cannot be hidden',
+    { files: { mountinfo: HYBRID }, failing: /umount/ },
+    'missing cgroups',
+    'refuses',
+    'simulated',
+  ],
+  [
+    'no memory controller',
+    { files: { 'cgroup.controllers': 'cpu pids' } },
+    'warning cgroups',
+    'warns',
+    'real',
+  ],
+  ['no mount namespace', { failing: /^unshare/ }, 'missing namespaces', 'refuses', 'simulated'],
+  ['no CAP_MKNOD', { files: { status: 'CapEff:\tf7ffffff' } }, 'missing root', 'warns', 'simulated'],
+  ['port 53 taken', { takenPort: 53 }, 'warning dns', 'warns', 'simulated'],
+  ['no br_netfilter', { files: { 'bridge-nf-call-iptables': '0' } }, 'warning bridge-nf', '', 'real'],
+  ['the CNI plugins in /opt', { absent: /^\/usr.*cni/ }, '', '', 'real'],
+  ['no CNI plugins', { absent: /cni/ }, 'missing containernetworking-plugins', 'refuses', 'simulated'],
+  ['a dynamic busybox', { ldd: 'libc.so.6 => /lib/libc.so.6' }, 'warning busybox-static', '', 'real'],
+  ['no registry server', { absent: /docker-registry/ }, 'warning docker-registry', '', 'real'],
+])('doctor, a start and the demo agree about a machine with %s', async (_, faults, doctor, start, demo) => {
+  const input = machine(faults);
+  const failed = (await computerChecks(input)).filter(({ verdict }) => verdict !== 'ok');
+  expect({
+    doctor: failed.map(({ verdict, name }) => `${verdict} ${name}`).join(),
+    start: (await startProblems(input))
+      .map(({ refusesStart }) => (refusesStart ? 'refuses' : 'warns'))
+      .join(),
+    demo: (await containerProblem(input, 'linux')) ? 'simulated' : 'real',
+  }).toEqual({ doctor, start, demo });
+  expect(failed.filter(({ cure }) => !cure)).toEqual([]);
+  expect(await startProblems(machine(faults, { runtime: 'simulated' }))).toEqual([]);
+});
+
+test('doctor has the rows of 0.8.0, in their order', async () => {
+  const released =
+    'node root packages cgroups overlayfs bridge-nf ip_forward nftables ip_vs disk runtime routes firewall'.split(
+      ' ',
+    );
+  const names = (await computerChecks(machine({}))).map(({ name }) => name);
+  expect(names.filter((name) => released.includes(name))).toEqual(released);
+});
+
+test("the disk is compared with the node's own thresholds", async () => {
+  const [problem] = await startProblems(
+    machine({}, { evictionHard: [{ signal: 'nodefs.available', percent: 60 }] }),
+  );
+  expect(problem?.check.found).toContain(
+    '50.00 GiB free, and the threshold of nodefs.available is 60.00 GiB',
+  );
+});
+
+test.each([
+  [0, 'overlayfs'],
+  [32, 'native'],
+  [1, 'overlayfs'],
+])('after a trial with the exit code %i, a new node uses the snapshotter %s', async (exitCode, expected) => {
+  expect(await chooseSnapshotter(machine({ failing: NO_OVERLAY, exitCode }).probe, '/none')).toBe(expected);
+});
+
+test('the setup looks for the CNI plugins where the node does', () => {
+  const { packages } = JSON.parse(readFileSync('setup/debian.json', 'utf8'));
+  expect(packages).toContainEqual(expect.objectContaining({ directories: CNI_BIN_DIRS }));
+});
