@@ -9,10 +9,6 @@ import { ensureDemoModules } from './npm.mjs';
 import { print } from './progress.mjs';
 import { runLast, SetupProblem } from './run.mjs';
 
-/** The same check as in lab/registry/mirror.ts, which cannot run before it is compiled. */
-const PUBLIC_REGISTRY = 'https://registry-1.docker.io/v2/';
-const REACHABLE_TIMEOUT_MS = 3_000;
-
 /** Resolves to the result of the demo's process. */
 export async function runDemo(root, args) {
   try {
@@ -36,22 +32,12 @@ async function tryPackages(root) {
   const read = (path) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
   if (!canRunContainers({ status: read('/proc/self/status'), mounts: read('/proc/self/mounts') })) return;
   const missing = await packagesToInstall(join(root, 'setup'));
-  const needsMirror = missing.some(({ demo }) => demo === 'mirror') && !(await isRegistryReachable());
   try {
-    await installPackages(
-      missing.filter(({ demo }) => demo === 'always' || (demo === 'mirror' && needsMirror)),
-    );
+    await installPackages(missing.filter(({ demo }) => demo));
   } catch (error) {
     if (!(error instanceof SetupProblem)) throw error;
     print(error.message);
   }
-}
-
-async function isRegistryReachable() {
-  const options = { method: 'HEAD', redirect: 'error', signal: AbortSignal.timeout(REACHABLE_TIMEOUT_MS) };
-  const response = await fetch(PUBLIC_REGISTRY, options).catch(() => undefined);
-  if (response === undefined || ![200, 401].includes(response.status)) return false;
-  return response.headers.get('docker-distribution-api-version') === 'registry/2.0';
 }
 
 /** After `sudo npm run demo` in a user's own clone, that user's `npm test` must be able to replace these folders. */

@@ -1,7 +1,15 @@
 // Checks the file systems of a state directory: their free space, and whether they can hold an overlay.
-import { shortagesOf, type Threshold } from '../../actors/node/agent/eviction/thresholds.ts';
+import { shortagesOf } from '../../actors/node/agent/eviction/thresholds.ts';
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import {
+  evictionThresholdsOf,
+  type NodeDefaults,
+  newNodeDefaults,
+  storedNodeDefaults,
+} from '../../actors/node/agent/real/node-defaults.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import { orElse } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, warning } from './check.ts';
 
@@ -38,16 +46,17 @@ function tryOverlay(probe: ComputerProbe, directory: string): ReturnType<Compute
 export async function chooseSnapshotter(
   probe: ComputerProbe,
   directory: string,
-): Promise<'overlayfs' | 'native'> {
+): Promise<NodeDefaults['snapshotter']> {
   return (await tryOverlay(probe, directory)).exitCode === MOUNT_REFUSED ? 'native' : 'overlayfs';
 }
 
-/** `snapshotter` is undefined if the node has yet to choose one. */
-export async function overlayCheck(
-  probe: ComputerProbe,
-  directory: string,
-  snapshotter: string | undefined,
-): Promise<Check> {
+/** Undefined for a new node. A node reports defaults that it cannot read when it starts. */
+function storedDefaults(directory: string): NodeDefaults | undefined {
+  return orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
+}
+
+export async function overlayCheck(probe: ComputerProbe, directory: string): Promise<Check> {
+  const snapshotter = storedDefaults(directory)?.snapshotter;
   const result = await tryOverlay(probe, directory);
   const slower = 'pods use the native snapshotter, which is slower and copies the image for each container';
   if (result.exitCode === 0)
@@ -83,17 +92,18 @@ export async function diskCheck(probe: ComputerProbe, directory: string): Promis
 export async function evictionProblem(
   probe: ComputerProbe,
   directory: string,
-  thresholds: readonly Threshold[],
-  holdsImages: boolean,
+  config: NodeConfig,
 ): Promise<string | undefined> {
   const nodefs = await probe.disk(realNodePaths(statePaths(directory).node).files);
-  const imagefs = holdsImages ? await probe.disk(imageDirectory(directory)) : {};
+  const imagefs = config.criSocket === undefined ? await probe.disk(imageDirectory(directory)) : {};
   const levels = {
     'nodefs.available': nodefs.bytes,
     'nodefs.inodesFree': nodefs.inodes,
     'imagefs.available': imagefs.bytes,
     'imagefs.inodesFree': imagefs.inodes,
   };
+  const defaults = storedDefaults(directory) ?? newNodeDefaults();
+  const thresholds = evictionThresholdsOf(config, defaults, nodefs.bytes?.capacity ?? 0);
   const [worst] = shortagesOf(levels, thresholds).sort((left, right) => right.threshold - left.threshold);
   if (!worst) return undefined;
   const { resource, signal, available, threshold } = worst;

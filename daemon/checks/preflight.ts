@@ -4,7 +4,7 @@ import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
 import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
 import { networksOf } from '../../actors/service/cluster-ranges.ts';
-import type { Clock } from '../../messaging/ports.ts';
+import type { Clock, World } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import type { Check } from './check.ts';
@@ -19,16 +19,27 @@ interface Finding {
 
 /** Returns warnings for the user. Errors: `SETUP` if the node could not run pods. */
 export async function preflight(directory: string, setup: NodeSetup, clock: Clock): Promise<string[]> {
-  const problems = await startProblems({
-    probe: realProbe(),
-    uid: process.getuid?.(),
-    directory,
-    setup,
-    clock,
-  });
+  const problems = await realProblems(directory, setup, clock);
   const refusals = problems.filter(({ refusesStart }) => refusesStart);
   if (refusals.length > 0) throw new TroupeError('SETUP', refusals.map(describe).join('\n'));
   return problems.map(describe);
+}
+
+/** For a node that no command has checked. It refuses nothing, because its service manager would only restart it. */
+export async function logProblems(
+  directory: string,
+  setup: NodeSetup,
+  { clock, trace }: World,
+): Promise<void> {
+  try {
+    for (const problem of await realProblems(directory, setup, clock)) trace.log('warn', describe(problem));
+  } catch (error) {
+    trace.log('warn', 'the machine could not be checked', { error: String(error) });
+  }
+}
+
+function realProblems(directory: string, setup: NodeSetup, clock: Clock): Promise<Finding[]> {
+  return startProblems({ probe: realProbe(), uid: process.getuid?.(), directory, setup, clock });
 }
 
 function describe({ check: { name, found, cure: fix } }: Finding): string {

@@ -1,4 +1,5 @@
 // Checks the container runtime: that a private containerd can start containers, or that a running one answers.
+import { existsSync } from 'node:fs';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { runningContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
@@ -52,7 +53,7 @@ export async function existingRuntimeCheck(
 /** Reports a private containerd that runs but does not answer. An error counts as an answer: a starting one sends it. */
 export async function hungRuntimeChecks(directory: string, clock: Clock): Promise<Check[]> {
   const paths = containerdPaths(realNodePaths(statePaths(directory).node).containerd);
-  const pid = await runningContainerd(paths);
+  const pid = existsSync(paths.socket) ? await runningContainerd(paths) : undefined;
   if (pid === undefined) return [];
   const runtime = connectCri({ socket: paths.socket, clock });
   const answered = new AbortController();

@@ -1,7 +1,6 @@
 // The one table of the computer's checks. `doctor` prints every row. `up`, `join`, the demo and `startCluster` run the
 // rows that have `atStart`. A row tries something, and a failure names its consequence and a remedy. Where these depend
 // on what the trial finds, the trial states them.
-import { DEFAULT_EVICTION_HARD } from '../../actors/node/agent/eviction/thresholds.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
@@ -97,7 +96,7 @@ export const CHECKS: readonly CheckRow[] = [
   {
     scope: 'computer',
     atStart: 'warn',
-    check: ({ probe, directory }) => overlayCheck(probe, directory, undefined),
+    check: ({ probe, directory }) => overlayCheck(probe, directory),
   },
   {
     // A node reports this itself, once it has a policy to enforce.
@@ -119,13 +118,7 @@ export const CHECKS: readonly CheckRow[] = [
     atStart: 'warn',
     stopsDemo: true,
     check: requirement('eviction', {
-      trial: ({ probe, directory, setup }) =>
-        evictionProblem(
-          probe,
-          directory,
-          setup.evictionHard ?? DEFAULT_EVICTION_HARD,
-          setup.criSocket === undefined,
-        ),
+      trial: ({ probe, directory, setup }) => evictionProblem(probe, directory, setup),
       passed: "the disk is within the node's thresholds",
       verdict: 'warning',
       consequence: 'under DiskPressure, the node evicts pods and accepts no new ones',

@@ -7,10 +7,12 @@ import { type RealNode, type RealNodeOptions, startRealNode } from '../../actors
 import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
-import { packageFile } from '../../messaging/system/index.ts';
+import { packageFile, silentTrace } from '../../messaging/system/index.ts';
 import { slowdown } from '../../messaging/system/load.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
+import { realProbe } from '../checks/probe.ts';
 import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
 import { mayHaveContainers } from '../rollback.ts';
 import {
@@ -88,7 +90,11 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
       await removeNode();
       await removeAgentFiles(paths, previous);
     }
-    for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
+    for (const warning of await preflight(paths.directory, plan, clock)) {
+      if (trace === silentTrace)
+        process.emitWarning(warning, { type: 'TroupeWarning', code: 'TROUPE_MACHINE' });
+      else trace.log('warn', warning);
+    }
     // Another program may have taken the directory during the checks.
     checkOwner(paths, plan, readPlan(paths));
     writePlan(createStateDirectory(paths.directory), plan);
@@ -103,7 +109,12 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
     startNode(given) {
       ownsNode = !hadContainers;
-      return startRealNode({ ...given, ...node, version: `v${version}` });
+      return startRealNode({
+        ...given,
+        ...node,
+        version: `v${version}`,
+        chooseSnapshotter: () => chooseSnapshotter(realProbe(), paths.directory),
+      });
     },
     withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
     takeOver() {

@@ -21,6 +21,9 @@ import { parseServerUrl } from '../../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
+import { chooseSnapshotter } from '../checks/disk-checks.ts';
+import { logProblems } from '../checks/preflight.ts';
+import { realProbe } from '../checks/probe.ts';
 import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext } from '../context.ts';
 import { untilAborted, waitAtMost } from '../host-process.ts';
@@ -201,11 +204,13 @@ async function startNodeAgent(options: AgentStartOptions, connection: NodeConnec
     return startSimulatedAgent({ ...options, config }, paths.node);
   if (!(await protectFromOomKiller()))
     world.trace.log('info', 'the node is not protected from the OOM killer: CAP_SYS_RESOURCE is missing');
+  if (plan.runtime === undefined) await logProblems(paths.directory, config, world);
   const node = await startRealNode({
     ...config,
     ...options,
     ...nodeResourceNames(paths.directory),
     directory: paths.node,
+    chooseSnapshotter: () => chooseSnapshotter(realProbe(), paths.directory),
     node: name,
     // Servers that the user chose may be a leaf node, which says nothing about reaching the cluster.
     natsServers: connection.chosen ? undefined : () => savedServers(options.contextFile),

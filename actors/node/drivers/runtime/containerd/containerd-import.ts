@@ -23,19 +23,23 @@ export function containerdImport(
         'UNSUPPORTED',
         `images can be imported into containerd, but not into ${runtimeName}`,
       );
-    await runImport(socket, archive, signal);
+    const filesystems = await runtime.imageFsInfo();
+    // ctr unpacks for overlayfs, whichever snapshotter the CRI plugin uses.
+    const isNative = filesystems[0]?.mountpoint.endsWith('.snapshotter.v1.native');
+    await runImport(socket, isNative ? ['--snapshotter', 'native'] : [], archive, signal);
     // Otherwise a power cut soon afterwards leaves an image with empty files, which no pull replaces.
-    for (const { mountpoint } of await runtime.imageFsInfo())
+    for (const { mountpoint } of filesystems)
       await runProgram('sync', ['--file-system', mountpoint], '', SYNC_TIMEOUT_MS);
   };
 }
 
 async function runImport(
   socket: string,
+  flags: readonly string[],
   archive: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {
-  const args = ['--address', socket, '--namespace', CONTAINERD_NAMESPACE, 'images', 'import', '-'];
+  const args = ['--address', socket, '--namespace', CONTAINERD_NAMESPACE, 'images', 'import', ...flags, '-'];
   const ctr = spawn('ctr', args, { env: { PATH: systemPath() }, stdio: ['pipe', 'ignore', 'pipe'], signal });
   let stderr = '';
   // A child that could not start may have no streams.

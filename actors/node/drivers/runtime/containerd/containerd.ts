@@ -50,7 +50,7 @@ const POLL_MS = 500;
 /** containerd refuses a longer socket path, although Linux allows 107 bytes. */
 const SOCKET_PATH_BYTES = 104;
 const MAX_LOG_BYTES = 16 * 1024 * 1024;
-const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
+export const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
 /**
  * The first program in the new mount namespace. $1 is containerd, $2 is its configuration, and the remaining arguments
@@ -266,19 +266,6 @@ function handleOf(
       await rest.exited;
     },
   };
-}
-
-/** Finds what would fail a start besides containerd and its OCI runtime, and changes nothing. Errors: `SETUP`. */
-export async function checkContainerdPrerequisites(): Promise<void> {
-  await cniBinDir();
-  await requiredProgram('ip', 'iproute2');
-  await requiredProgram('nft', 'nftables');
-  const { exitCode, stderr } = await runProgram('unshare', ['-m', '--propagation', 'unchanged', 'true']);
-  if (exitCode !== 0)
-    throw setupError(
-      `cannot create a mount namespace: ${stderr.trim()}`,
-      'Containers need util-linux and CAP_SYS_ADMIN.',
-    );
 }
 
 function checkComputer(paths: ContainerdPaths): void {
