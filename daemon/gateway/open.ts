@@ -9,6 +9,7 @@ import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
 import type { World } from '../../messaging/ports.ts';
 import { exponential, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
+import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
@@ -149,7 +150,7 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     void runSigner({ client, trace, authority, now: () => renewer.issueTime(), signal });
     while (!signal.aborted) {
       await renewUntilDone(task);
-      await clock.sleep(RENEW_MS, signal);
+      await sleepOnEitherClock(clock, RENEW_MS, signal);
     }
     closeTunnels();
     // The cluster may be stopping too, so the wait for the Endpoints update is limited.

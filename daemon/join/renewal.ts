@@ -9,6 +9,7 @@ import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
+import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { AdvertisedServers } from './advertised-servers.ts';
 import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credential-files.ts';
@@ -16,7 +17,7 @@ import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credenti
 /** Grows with each failure, so that a slow host can answer. */
 const requestTimeoutMs = exponential(5_000, 40_000);
 const retryDelayMs = exponential(500, 60_000);
-/** The longest single sleep, so that a computer that was suspended notices a due renewal. */
+/** The credential's file is read at least this often, because a renewal on request replaces it. */
 const MAX_SLEEP_MS = 3_600_000;
 const SERVER_CHECK_MS = 5_000;
 
@@ -65,7 +66,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
   while (!signal.aborted) {
     const sleepMs = await retryUntilAborted({ clock, delayMs: retryDelayMs, onRetry }, signal, renewIfDue);
     if (sleepMs === undefined) return;
-    await clock.sleep(sleepMs, signal);
+    await sleepOnEitherClock(clock, sleepMs, signal);
   }
 }
 

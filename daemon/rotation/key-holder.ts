@@ -12,6 +12,7 @@ import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../messaging/retry.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
+import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readMembership } from '../members/list.ts';
 import { readSeeds, serverPaths } from '../nats-server/index.ts';
@@ -130,7 +131,7 @@ export class KeyHolder {
         for (const { found, cure } of [...certificates, ...(await credentialWarnings(bucket, clock.now()))])
           trace.log('warn', found, { cure });
         progressed();
-        await clock.sleep(EXPIRY_CHECK_MS, signal);
+        await sleepOnEitherClock(clock, EXPIRY_CHECK_MS, signal);
       }
     });
   }

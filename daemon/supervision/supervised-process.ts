@@ -8,6 +8,7 @@ import { StoreProbe } from '../../messaging/nats-server/store-probe.ts';
 import { spawnTracked } from '../../messaging/nats-server/tracked-process.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { dueOnEitherClock } from '../../messaging/wall-clock.ts';
 import { readMembership } from '../members/list.ts';
 import type { MemberSupervision } from '../members/supervision.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
@@ -172,11 +173,11 @@ export class SupervisedNatsServer implements SupervisedProcess {
       measure: () => diskSpace(serverPaths(this.#paths.nats).store),
       log: this.#log,
     });
-    let renewAtMs = this.#clock.monotonic() + RENEW_MS;
+    let isRenewalDue = dueOnEitherClock(this.#clock, RENEW_MS);
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
       await this.#clock.sleep(POLL_MS, signal);
-      if (this.#clock.monotonic() >= renewAtMs) {
-        renewAtMs += RENEW_MS;
+      if (isRenewalDue()) {
+        isRenewalDue = dueOnEitherClock(this.#clock, RENEW_MS);
         await this.#server!.renew();
       }
       const restart = signal.aborted ? undefined : await this.#member.poll(this.#server!);

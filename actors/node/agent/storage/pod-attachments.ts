@@ -1,5 +1,6 @@
 // Attaches the claims and inline network volumes of one pod, and publishes them again if their CSIDriver requires it.
 import type { Timer } from '../../../../messaging/ports.ts';
+import { afterEitherClock, dueOnEitherClock } from '../../../../messaging/wall-clock.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { TokenRequest } from '../../../../schemas/service-account.ts';
@@ -30,7 +31,7 @@ export class PodAttachments {
   private readonly options: PodVolumesOptions;
   /** By the name of the pod's volume. */
   private readonly republishTimers = new Map<string, Timer>();
-  private readonly tokens = new Map<string, { status: TokenRequest['status']; dueAt: number }>();
+  private readonly tokens = new Map<string, { status: TokenRequest['status']; isDue(): boolean }>();
   private isStopped = false;
 
   constructor(options: PodVolumesOptions) {
@@ -79,7 +80,7 @@ export class PodAttachments {
       });
     this.republishTimers.set(
       volume.name,
-      node.clock.after(REPUBLISH_MS, () => void republish()),
+      afterEitherClock(node.clock, REPUBLISH_MS, () => void republish()),
     );
   }
 
@@ -112,7 +113,7 @@ export class PodAttachments {
       throw new VolumeProblem("the CSIDriver has tokenRequests, but this node's pods get no tokens");
     const key = `${expirationSeconds} ${audience}`;
     const cached = this.tokens.get(key);
-    if (cached && clock.monotonic() < cached.dueAt) return cached.status;
+    if (cached && !cached.isDue()) return cached.status;
     const { metadata, spec } = this.options.pod();
     const { namespace = 'default', name, uid } = metadata;
     const issued = await requestToken(
@@ -123,8 +124,8 @@ export class PodAttachments {
         boundObjectRef: { apiVersion: 'v1', kind: 'Pod', name, uid },
       },
     );
-    const dueAt = clock.monotonic() + issued.spec.expirationSeconds! * 1_000 * ROTATE_AT;
-    this.tokens.set(key, { status: issued.status, dueAt });
+    const isDue = dueOnEitherClock(clock, issued.spec.expirationSeconds! * 1_000 * ROTATE_AT);
+    this.tokens.set(key, { status: issued.status, isDue });
     return issued.status;
   }
 }

@@ -2,6 +2,7 @@
 // and the variables of its containers.
 import { encode } from '../../../../messaging/envelope.ts';
 import type { Subscription, Timer } from '../../../../messaging/ports.ts';
+import { afterEitherClock } from '../../../../messaging/wall-clock.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import {
@@ -120,7 +121,8 @@ export class PodNatsIdentity {
 
   private renewAfter(delayMs: number): void {
     this.timer?.cancel();
-    if (!this.isStopped) this.timer = this.options.node.clock.after(delayMs, () => this.renewInBackground());
+    if (!this.isStopped)
+      this.timer = afterEitherClock(this.options.node.clock, delayMs, () => this.renewInBackground());
   }
 
   private renew(): Promise<Variables> {

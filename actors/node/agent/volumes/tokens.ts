@@ -1,6 +1,7 @@
 // The ServiceAccount tokens of one pod's volumes: requested from a host, cached in memory, and rotated.
 
 import type { Timer } from '../../../../messaging/ports.ts';
+import { afterEitherClock } from '../../../../messaging/wall-clock.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
@@ -94,7 +95,7 @@ export class PodTokens {
       ? Math.min(issued.spec.expirationSeconds! * 1_000 * ROTATE_AT, MAX_AGE_MS)
       : backOff(this.failures - 1, RETRY_FIRST_MS, RETRY_MAX_MS);
     entry.token = issued?.status.token;
-    entry.timer = clock.after(dueMs, () => {
+    entry.timer = afterEitherClock(clock, dueMs, () => {
       entry.timer = undefined;
       this.onDue();
     });

@@ -13,6 +13,7 @@ import type { Member } from '../../../../messaging/permissions.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { suspend } from '../../../support/suspend.ts';
 
 const LIFE_MS = 1_000_000;
 let directory: string;
@@ -105,6 +106,19 @@ test('renews at half of the lifetime with the same key, into a private file', as
   await renewing;
   // The renewal also updates the server list in the context file.
   expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
+});
+
+test('renews within a minute of waking from a suspend', async () => {
+  const { replies, requestCount, clock, controller, first, jwtFor, renewing, now, publicKey, settle } =
+    await setup('woken.creds');
+  replies.push(await jwtFor(publicKey, first + LIFE_MS));
+  await clock.advance(1_000);
+  suspend(clock, LIFE_MS * 0.75);
+  await clock.advance(20_000);
+  await settle(() => now().expiresAt! > first);
+  expect(requestCount()).toBe(1);
+  controller.abort();
+  await renewing;
 });
 
 test('keeps the old credential and retries if a renewal is refused or is for another key', async () => {
