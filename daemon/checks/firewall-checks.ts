@@ -1,11 +1,10 @@
 // Checks whether the computer's firewall drops traffic from or to pods. Docker and ufw set a default drop policy.
-// Troupe never edits other programs' tables, so it reports the problem with the command that fixes it.
+// The node opens the FORWARD chain of iptables itself. Any other chain is reported with the command that opens it.
+
+import { LEGACY_TABLES } from '../../actors/node/drivers/network/forward-chain.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { type Check, type ComputerProbe, ok, warning } from './check.ts';
-
-/** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
-const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
 type AddressField = 'saddr' | 'daddr';
 
@@ -38,10 +37,14 @@ interface DropPolicyChain {
   readonly rules: readonly Rule[];
 }
 
-/** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
+/**
+ * `ownChain` is the chain that the node may add. Returns no check if the rules cannot be read, for lack of nftables or
+ * of privileges.
+ */
 export async function firewallChecks(
   probe: ComputerProbe,
   podNetwork: string = POD_NETWORK,
+  ownChain?: string,
 ): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isListed = exitCode === 0;
@@ -49,9 +52,32 @@ export async function firewallChecks(
     ...(isListed ? await nftDropChains(probe, stdout) : []),
     ...(await legacyDropChains(probe)),
   ];
-  const warnings = dropping.flatMap((chain) => checkChain(chain, podNetwork) ?? []);
-  if (warnings.length > 0 || !isListed) return warnings;
+  const checks: Check[] = [];
+  for (const chain of dropping) {
+    const isOpened = ownChain !== undefined && (await isIptablesForward(probe, chain));
+    const check = isOpened ? checkOwnChain(chain, ownChain) : checkChain(chain, podNetwork);
+    if (check) checks.push(check);
+  }
+  if (checks.length > 0 || !isListed) return checks;
   return [ok('firewall', 'no policy drops pod traffic')];
+}
+
+/** iptables-nft refuses a chain that has rules which only nft can express. */
+async function isIptablesForward(probe: ComputerProbe, { table, name }: DropPolicyChain): Promise<boolean> {
+  if (name !== 'FORWARD') return false;
+  if (table !== 'ip filter') return table === LEGACY;
+  return (await probe.run('iptables-nft', ['-S', name])).stdout.includes('-P FORWARD DROP');
+}
+
+function checkOwnChain({ table, name, rules }: DropPolicyChain, ownChain: string): Check {
+  const policy = `${table} ${name} has a drop policy`;
+  if (rules.some(({ target }) => target === ownChain))
+    return ok('firewall', `${policy}, and the chain ${ownChain} accepts the traffic of pods and Services`);
+  return warning(
+    'firewall',
+    `${policy}: the node adds the chain ${ownChain}, which accepts the traffic of pods and Services. ` +
+      '--disable-forward-chain turns this off',
+  );
 }
 
 function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: string): Check | undefined {

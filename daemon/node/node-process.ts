@@ -28,6 +28,7 @@ import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext } from '../context.ts';
 import { untilAborted, waitAtMost } from '../host-process.ts';
 import { keepCredentialRenewed } from '../join/renewal.ts';
+import { storeDirectoryId } from '../state/directory-id.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { clearReadyMarker, writeReadyMarker } from '../state/ready-marker.ts';
 import {
@@ -85,6 +86,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { name, clock, trace } = options;
   const paths = createStateDirectory(options.directory);
   using _lock = await lockDirectory(paths.directory);
+  storeDirectoryId(paths.directory);
   clearReadyMarker(paths);
   const { cluster } = await nodeConnection({ ...options, paths });
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });

@@ -13,6 +13,7 @@ import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-
 import { TroupeError } from '../../schemas/errors.ts';
 import type { AuditOptions } from '../audit/options.ts';
 import type { BackupSchedule } from '../store/backup-schedule.ts';
+import { directoryId, storeDirectoryId } from './directory-id.ts';
 import { ERASING_PLAN, stateFiles } from './state-files.ts';
 
 /** containerd limits the path of its longest socket to 104 bytes. */
@@ -117,7 +118,7 @@ export function usesExternalServer({ privateServer, servers, joined }: ClusterPl
 
 /** Returns names that are unique to this directory, so that several clusters can run on one computer. */
 export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge' | 'cgroupRoot'> {
-  const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
+  const bridge = bridgeName(join(resolve(directory), 'node', 'cni', directoryId(directory)));
   return { bridge, cgroupRoot: `/${bridge}` };
 }
 
@@ -165,6 +166,7 @@ function restrictAccess(paths: StateDirectory): void {
 }
 
 export function writePlan(paths: StateDirectory, plan: ClusterPlan): void {
+  if (plan.runtime === 'containerd') storeDirectoryId(paths.directory);
   writeDurablySync(paths.plan, `${JSON.stringify(plan, null, 2)}\n`);
 }
 

@@ -9,6 +9,7 @@ import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { isLockFile } from '../../messaging/nats-server/pipe-lock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
+import { ID_FILE } from './directory-id.ts';
 
 /** The part of a plan that decides which files a computer has. */
 export interface ComputerMembership {
@@ -66,7 +67,7 @@ function plannedFiles({ joined }: ComputerMembership): RegExp[] {
 /** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
-  const found = [STORAGE, fileNames(REPLACED_STORES)];
+  const found = [STORAGE, fileNames(REPLACED_STORES, ID_FILE)];
   if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
   if (has('node.ready')) found.push(AGENT);
   if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));

@@ -45,7 +45,7 @@ async function openFirewall(machine: IsolatedMachine, output: string): Promise<v
   expect(output).toMatch(warning);
   await machine.run(warning.exec(output)![1]!);
   // Docker must still be able to read its table.
-  await machine.run('iptables -S FORWARD');
+  expect(await machine.run('iptables -S')).not.toContain('troupe');
 }
 
 test('up names the conflicting route and suggests free ranges', async () => {
@@ -57,7 +57,7 @@ test('up names the conflicting route and suggests free ranges', async () => {
 });
 
 test('up starts with the suggested ranges, warns about the firewall and does not touch the NRI socket', async () => {
-  await openFirewall(first, await first.run(`${UP} ${RANGES} 2>&1`));
+  await openFirewall(first, await first.run(`${UP} ${RANGES} --disable-forward-chain 2>&1`));
   expect(await first.run('cat /run/nri/nri.sock')).toBe('untouched');
   const { stdout } = await first.attempt('troupe doctor --directory state');
   expect(stdout).toMatch(/ok +runtime +containerd 2\.\S+ with /);
@@ -73,7 +73,7 @@ test("join rejects a route that overlaps the cluster's ranges, and succeeds once
   expect(refused.stdout).toContain('172.28.0.0/16 overlaps the route "172.16.0.0/12 dev eth0"');
   expect(refused.exitCode).toBe(1);
   await second.run('ip route del 172.16.0.0/12');
-  await openFirewall(second, await second.run(join, token));
+  expect(await second.run(join, token)).toContain('the node adds the chain troupe');
 });
 
 test('a pod on containerd 2.x reaches a Service on the other node and keeps its source address', async () => {
@@ -88,6 +88,27 @@ test('a pod on containerd 2.x reaches a Service on the other node and keeps its 
   expect(status.podIP).toMatch(/^172\.28\.0\./);
   expect(await first.run(`${CLIENT} logs web`)).toContain(status.podIP);
   expect(await first.run('nft list ruleset')).not.toContain('10.244.');
+});
+
+test("the chain in FORWARD accepts another node's traffic, and a node port that leads back to that node", async () => {
+  const clusterIP = await first.run(`${CLIENT} get service web -o jsonpath={.spec.clusterIP}`);
+  const get = (address: string) =>
+    first.eventually(`busybox timeout 5 busybox wget -qO- http://${address}/hostname`);
+  expect(await get(clusterIP)).toBe('web');
+  const spec = { nodeName: 'n1', hostNetwork: true };
+  const pod = busybox(
+    'local',
+    ['sh', '-c', 'echo local >/hostname; exec busybox httpd -f -p 8080 -h /'],
+    spec,
+  );
+  await first.run(
+    `${CLIENT} apply -f -`,
+    JSON.stringify({ ...pod, metadata: { name: 'local', labels: { app: 'local' } } }),
+  );
+  await first.run(`${CLIENT} expose pod local --port 8080 --type NodePort`);
+  const port = await first.run(`${CLIENT} get service local -o 'jsonpath={.spec.ports[0].nodePort}'`);
+  expect(await get(`192.0.2.2:${port}`)).toBe('local');
+  await first.run(`${CLIENT} delete pod local`);
 });
 
 test("the private containerd creates no socket in the machine's /run", async () => {

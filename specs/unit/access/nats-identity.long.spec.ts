@@ -11,9 +11,12 @@ import type { ContainerConfig } from '../../../actors/node/ports/runtime.ts';
 import { clientOf } from '../../../client/index.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
+import { ManualClock } from '../../../messaging/memory/manual-clock.ts';
 import { coversSubject } from '../../../schemas/access/nats-grant.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
+import { suspend } from '../../support/suspend.ts';
 
+const manualClock = new ManualClock();
 let cluster: Cluster;
 let options: AgentOptions;
 let agent: Agent;
@@ -43,7 +46,7 @@ function startSigning({ hasClusterKey = true } = {}): void {
 }
 
 beforeAll(async () => {
-  cluster = await startCluster({ time: 'virtual' });
+  cluster = await startCluster({ clock: manualClock });
   const { world, limits } = kernel();
   const run = (config: ContainerConfig) => {
     runs.set(config.name, [...(runs.get(config.name) ?? []), config]);
@@ -215,6 +218,13 @@ test('a credential is renewed at half of its lifetime, and at once for a new gra
   expect(credential('renewed').signerId).toBe('second');
   await cluster.advance('4m');
   expect(revoked).toEqual([]);
+});
+
+test('a credential is renewed soon after a suspend', async () => {
+  await start('woken', { publish: 'a' });
+  suspend(manualClock, 8 * 3_600_000);
+  await cluster.advance('20s');
+  expect(credential('woken').expiresAt).toBeGreaterThan(manualClock.now());
 });
 
 test('a credential is revoked when its pod completes, its account is deleted, or its pod went while no host signed', async () => {

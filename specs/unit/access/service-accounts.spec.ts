@@ -15,11 +15,14 @@ import { updatePlainRecord } from '../../../actors/runtime/index.ts';
 import { tokenKeyRotator } from '../../../daemon/rotation/token-key-rotation.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
+import { ManualClock } from '../../../messaging/memory/manual-clock.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { TokenRequest } from '../../../schemas/service-account.ts';
 import { until } from '../../support/real-cluster.ts';
+import { suspend } from '../../support/suspend.ts';
 
+const manualClock = new ManualClock();
 let cluster: Cluster;
 /** A simulated machine whose agent mounts tokens, as a real one does. */
 let options: AgentOptions;
@@ -29,7 +32,7 @@ const runs = new Map<string, (readonly Mount[])[]>();
 const kernel = () => cluster.hosts[0]!.kernel;
 
 beforeAll(async () => {
-  cluster = await startCluster({ time: 'virtual', api: true });
+  cluster = await startCluster({ clock: manualClock, api: true });
   const { world, limits } = kernel();
   const run = ({ name, mounts = [] }: { name: string; mounts?: readonly Mount[] }) => {
     runs.set(name, [...(runs.get(name) ?? []), mounts]);
@@ -257,6 +260,17 @@ describe('token volumes', () => {
     await cluster.delete('pods', 'web');
     await cluster.advance('35s');
     await expect(verify(api)).rejects.toThrow('pods "web" was deleted');
+  });
+
+  test('a token is rotated soon after a suspend [long]', async () => {
+    await start('woken', { volumes }, { volumeMounts });
+    const first = file('woken', '/t/vault');
+    suspend(manualClock, 8 * 3_600_000);
+    await cluster.advance('20s');
+    await until('the rotation', () => file('woken', '/t/vault') !== first || undefined);
+    expect((await verify(file('woken', '/t/vault')!, ['vault'])).audiences).toEqual(['vault']);
+    await cluster.delete('pods', 'woken');
+    await cluster.advance('35s');
   });
 
   test('rotating the key replaces the tokens of pods and Secrets, and the old ones work until it is retired', async () => {

@@ -1,6 +1,5 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
-import { bridgeName } from '../../../actors/node/drivers/network/cni.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
 import { socketCheck } from '../../../cli/doctor/socket-check.ts';
 import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
@@ -8,7 +7,7 @@ import { commandName, nextStepHints } from '../../../cli/up/summary.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { computerChecks } from '../../../daemon/checks/preflight.ts';
 import { nodeCheck } from '../../../daemon/checks/process-checks.ts';
-import { statePaths } from '../../../daemon/state/state-directory.ts';
+import { nodeResourceNames, statePaths } from '../../../daemon/state/state-directory.ts';
 import { roleArguments, roleOfCommandLine } from '../../../daemon/supervision/roles.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
@@ -65,7 +64,7 @@ test.each([
   ['/sys/fs/cgroup/pids/NAME/pids.current', '0\n', 'warning'],
   ['/proc/7/cmdline', 'containerd\0/hidden/node/containerd/config.toml', 'ok'],
 ])('control groups of another namespace, where %s has %j: %s', async (file, text, verdict) => {
-  const name = bridgeName('/hidden/node/cni');
+  const name = nodeResourceNames('/hidden').bridge;
   const folders: Record<string, string[]> = {
     '/proc': ['7'],
     '/sys/fs/cgroup': ['pids', name],

@@ -14,6 +14,7 @@ import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
+import { ForwardChain } from '../../drivers/network/forward-chain.ts';
 import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
@@ -125,7 +126,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const levels = realLevels({ nodePath: paths.files, imagePath });
   const capacity = await applyCapacity({ ...options, computerInfo, levels, cgroups });
-  const network = networkOf(options, computerInfo);
+  const network = networkOf(options, computerInfo, signal);
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
@@ -233,16 +234,21 @@ async function openDisk(options: SettledOptions) {
 
 /** Returns undefined for an existing containerd, which has its own network. */
 function networkOf(
-  { criSocket, directory, bridge, cluster, podNetwork }: RealNodeOptions,
+  { criSocket, directory, bridge, cluster, podNetwork, world, disableForwardChain }: RealNodeOptions,
   { address }: ComputerInfo,
+  signal: AbortSignal,
 ): RealPodNetwork | undefined {
   if (criSocket !== undefined) return undefined;
+  const { clock, trace } = world;
   return new RealPodNetwork({
     directory: realNodePaths(directory).cni,
     bridge,
     cluster,
     address,
     podNetwork,
+    forwardChain: disableForwardChain
+      ? undefined
+      : new ForwardChain({ bridge, podNetwork, clock, trace, signal }),
   });
 }
 

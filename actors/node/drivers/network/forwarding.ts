@@ -1,5 +1,7 @@
 // Manages the `net.ipv4.ip_forward` sysctl, which pods need and the bridge plugin enables silently. The first node on a
 // computer saves the original value, and the last one restores it.
+
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 
@@ -8,6 +10,8 @@ export interface ForwardingPaths {
   /** The state directory. All nodes on the computer share it, and a reboot resets it along with the sysctl. */
   readonly memory: string;
 }
+
+const ENGINE_BRIDGES = ['docker0', 'podman0'];
 
 const DEFAULT_PATHS: ForwardingPaths = {
   sysctlFile: '/proc/sys/net/ipv4/ip_forward',
@@ -38,7 +42,9 @@ export async function releaseForwarding(user: string, paths = DEFAULT_PATHS): Pr
   );
   if (!isLast) return;
   const former = await readFile(path.join(memory, 'former'), 'utf8').catch(() => undefined);
-  if (former !== undefined && former !== (await readFile(sysctlFile, 'utf8'))) {
+  // An engine that started after the node found forwarding enabled, and relies on it.
+  const isNeeded = ENGINE_BRIDGES.some((name) => existsSync(path.join(sysctlFile, '../conf', name)));
+  if (!isNeeded && former !== undefined && former !== (await readFile(sysctlFile, 'utf8'))) {
     await writeFile(sysctlFile, former);
   }
   await rm(memory, { recursive: true, force: true });

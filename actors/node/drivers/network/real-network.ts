@@ -6,6 +6,7 @@ import { policyTable } from '../firewall/table.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
+import { type ForwardChain, removeForwardChain } from './forward-chain.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
 import { Masquerade } from './masquerade.ts';
 import { removePacketRules } from './nftables/real-rules.ts';
@@ -29,6 +30,8 @@ export interface PodNetworkOptions extends NodeNetworkLocation {
   readonly podNetwork?: string;
   /** The computer's InternalIP. */
   readonly address: string;
+  /** Without it, the chain of an earlier start is removed. */
+  readonly forwardChain?: ForwardChain;
 }
 
 export class RealPodNetwork implements PodRoutes {
@@ -55,6 +58,7 @@ export class RealPodNetwork implements PodRoutes {
     await this.configure(await this.routes.list());
     await ensureBridge({ bridge, podCIDR });
     await this.masquerade.apply(podCIDR);
+    if (!this.options.forwardChain) await removeForwardChain(bridge);
   }
 
   segments(): Promise<string[]> {
@@ -84,7 +88,8 @@ export class RealPodNetwork implements PodRoutes {
 
   /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
-    const { directory, bridge } = this.options;
+    const { directory, bridge, forwardChain } = this.options;
+    await forwardChain?.apply(routes.map(({ via }) => via));
     const usesVxlan = routes.some(({ how }) => how === 'vxlan') || (await this.routes.tunnel()) !== undefined;
     const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (usesVxlan ? VXLAN_OVERHEAD_BYTES : 0);
     if (mtu === this.mtu) return;
@@ -97,6 +102,7 @@ export class RealPodNetwork implements PodRoutes {
 export async function removePodNetwork({ directory, bridge }: NodeNetworkLocation): Promise<void> {
   await new RealPodRoutes({ bridge, cluster: '', address: '' }).remove();
   await removeCni({ directory, bridge });
+  await removeForwardChain(bridge);
   await removeTable(bridge);
   await removeTable(releasedAddressTable(bridge));
   await removeTable(policyTable(bridge), runProgram, 'inet');

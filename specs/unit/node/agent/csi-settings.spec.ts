@@ -10,6 +10,7 @@ import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { podNamed } from '../../../support/kernel-world.ts';
 import { StorageWorld } from '../../../support/storage-world.ts';
+import { suspend } from '../../../support/suspend.ts';
 import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
 const podWith = (source: object) =>
@@ -81,6 +82,15 @@ test('requiresRepublish publishes every minute with current tokens, which are no
   await clock.until(host.stop(pod, 0));
   await clock.advance(120_000);
   expect(published).toHaveLength(10);
+});
+
+test('a driver gets a new token soon after a suspend', async () => {
+  const tokenRequests = [{ audience: 'vault', expirationSeconds: 600 }];
+  const { run, clock, published } = await nodeWith({ requiresRepublish: true, tokenRequests });
+  await run(podWith(CLAIM), 5_000);
+  suspend(clock, 3_600_000);
+  await clock.advance(20_000);
+  expect(published.at(-1)!.use.attributes!['csi.storage.k8s.io/serviceAccount.tokens']).toContain('token-2');
 });
 
 test("a pod waits for the external attacher, and the driver gets the attacher's result", async () => {

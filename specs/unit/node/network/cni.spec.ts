@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { bridgeName, writeCni } from '../../../../actors/node/drivers/network/cni.ts';
 import { acquireForwarding, releaseForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
@@ -32,6 +32,14 @@ describe('IP forwarding', () => {
     memory: path.join(directory, 'run', 'memory'),
   });
   const value = () => readFile(paths().sysctlFile, 'utf8');
+
+  test('stays enabled for a Docker that started after the node', async () => {
+    await writeFile(paths().sysctlFile, '0\n');
+    await acquireForwarding('a', paths());
+    await mkdir(path.join(directory, 'conf/docker0'), { recursive: true });
+    await releaseForwarding('a', paths());
+    expect(await value()).toBe('1\n');
+  });
 
   test.each(['0\n', '1\n'])(
     'restores the original value %j only after the last node is removed',

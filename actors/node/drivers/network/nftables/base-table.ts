@@ -6,7 +6,7 @@
 import { type Chain, fingerprintedChain, MAPS, type MapName } from './content.ts';
 
 /** Marks packets for masquerading, as in kube-proxy. */
-const MARK = '0x4000';
+export const MARK = '0x4000';
 /** Matches packets from the pods of other nodes on this computer. See cni.ts for the bridge names. */
 export function matchOtherBridges(bridge: string): string {
   return `iifname "troupe*" iifname != "${bridge}"`;
