@@ -1,7 +1,10 @@
 // `troupe actor redeliver`: lists the dead letters of a namespace, or sends some of them again.
+
+import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { hasCode, orElse } from '../../schemas/errors.ts';
 import { exactPlural } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { AlreadyReportedError, errorText, UsageError } from '../errors.ts';
 import { Table } from '../print/table.ts';
@@ -43,7 +46,7 @@ export const redeliver: CommandDefinition<RedeliverFlags> = {
     });
     const letters = (items as DeadLetter[]).filter(({ spec }) => !spec?.partOf).sort(oldestFirst);
     if (letters.length === 0) session.io.stderr.write(`No dead letters found in ${namespace} namespace.\n`);
-    else if (all) await redeliverEach(session, permitted(session, letters));
+    else if (all) await redeliverEach(session, await permitted(session, letters));
     else printLetters(session, letters);
   },
 };
@@ -54,19 +57,38 @@ function oldestFirst({ metadata: left }: DeadLetter, { metadata: right }: DeadLe
   return byTime || Number(left.resourceVersion) - Number(right.resourceVersion);
 }
 
-/** Sending what a service was not allowed to send needs an explicit name. */
-function permitted(session: Session, letters: readonly DeadLetter[]): string[] {
-  return letters.flatMap(({ metadata: { name }, spec }) => {
-    if (spec?.review) {
-      session.warn(`Warning: skipped ${name}, which is only listed for review`);
-      return [];
-    }
-    if (spec?.code !== 'FORBIDDEN') return name;
-    session.io.stderr.write(
-      `Warning: skipped ${name}, which its sender was forbidden to send; name it to send it\n`,
-    );
-    return [];
-  });
+async function permitted(session: Session, letters: readonly DeadLetter[]): Promise<string[]> {
+  const names: string[] = [];
+  for (const letter of letters) {
+    const reason = await reasonToSkip(session, letter);
+    if (reason) session.warn(`Warning: skipped ${letter.metadata.name}, ${reason}`);
+    else names.push(letter.metadata.name);
+  }
+  return names;
+}
+
+async function reasonToSkip(session: Session, { spec }: DeadLetter): Promise<string | undefined> {
+  const { review, code, final, run, receiver } = spec ?? {};
+  if (review) return 'which is only listed for review';
+  if (code === 'FORBIDDEN') return 'which its sender was forbidden to send; name it to send it';
+  if (!run || !receiver) return undefined;
+  if (code === 'UNREACHABLE' && final === 'Reported')
+    return 'which a deletion has stopped; name it to send it';
+  const { uid, hadState, stateDigest } = orElse({}, () => JSON.parse(run) ?? {});
+  if (!hadState && !stateDigest) return undefined;
+  const id = {
+    plural: storagePlural(receiver.kind),
+    namespace: receiver.namespace ?? '',
+    name: receiver.name,
+  };
+  try {
+    const { value } = await (await session.client()).raw.ask('get', id);
+    if ((value as KubeObject).metadata.uid === uid) return undefined;
+  } catch (error) {
+    if (!hasCode(error, 'NOT_FOUND', 'FORBIDDEN')) throw error;
+    if (!hadState || error.code === 'FORBIDDEN') return undefined;
+  }
+  return 'which has started from the state of an actor that is gone; restore that state, and name it to send it';
 }
 
 async function redeliverEach(session: Session, names: readonly string[]): Promise<void> {

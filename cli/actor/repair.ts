@@ -28,6 +28,8 @@ function repair(
       session.print(`${label} ${result}${flags.dryRun ? ' (dry run)' : ''}`);
       if (verb === 'cancel' && work === 0)
         session.warn('Work that hangs can be cancelled after five minutes.');
+      if (verb === 'retry' && work + messages + skipped === 0 && (await isRunning(actor)))
+        session.warn('Work that keeps failing or hangs can be retried after five minutes.');
       if (skipped > 0)
         session.warn(
           `Warning: skipped ${counted(skipped, 'dead letter')}; ` +
@@ -70,3 +72,9 @@ export const erase: CommandDefinition<SelectionFlags & { readonly ignoreNotFound
     return 0;
   },
 };
+
+/** Whether a handler runs, or waits for its next attempt. It only decides a hint, so it never rejects. */
+async function isRunning(actor: { get(): Promise<{ readonly status?: unknown }> }): Promise<boolean> {
+  const object = await actor.get().catch(() => undefined);
+  return Object(object?.status).phase === 'running';
+}
