@@ -40,7 +40,9 @@ export function errorResponse(
       ? 'an internal error; see the log of the server'
       : code === 'TIMEOUT' && applied
         ? 'the event was applied, but its result is not available'
-        : about;
+        : code === 'STEP_FAILED' && details.calls
+          ? 'a handler threw an exception; a part of its work stays applied'
+          : about;
   const wait: Record<string, string> =
     http === 429 || http === 503 ? { 'retry-after': `${details.retryAfterSeconds ?? 1}` } : {};
   const refused = details.refused === true || undefined;

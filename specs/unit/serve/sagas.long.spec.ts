@@ -187,7 +187,7 @@ test('a page does not learn the calls, and is not told that nothing was applied'
   });
   const text = await (await app.handler({ authorize: () => true })(request)).text();
   expect(text).toContain('STEP_FAILED');
-  expect(text).not.toMatch(/debit|ada|"applied"/);
+  expect(text).not.toMatch(/debit|ada|"applied"|not applied/);
 });
 
 test('entries beyond the limit are counted, and so are the calls that an entry does not name', async () => {
