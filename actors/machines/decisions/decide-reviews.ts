@@ -20,7 +20,9 @@ export function withReviews(decision: Commit, running: RunningCall, turn: Durabl
   const logs = outboxOf(before)?.calls?.[run];
   const { attempt } = turn.memory;
   const hasRefused = handlersContextOf(decision.record).ended?.error !== undefined;
-  const skipped = appliedCalls(logs, attempt?.made);
+  const { made, outdated } = attempt ?? {};
+  const repeated = outdated ? new Set([...made!].filter((name) => !outdated.has(name))) : made;
+  const skipped = appliedCalls(logs, repeated);
   const failed = unawaitedCalls(attempt?.notes ?? [], run, logs, hasRefused);
   const lost = lostCalls(attempt?.notes ?? []);
   if (skipped.length + failed.length + lost.length === 0) return decision;

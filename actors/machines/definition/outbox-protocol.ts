@@ -35,6 +35,8 @@ export interface CallNote {
 export interface Attempt {
   readonly run: HandlerRun;
   readonly made: ReadonlySet<string>;
+  /** @internal Those of `made` that an earlier run has applied with another input, from another state. */
+  readonly outdated?: ReadonlySet<string>;
   readonly notes: readonly CallNote[];
   /** The calls that were stored before the first attempt in this activation. */
   readonly inherited: Readonly<Record<string, CallLog>>;

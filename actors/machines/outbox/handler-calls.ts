@@ -38,11 +38,13 @@ export class HandlerCalls implements Attempt {
   private readonly restart: () => void;
   /** The names of this run's calls. */
   readonly made = new Set<string>();
+  outdated: Set<string> | undefined;
   readonly notes: CallNote[] = [];
   readonly inherited: CallLogs;
   private readonly labels = new Labels();
   /** The digest of the handler's source, once a label has it. */
   private code: string | undefined;
+  private digestOfState: string | undefined;
   /** Set if an earlier run has made calls. */
   private readonly earlier: KeyChanges | undefined;
   /** By a name without its number, the number of its latest call. */
@@ -76,6 +78,8 @@ export class HandlerCalls implements Attempt {
     checkMessageFits(message);
     note.name = name;
     this.made.add(call.name);
+    if (key !== undefined && this.earlier?.isOutdated(name, this.stateDigest, this.inputsOf(given)))
+      this.outdated = new Set(this.outdated).add(name);
     if (this.made.size >= CALL_LIMITS.count)
       this.limit ??= new TroupeError('TOO_LARGE', `one handler may make at most ${CALL_LIMITS.count} calls`);
     for (const wait of this.waits.splice(0)) wait.abort();
@@ -132,7 +136,12 @@ export class HandlerCalls implements Attempt {
     const withInput = hasKey || whole !== timeless ? { ...label, input: digestOf(timeless) } : label;
     if (this.code && !hasKey) return withInput;
     this.code ??= digestOf(String(this.run.code));
-    return { ...withInput, code: this.code };
+    return { ...withInput, code: this.code, ...(hasKey && { state: this.stateDigest }) };
+  }
+
+  private get stateDigest(): string {
+    this.digestOfState ??= digestOf(stableText(this.run.state ?? null));
+    return this.digestOfState;
   }
 
   private inputsOf({ event }: EventMessage): Inputs {

@@ -5,7 +5,7 @@
 // one method with and without keys, so a call is held back only if there is a sign that its key has changed.
 // Every fix changes the handler's source, so that counts only if too little is stored to compare the inputs.
 
-import type { CallLog, EventMessage } from '../../runtime/index.ts';
+import type { CallLabel, CallLog, EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
 import { type CallLogs, FAILED_CALL, HELD_GROUP } from '../record/stored-calls.ts';
 import { digestOf } from '../xstate/slots.ts';
@@ -91,6 +91,17 @@ export class KeyChanges {
 
   has(name: string): boolean {
     return name in this.logs || FAILED_CALL + name in this.logs;
+  }
+
+  /** True if the earlier call with this key had another state and another input, apart from times and UUIDs. */
+  isOutdated(name: string, state: string, [whole, timeless]: Inputs): boolean {
+    const label: Partial<CallLabel> = this.logs[name]?.label ?? {};
+    if (label.state === undefined || label.state === state) return false;
+    // A time that was recent in the earlier run may be old by now.
+    const forms = [timeless, whole, whole.replace(TIME, '')];
+    return !forms.some(
+      (form) => digestOf(form) === label.input || (label.shape && shapeOf(form) === label.shape),
+    );
   }
 
   /** A repeat shows the receiver and the method of an earlier call with a key, even if that has no label. */

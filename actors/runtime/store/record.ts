@@ -429,6 +429,8 @@ export interface CallLabel {
   readonly shape?: string;
   /** For the first call of a run, and one with a key: a digest of its handler's source. */
   readonly code?: string;
+  /** @internal For a call with a key: a digest of the state that its run has started from. */
+  readonly state?: string;
 }
 
 export interface CallLog {

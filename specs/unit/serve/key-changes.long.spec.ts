@@ -94,3 +94,21 @@ test.each([
   expect({ outcomes, charges }).toEqual({ outcomes: expected, charges: 2 });
   expect(await bank.failures()).toEqual([]);
 });
+
+test.each([
+  ['the amount', { cents: 50 }, INPUTS.now, [{ reason: 'SkippedCall', needsReview: true }]],
+  ['another field, and the time', { note: 1 }, INPUTS.now, []],
+  ['another field, and a UUID', { note: 1 }, INPUTS.UUID, []],
+  ['only a random input', {}, Math.random, []],
+])('a keyed call is listed if its input has changed with the state: %s', async (_, change, at, listed) => {
+  const bank = await sagaBank({ state: { cents: 30, note: 0 } });
+  const pay = ({ call, state, now }: any) =>
+    call(Wallet, 'ada', KEY).debit({ cents: state.cents, at: at(now) });
+  bank.code.note = ({ state }) => void Object.assign(state, change);
+  bank.code.pay = (scope) => pay(scope).then(fail);
+  await bank.send();
+  await bank.ask('note');
+  bank.code.pay = pay;
+  await bank.retry();
+  expect([await bank.entries(), await bank.failures()]).toMatchObject([[-30], listed]);
+});
