@@ -232,11 +232,12 @@ async function openRealComputer(
   options: ClusterOptions,
   resolved: Pick<ComputerOptions, 'cluster' | 'clock' | 'trace'>,
 ): Promise<EmbeddedComputer> {
+  const config = nodeConfigOf(options);
   const { openComputer } = await import('../daemon/node/embedded-computer.ts');
   return openComputer({
     ...options,
     ...resolved,
-    config: nodeConfigOf(options),
+    config,
     directory: options.directory!,
     isEphemeral: !isDurable(options),
   });

@@ -61,6 +61,7 @@ export const sides: Record<string, () => Promise<Side>> = {
       return [...mounts, ...(await loopDevicesUnder(root))];
     };
     const storage = await openStorage({
+      evictionBytes: (diskBytes) => diskBytes * 0.15,
       directory: join(root, 'persistent'),
       registry: join(root, 'registry'),
       volumes,

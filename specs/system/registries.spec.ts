@@ -1,7 +1,7 @@
 // `--private-registry` and `--pause-image` against a registry that needs a private CA, a client certificate and a
 // password, on both major versions of containerd.
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -11,11 +11,11 @@ import {
   newClientCertificate,
   newServerCertificate,
 } from '../../daemon/nats-server/certificate.ts';
+import { linkContainerd2 } from '../support/containerd-2.ts';
 import { busybox, type RealCluster, startMirror, startRealCluster, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(120_000);
 
-const CONTAINERD_2 = path.resolve(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
 const DAY_MS = 86_400_000;
 
 let directory: string;
@@ -34,8 +34,7 @@ beforeAll(async () => {
   const client = await newClientCertificate(authority, { name: 'node', groups: [] }, now, DAY_MS);
   const files = { 'ca.crt': authority.certificate, 'node.crt': client.certificate, 'node.key': client.key };
   for (const [name, text] of Object.entries(files)) await writeFile(path.join(directory, name), text);
-  await symlink(CONTAINERD_2, path.join(directory, 'containerd'));
-  await symlink(`${CONTAINERD_2}-shim-runc-v2`, path.join(directory, 'containerd-shim-runc-v2'));
+  await linkContainerd2(directory);
   const tls = { cert: own.certificate, key: own.key, ca: authority.certificate, requestCert: true };
   server = createServer(tls, ({ url, method, headers }, response) => {
     if (headers.authorization !== `Basic ${btoa(`node:${password}`)}`)

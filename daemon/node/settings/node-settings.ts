@@ -21,6 +21,8 @@ export interface NodeSettings {
   readonly containerLogMaxSize?: string;
   /** Each container keeps this many log files. Default: 5. */
   readonly containerLogMaxFiles?: number;
+  /** The TOML file at this path adds to containerd's configuration, such as a further runtime. Default: none. */
+  readonly containerdConfig?: string;
   /** The registries.yaml at this path has the mirrors, credentials and certificates of registries. Default: none. */
   readonly privateRegistry?: string;
   /** Pod sandboxes run this image. Default: `registry.k8s.io/pause:3.6`. */

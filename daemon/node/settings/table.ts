@@ -7,6 +7,7 @@ import { MAX_PODS, nodeIpProblem } from '../../../actors/node/agent/real/real-co
 import { parseReserved, sumReserved } from '../../../actors/node/agent/resources/reserved.ts';
 import { SCHEDULERS } from '../../../actors/node/drivers/network/ipvs/virtual-services.ts';
 import { PROXY_MODES } from '../../../actors/node/drivers/network/packet-rules.ts';
+import { readConfigAdditions } from '../../../actors/node/drivers/runtime/containerd/config-additions.ts';
 import { DEFAULT_SANDBOX_IMAGE } from '../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { readRegistriesFile } from '../../../actors/node/drivers/runtime/containerd/registries-file.ts';
 import { hostsFiles } from '../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
@@ -108,6 +109,13 @@ export const NODE_SETTINGS: Readonly<Record<keyof NodeSettings, Setting>> = {
     help: 'log files to keep per container (default: 5)',
     storedAs: 'limits',
     parse: (text, { limits }) => ({ ...limits, logFiles: integerFrom(2, text) }),
+  },
+  containerdConfig: {
+    type: 'path',
+    help: "TOML file with additions to containerd's configuration, such as a further runtime",
+    needsPrivateContainerd: true,
+    storedAs: 'containerdConfig',
+    parse: (file) => readConfigAdditions(file).file,
   },
   privateRegistry: {
     type: 'path',

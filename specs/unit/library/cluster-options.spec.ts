@@ -45,6 +45,13 @@ test.each<[unknown, string]>([
   [{ ...REAL, nodes: 2 }, 'options.nodes: must be 1'],
   [{ ...REAL, images: {} }, 'options.images: requires runtime: "simulated"'],
   [{ ...REAL, registryMirrors: { _default: 'mirror:5000' } }, 'must be an http or https URL'],
+  [{ nodeSettings: {} }, 'options.nodeSettings: requires runtime: "containerd"'],
+  [{ ...REAL, nodeSettings: { maxPids: 9 } }, 'options.nodeSettings.maxPids: unknown option'],
+  [{ ...REAL, nodeSettings: { podMaxPids: '9' } }, 'options.nodeSettings.podMaxPids: must be an integer'],
+  [
+    { ...REAL, nodeSettings: { maxPods: 254 } },
+    'options.nodeSettings.maxPods: a node has addresses for only 253',
+  ],
   [{ registryMirrors: {} }, 'options.registryMirrors: requires runtime: "containerd"'],
 ])('rejects the options %j', async (options, message) => {
   await expect(startCluster(options as never)).rejects.toMatchObject({

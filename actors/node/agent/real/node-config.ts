@@ -29,6 +29,8 @@ export interface NodeConfig {
   readonly registriesFile?: string;
   /** The full name of the pause image. */
   readonly sandboxImage?: string;
+  /** A TOML file with additions to the configuration of the private containerd. */
+  readonly containerdConfig?: string;
   /** Overrides of the agent's default limits. */
   readonly limits?: Partial<AgentLimits>;
   readonly imageThresholds?: ImageThresholds;

@@ -4,9 +4,13 @@ import { realpathSync } from 'node:fs';
 import type { World } from '../../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../../messaging/retry.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
+import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
+import { tryConfigAdditions } from '../../drivers/runtime/containerd/config-trial.ts';
 import { type Containerd, startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
 import { readRegistriesFile } from '../../drivers/runtime/containerd/registries-file.ts';
 import { connectCri } from '../../drivers/runtime/cri/cri.ts';
+import { findProgram } from '../../drivers/runtime/processes.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
 import { watchSilence } from '../runtime/runtime-health.ts';
 import type { NodeConfig } from './node-config.ts';
 import type { NodeDefaults } from './node-defaults.ts';
@@ -31,8 +35,10 @@ export async function superviseContainerd(
   },
   signal: AbortSignal,
 ): Promise<SupervisedContainerd> {
-  const { world, directory, registryMirrors, registriesFile, sandboxImage } = options;
+  const { world, directory, registryMirrors, registriesFile, sandboxImage, containerdConfig } = options;
   const registries = registriesFile === undefined ? undefined : readRegistriesFile(registriesFile);
+  const additions = containerdConfig === undefined ? undefined : readConfigAdditions(containerdConfig);
+  if (additions) await tryConfigAdditions(additions, { program: findProgram, run: runProgram });
   const { clock, trace } = world;
   const paths = realNodePaths(directory);
   const log = (line: string) => trace.log('info', line);
@@ -44,6 +50,7 @@ export async function superviseContainerd(
       registryMirrors,
       registries,
       sandboxImage,
+      additions: additions?.entries,
       defaults: options.defaults,
       clock,
       log,

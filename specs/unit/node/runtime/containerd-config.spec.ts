@@ -1,7 +1,7 @@
 import {
   containerdConfig,
   containerdPaths,
-  hasImageSettings,
+  hasUserSettings,
 } from '../../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 
 test('keeps all state in its own directory, and makes the first OCI runtime the default', () => {
@@ -56,8 +56,8 @@ test('detects changed credentials and a changed pause image, and nothing else', 
   expect(text).toContain(
     'configs."registry-1.docker.io".auth]\n      username = "u"\n      password = "a\\"b"\n',
   );
-  expect(hasImageSettings(text, paths, withPassword('a"b'))).toBe(true);
+  expect(hasUserSettings(text, paths, withPassword('a"b'))).toBe(true);
   for (const other of [{}, withPassword('c'), { ...withPassword('a"b'), sandboxImage: 'x' }])
-    expect(hasImageSettings(text, paths, other)).toBe(false);
-  expect(hasImageSettings(containerdConfig(paths, machine), paths, {})).toBe(true);
+    expect(hasUserSettings(text, paths, other)).toBe(false);
+  expect(hasUserSettings(containerdConfig(paths, machine), paths, {})).toBe(true);
 });

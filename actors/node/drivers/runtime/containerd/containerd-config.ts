@@ -1,7 +1,10 @@
 // Generates the config.toml of a private containerd. It only builds strings. The comments name the problem that each
 // unusual setting avoids.
+
+import { createHash } from 'node:crypto';
 import path from 'node:path';
 import { hostsOfRegistry, NO_REGISTRIES, type Registries } from './registries-file.ts';
+import { type TomlEntry, tomlEntries, tomlText } from './toml-entries.ts';
 
 export const DEFAULT_SANDBOX_IMAGE = 'registry.k8s.io/pause:3.6';
 
@@ -33,13 +36,15 @@ export function containerdPaths(directory: string): ContainerdPaths {
   };
 }
 
-const CRI = 'plugins."io.containerd.grpc.v1.cri"';
+export const CRI = 'plugins."io.containerd.grpc.v1.cri"';
 
 /** The settings that users choose. containerd reads them only when it starts. */
-export interface ImageSettings {
+export interface UserSettings {
   /** Default: {@link DEFAULT_SANDBOX_IMAGE}. */
   readonly sandboxImage?: string;
   readonly registries?: Registries;
+  /** They replace the generated values of their keys. */
+  readonly additions?: readonly TomlEntry[];
 }
 
 /** What a node chose for its containerd at its first start. */
@@ -53,7 +58,7 @@ export interface RuntimeDefaults {
   readonly openFiles?: number;
 }
 
-export interface ConfigInput extends ImageSettings {
+export interface ConfigInput extends UserSettings {
   readonly defaults?: RuntimeDefaults;
   readonly cniConfDir: string;
   readonly cniBinDir: string;
@@ -61,15 +66,22 @@ export interface ConfigInput extends ImageSettings {
   readonly ociRuntimes: readonly { readonly name: string; readonly path: string }[];
 }
 
+/** containerd's config.toml (version 2, read by 1.6 to 2.x). */
+export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): string {
+  const generated = generatedConfig(paths, input);
+  if (!input.additions?.length) return generated;
+  return digestLine(paths, input) + tomlText([...tomlEntries(generated, paths.config), ...input.additions]);
+}
+
 /**
- * containerd's config.toml (version 2, read by 1.6 to 2.x).
+ * - `required_plugins`: otherwise containerd keeps running without CRI if that plugin refuses its settings.
  * - `restrict_oom_score_adj`: otherwise no container starts without CAP_SYS_RESOURCE.
  * - `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the computer's /run/netns.
  * - `image_pull_with_sync_fs`: otherwise a power cut soon after a pull leaves an image with empty files. 1.6 lacks it.
  * - `opt`: otherwise containerd creates /opt/containerd.
  * - `nri`: otherwise 2.x replaces the computer's /var/run/nri/nri.sock and launches the plugins in /opt/nri.
  */
-export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): string {
+function generatedConfig(paths: ContainerdPaths, input: ConfigInput): string {
   const runtimes = input.ociRuntimes.flatMap(({ name, path: binary }) => [
     `    [${CRI}.containerd.runtimes.${name}]`,
     '      runtime_type = "io.containerd.runc.v2"',
@@ -80,6 +92,7 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
     'version = 2',
     `root = ${quoted(paths.root)}`,
     `state = ${quoted(paths.state)}`,
+    'required_plugins = ["io.containerd.grpc.v1.cri"]',
     '[grpc]',
     `  address = ${quoted(paths.socket)}`,
     '[debug]',
@@ -110,16 +123,30 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
 }
 
 /** Whether the config.toml `text` has exactly these settings. */
-export function hasImageSettings(text: string, paths: ContainerdPaths, settings: ImageSettings): boolean {
+export function hasUserSettings(text: string, paths: ContainerdPaths, settings: UserSettings): boolean {
+  if (settings.additions?.length || text.startsWith(DIGEST))
+    return text.startsWith(digestLine(paths, settings));
   return text.includes(`${sandboxImageLine(settings)}\n`) && text.endsWith(registrySection(paths, settings));
 }
 
-function sandboxImageLine({ sandboxImage = DEFAULT_SANDBOX_IMAGE }: ImageSettings): string {
+const DIGEST = '# Digest of the settings: ';
+
+/** A merged file does not show which of its keys were added. */
+function digestLine(paths: ContainerdPaths, settings: UserSettings): string {
+  const parts = [
+    sandboxImageLine(settings),
+    registrySection(paths, settings),
+    tomlText(settings.additions ?? []),
+  ];
+  return `${DIGEST}${createHash('sha256').update(parts.join('\n')).digest('hex')}\n`;
+}
+
+function sandboxImageLine({ sandboxImage = DEFAULT_SANDBOX_IMAGE }: UserSettings): string {
   return `  sandbox_image = ${quoted(sandboxImage)}`;
 }
 
 /** Credentials are here rather than in each pull request, because containerd pulls the sandbox image by itself. */
-function registrySection(paths: ContainerdPaths, { registries = NO_REGISTRIES }: ImageSettings): string {
+function registrySection(paths: ContainerdPaths, { registries = NO_REGISTRIES }: UserSettings): string {
   const credentials = [...registries.configs].flatMap(([name, { auth }]) =>
     (auth ? hostsOfRegistry(name) : []).flatMap((host) => [
       `    [${CRI}.registry.configs.${quoted(host)}.auth]`,

@@ -30,9 +30,9 @@ import {
   type ContainerdPaths,
   containerdConfig,
   containerdPaths,
-  hasImageSettings,
-  type ImageSettings,
+  hasUserSettings,
   type RuntimeDefaults,
+  type UserSettings,
 } from './containerd-config.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
@@ -79,7 +79,7 @@ exec "$program" -c "$config"
 /** Containers inherit containerd's limit. Without CAP_SYS_RESOURCE, it cannot exceed the current hard limit. */
 const OPEN_FILES_SCRIPT = 'ulimit -n "$1" 2>/dev/null || ulimit -n "$(ulimit -Hn)"; shift; exec "$@"';
 
-export interface ContainerdOptions extends ImageSettings {
+export interface ContainerdOptions extends UserSettings {
   readonly defaults?: RuntimeDefaults;
   /** The private directory, created if missing. Keep it short: a socket path is limited to 104 bytes. */
   readonly directory: string;
@@ -123,7 +123,7 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   await writeHostsFiles(paths.mirrors, hostsFiles(registryMirrors, registries));
   const running = await runningContainerd(paths);
   if (running !== undefined) {
-    const isCurrent = hasImageSettings(await readFile(paths.config, 'utf8').catch(() => ''), paths, options);
+    const isCurrent = hasUserSettings(await readFile(paths.config, 'utf8').catch(() => ''), paths, options);
     if (
       isCurrent &&
       (await waitUntilReady(paths, options.clock, () => isContainerd(running, paths.config)))
@@ -133,7 +133,7 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
       await hideUnifiedCgroups(running, options.log);
       return adoptContainerd(paths, running, options.clock);
     }
-    const reason = isCurrent ? 'is not responding' : 'has other registry credentials or another pause image';
+    const reason = isCurrent ? 'is not responding' : 'has other settings';
     options.log?.(`containerd (process ${running}) ${reason}: restarting it`);
     await terminateContainerd(paths, running, options.clock);
   }
@@ -291,6 +291,7 @@ async function writeConfig(paths: ContainerdPaths, options: ContainerdOptions): 
     cniBinDir: await cniBinDir(),
     sandboxImage: options.sandboxImage,
     registries: options.registries,
+    additions: options.additions,
     defaults: options.defaults,
     ociRuntimes,
   });

@@ -48,8 +48,13 @@ export function hostsOfRegistry(name: string): readonly string[] {
 
 /** Also checks the certificates that the file names. Errors: `SETUP`, `BAD_REQUEST`. */
 export function readRegistriesFile(file: string): Registries {
+  return parseRegistries(readSettingsFile(file), file);
+}
+
+/** Errors: `SETUP`, `BAD_REQUEST`. */
+export function readSettingsFile(file: string): string {
   const bytes = readSmallFile(file, (reason) => new TroupeError('SETUP', `cannot read ${file}: ${reason}`));
-  return parseRegistries(decodeText(bytes, file), file);
+  return decodeText(bytes, file);
 }
 
 /** Relative paths in `text` start at the directory of `file`. Errors: `SETUP`, `BAD_REQUEST`. */

@@ -1,0 +1,12 @@
+// Runs a node on containerd 2. A node takes the first containerd on PATH.
+import { symlink } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+
+const CONTAINERD_2 = resolve(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
+
+/** Links containerd 2 and its shim into `folder`, and resolves to a PATH that starts with that folder. */
+export async function linkContainerd2(folder: string): Promise<string> {
+  for (const suffix of ['', '-shim-runc-v2'])
+    await symlink(CONTAINERD_2 + suffix, join(folder, `containerd${suffix}`));
+  return `${folder}:${process.env.PATH}`;
+}

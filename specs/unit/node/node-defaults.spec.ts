@@ -1,0 +1,89 @@
+// The defaults of new and existing nodes, and the settings that override them.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { DEFAULT_EVICTION_HARD, diskEvictionBytes } from '../../../actors/node/agent/eviction/thresholds.ts';
+import { overrideConfig } from '../../../actors/node/agent/real/node-config.ts';
+import {
+  evictionThresholdsOf,
+  newNodeDefaults,
+  proxyOf,
+  settleNodeDefaults,
+} from '../../../actors/node/agent/real/node-defaults.ts';
+import { NODE_FILE } from '../../../actors/node/agent/registration/node-checkpoint.ts';
+import { selectOciRuntimes } from '../../../actors/node/drivers/runtime/containerd/oci-runtimes.ts';
+import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
+import { reserveBytes } from '../../../messaging/nats-server/disk-space.ts';
+
+const GIB = 2 ** 30;
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync('/tmp/troupe-defaults-');
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+function write(name: string, text = ''): void {
+  mkdirSync(dirname(join(directory, name)), { recursive: true });
+  writeFileSync(join(directory, name), text);
+}
+
+test('a node keeps what it chose at its first start, and refuses the file of a later release', async () => {
+  const first = await settleNodeDefaults(directory, async () => 'native');
+  expect(first).toMatchObject({ proxyMode: 'nftables', snapshotter: 'native' });
+  write(`agent/${NODE_FILE}`);
+  expect(await settleNodeDefaults(directory, async () => 'overlayfs')).toEqual(first);
+  write('defaults.json', '{ "version": 2 }');
+  await expect(settleNodeDefaults(directory)).rejects.toThrow('reads only version 1');
+});
+
+test.each([`agent/${NODE_FILE}`, 'containerd/root/io.containerd.metadata.v1.bolt/meta.db'])(
+  'a node that has only %s keeps the defaults of 0.8',
+  async (name) => {
+    write(name);
+    const defaults = await settleNodeDefaults(directory, async () => 'native');
+    expect(defaults).toEqual({ proxyMode: 'auto', ociRuntime: 'crun', snapshotter: 'overlayfs' });
+    expect(evictionThresholdsOf({}, defaults, 100 * GIB)).toEqual(DEFAULT_EVICTION_HARD);
+  },
+);
+
+test("a new node keeps 5% of the disk and the store's reserve free, but never more than kubelet", () => {
+  const kept = (size: number, flags = {}) =>
+    diskEvictionBytes(size, evictionThresholdsOf(parseNodeFlags(flags, 'up'), newNodeDefaults(), size));
+  expect(kept(100 * GIB)).toBe(5 * GIB);
+  expect(kept(100 * GIB, { evictionHard: 'nodefs.available<1Gi,imagefs.available<2%' })).toBe(2 * GIB);
+  for (let size = 0; size < 20 * GIB; size += GIB / 4) {
+    const kubelet = diskEvictionBytes(size, DEFAULT_EVICTION_HARD);
+    expect(kept(size)).toBeLessThanOrEqual(kubelet);
+    expect(kept(size)).toBeGreaterThanOrEqual(
+      Math.min(kubelet, reserveBytes({ freeBytes: size, totalBytes: size }, 0)),
+    );
+  }
+});
+
+test.each([
+  [{}, { mode: 'nftables' }],
+  [{ proxyMode: 'ipvs' }, { mode: 'ipvs' }],
+  [{ ipvsScheduler: 'lc' }, { mode: 'auto', scheduler: 'lc' }],
+])('with the flags %j, a new node has the proxy %j', (flags, proxy) => {
+  expect(proxyOf(parseNodeFlags(flags, 'up'), newNodeDefaults())).toEqual(proxy);
+});
+
+test.each([
+  [true, ['runc', 'crun']],
+  [false, ['crun', 'runc']],
+])('if AppArmor is %s, a new node has the runtimes %j', async (hasAppArmor, names) => {
+  const programs = {
+    program: async (name: string) => name,
+    run: async () => ({ exitCode: 0, stdout: '', stderr: '' }),
+  };
+  const { ociRuntimes } = await selectOciRuntimes(programs, newNodeDefaults(hasAppArmor).ociRuntime);
+  expect(ociRuntimes.map(({ name }) => name)).toEqual(names);
+});
+
+test('the flags of "troupe node" replace only their own settings in the plan', () => {
+  const plan = parseNodeFlags({ maxPods: '5', podMaxPids: '9', registryMirror: ['http://a'] }, 'up');
+  expect(overrideConfig(plan, parseNodeFlags({ maxPods: '7', containerLogMaxFiles: '3' }, 'node'))).toEqual({
+    maxPods: 7,
+    limits: { podProcesses: 9, logFiles: 3 },
+    registryMirrors: { _default: 'http://a' },
+  });
+});

@@ -1,0 +1,92 @@
+// Additions to containerd's configuration: how they are read and merged. specs/system/node-settings.spec.ts runs them.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import fc from 'fast-check';
+import { readConfigAdditions } from '../../../../actors/node/drivers/runtime/containerd/config-additions.ts';
+import { readsRegistryCredentials } from '../../../../actors/node/drivers/runtime/containerd/config-trial.ts';
+import {
+  CRI,
+  containerdConfig,
+  containerdPaths,
+  hasUserSettings,
+} from '../../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import {
+  dottedKey,
+  tomlEntries,
+  tomlText,
+} from '../../../../actors/node/drivers/runtime/containerd/toml-entries.ts';
+
+const folder = mkdtempSync('/tmp/troupe-additions-');
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function read(text: string) {
+  writeFileSync(`${folder}/more.toml`, text);
+  return readConfigAdditions(`${folder}/more.toml`).entries;
+}
+
+const valuesOf = (text: string) =>
+  new Map(tomlEntries(text, 'f').map(({ path, value }) => [dottedKey(path), value]));
+
+test('a header, a dotted key and an inline table give the same entries, and the last of a key is written', () => {
+  const name = fc.string({ maxLength: 2 });
+  const value = fc.oneof(
+    fc
+      .oneof(fc.string(), fc.integer(), fc.boolean(), fc.array(fc.string()))
+      .map((one) => JSON.stringify(one)),
+    fc.constantFrom('1.0', "'C:\\#'", '"""\n[a]\n""""', "'''a\n'b'''", '[[1],\n[2]]'),
+  );
+  const entry = fc.record({ path: fc.tuple(name, name), value });
+  const property = fc.property(fc.array(entry), (entries) => {
+    const expected = new Map(entries.map(({ path, value }) => [dottedKey(path), value]));
+    const dotted = entries.map(({ path, value }) => ` ${dottedKey(path)}=${value} # "[`);
+    const inline = entries.map(
+      ({ path: [table, key], value }) => `${dottedKey([table])} = { ${dottedKey([key])} = ${value} }`,
+    );
+    for (const text of [tomlText(entries), dotted.join('\r\n'), inline.join('\n')])
+      expect(valuesOf(text)).toEqual(expected);
+  });
+  fc.assert(property, { seed: 1, numRuns: 50 });
+});
+
+test.each([
+  ['\n[debug\nlevel = "info"', ':2: invalid TOML: expected "]"'],
+  ['a = [1,\n2', ':1: invalid TOML: expected "]"'],
+  ['a = """\n"""\nb = runsc', ':3: invalid TOML: expected a value; a string needs quotes'],
+  ['a = "open', ':1: invalid TOML: expected a value'],
+  ['a = { b = 1', ':1: invalid TOML: expected "," or "}"'],
+  ['{{ template "base" . }}', ':1: invalid TOML: expected a key'],
+  ['debug.level = "info"\n[debug]\nlevel = "warn"', ':3: debug.level is set twice'],
+  ['version = 3', 'version must be 2'],
+  ["[plugins.'io.containerd.cri.v1.runtime']\nenable_cdi = true", 'belongs to version 3'],
+  ['grpc = { address = "/a" }', 'grpc.address is set by Troupe'],
+  [`[${CRI}.registry.configs.a.auth]\npassword = "p"`, 'use --private-registry'],
+  [`[${CRI}.containerd.runtimes.a.options]\nSystemdCgroup = true`, 'uses the cgroupfs driver'],
+  ['[[a]]\nb = 1', 'array of tables'],
+])('refuses %j', (text, cause) => {
+  expect(() => read(text)).toThrow(cause);
+});
+
+const paths = containerdPaths('/n');
+const machine = { cniConfDir: '/a', cniBinDir: '/b', ociRuntimes: [{ name: 'crun', path: '/crun' }] };
+
+test('an addition changes only its own key', () => {
+  const additions = read(`\ufeffversion = 2\ndebug.level = "info"\n[${CRI}]\nenable_cdi = true`);
+  const expected = valuesOf(containerdConfig(paths, machine))
+    .set('debug.level', '"info"')
+    .set(`${CRI}.enable_cdi`, 'true');
+  expect(valuesOf(containerdConfig(paths, { ...machine, additions }))).toEqual(expected);
+});
+
+test('a running containerd is adopted only with the same additions and pause image', () => {
+  const all = ['', 'oom_score = 1', 'oom_score = 2'].flatMap((text) =>
+    ['a', 'b'].map((sandboxImage) => ({ sandboxImage, additions: read(text) })),
+  );
+  for (const running of all) {
+    const text = containerdConfig(paths, { ...machine, ...running });
+    expect(all.filter((wanted) => hasUserSettings(text, paths, wanted))).toEqual([running]);
+  }
+});
+
+test('detects a containerd that drops the credentials of registries', async () => {
+  const run = async () => ({ exitCode: 0, stdout: 'version = 4', stderr: '' });
+  expect(await readsRegistryCredentials({ run, program: async (name) => name })).toBe(false);
+});
