@@ -6,9 +6,9 @@
 //   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
 //   A whole run ends by repeating some specs on another nats-server.
 // - `npm run test:core` and `npm run test:package`: the parts of that which selections.json lists.
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { TOOLS } from './build.mjs';
 import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
@@ -58,6 +58,7 @@ const TYPE_ENV = { GOGC: '400' };
 /** data-lifecycle.spec.ts otherwise waits ten minutes for real timers. */
 const CORE_ENV = { YOUNG: '1' };
 const PART_FLAG = '--part=';
+const CONTAINERD_2_FLAG = '--containerd-2';
 const SELECTIONS = 'setup/selections.json';
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
@@ -92,12 +93,26 @@ export const BUILT_SUITES = {
   'test:package': (root, args) => runSlowerSpecs(root, args, selection(root, 'package')),
 };
 
-function runSystemSuite(root, args) {
+/** The variables with which every node starts containerd 2. The cache has other programs too, so it is not on PATH. */
+function containerd2Variables(root) {
+  const program = resolve(root, process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
+  if (process.env.CONTAINERD_2 && !existsSync(program)) throw new SetupProblem(`${program} does not exist`);
+  const folder = join(root, 'node_modules/.cache/containerd-2');
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true });
+  for (const suffix of ['', '-shim-runc-v2'])
+    symlinkSync(program + suffix, join(folder, `containerd${suffix}`));
+  return { PATH: `${folder}:${process.env.PATH}`, TROUPE_SPEC_CONTAINERD: '2' };
+}
+
+function runSystemSuite(root, given) {
+  const args = given.filter((word) => word !== CONTAINERD_2_FLAG);
+  const variables = given.includes(CONTAINERD_2_FLAG) ? containerd2Variables(root) : undefined;
   const files = filesUnder(root, 'specs');
   const flag = args.find((word) => word.startsWith(PART_FLAG));
   if (flag === undefined) {
     const repeated = args.length > 0 || process.env.NATS_SERVER ? [] : filesOfPart(VERSIONS_PART, files);
-    return runSlowerSpecs(root, args, files, { repeated });
+    return runSlowerSpecs(root, args, files, { repeated, variables });
   }
   const name = flag.slice(PART_FLAG.length);
   if (!PART_NAMES.includes(name))
@@ -105,7 +120,7 @@ function runSystemSuite(root, args) {
   const jestArgs = args.filter((word) => word !== flag);
   const selected = filesOfPart(name, files);
   if (name === VERSIONS_PART) return runSlowerSpecs(root, jestArgs, [], { repeated: selected });
-  return runSlowerSpecs(root, jestArgs, selected);
+  return runSlowerSpecs(root, jestArgs, selected, { variables });
 }
 
 function quickSpecs(root, args) {

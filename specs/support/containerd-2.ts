@@ -10,3 +10,12 @@ export async function linkContainerd2(folder: string): Promise<string> {
     await symlink(CONTAINERD_2 + suffix, join(folder, `containerd${suffix}`));
   return `${folder}:${process.env.PATH}`;
 }
+
+/** True under `npm run test:system -- --containerd-2`. */
+const IS_DEFAULT = process.env.TROUPE_SPEC_CONTAINERD === '2';
+
+/** The major versions of containerd that a spec can choose from. */
+export const CONTAINERD_VERSIONS = IS_DEFAULT ? [2] : [1, 2];
+
+/** The crun of Debian 12 is too old for containerd 2. */
+export const OCI_RUNTIMES = IS_DEFAULT ? ['runc'] : ['crun', 'runc'];

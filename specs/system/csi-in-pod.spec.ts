@@ -8,6 +8,7 @@ import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/m
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { type Message, serve } from '../../examples/csi-loop/server.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
@@ -154,7 +155,7 @@ test('CreateVolume gets the names of the claim and the volume', () => {
   });
 });
 
-test.each(['crun', 'runc'])(
+test.each(OCI_RUNTIMES)(
   '%s: subPath and fsGroup apply to the volume, and its mount outlives the driver pod',
   async (runtime) => {
     await startPlugin(`${runtime}-1`, 'Bidirectional', runtime);

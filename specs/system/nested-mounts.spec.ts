@@ -1,5 +1,6 @@
 // Volumes mounted below a ConfigMap, Secret, downwardAPI or projected volume, in real containers.
 import { readFile } from 'node:fs/promises';
+import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { waitLimit } from '../support/load.ts';
 import { containerPids, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
@@ -70,7 +71,7 @@ async function applyAndCheck(name: string, mode: string): Promise<void> {
   }
 }
 
-test.each(['crun', 'runc'])(
+test.each(OCI_RUNTIMES)(
   '%s: nested mounts survive updates and an agent restart',
   async (runtime) => {
     await applyAndCheck(runtime, 'one');

@@ -9,7 +9,7 @@ import { readsRegistryCredentials } from '../../actors/node/drivers/runtime/cont
 import { realProbe } from '../../daemon/checks/probe.ts';
 import { type Cluster, type NodeSettings, startCluster } from '../../index.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
-import { linkContainerd2 } from '../support/containerd-2.ts';
+import { CONTAINERD_VERSIONS, linkContainerd2 } from '../support/containerd-2.ts';
 import { busybox, leftovers, MAIN, startMirror, troupe } from '../support/real-cluster.ts';
 
 jest.setTimeout(300_000);
@@ -63,7 +63,7 @@ async function output(cluster: Cluster, name: string, script: string, spec: obje
   return (await text(cluster.logs(name))).trim();
 }
 
-describe.each([1, 2])('startCluster on containerd %i', (major) => {
+describe.each(CONTAINERD_VERSIONS)('startCluster on containerd %i', (major) => {
   beforeEach(async () => {
     if (major === 2) process.env.PATH = await linkContainerd2(scratch);
   });

@@ -1,6 +1,7 @@
 // Pods on a machine whose /sys/fs/cgroup is read-only, as systemd mounts it with cgroup v1. With cgroup v2 the mounts
 // stay as they are. The tests depend on their order.
 import { hideUnifiedCgroups } from '../../actors/node/drivers/runtime/cgroups/hybrid-cgroups.ts';
+import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';
 
@@ -26,7 +27,7 @@ test("crun and runc start pods with their limits, and the machine's mounts do no
   expect((await machine.attempt('troupe doctor --directory state')).stdout).toMatch(/ok +cgroups/);
   await machine.run(`troupe up --detach --node n1 --directory state --registry-mirror ${MIRROR}`);
   const script = 'cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes; sleep 600';
-  for (const name of ['crun', 'runc']) {
+  for (const name of OCI_RUNTIMES) {
     const pod: any = busybox(name, ['sh', '-c', script], { runtimeClassName: name });
     pod.spec.containers[0].resources = { limits: { memory: '64Mi' } };
     const runtimeClass = {

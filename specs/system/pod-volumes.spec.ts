@@ -7,6 +7,7 @@ import path from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { OCI_RUNTIMES } from '../support/containerd-2.ts';
 import { waitLimit } from '../support/load.ts';
 import { containerPids, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
@@ -112,7 +113,7 @@ async function expectCleanedUp(): Promise<void> {
   ).catch(() => expect(found).toEqual([]));
 }
 
-test.each(['crun', 'runc'])(
+test.each(OCI_RUNTIMES)(
   '%s: two containers share an emptyDir, and its memory sizeLimit and readOnly are enforced',
   async (runtime) => {
     await applyData('ConfigMap', 'plain', { a: '1' });

@@ -11,7 +11,7 @@ import {
   newClientCertificate,
   newServerCertificate,
 } from '../../daemon/nats-server/certificate.ts';
-import { linkContainerd2 } from '../support/containerd-2.ts';
+import { CONTAINERD_VERSIONS, linkContainerd2 } from '../support/containerd-2.ts';
 import { busybox, type RealCluster, startMirror, startRealCluster, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(120_000);
@@ -82,7 +82,7 @@ async function runPod(cluster: RealCluster, name: string, registry: string): Pro
   return containerOf(cluster, name);
 }
 
-test.each([1, 2])(
+test.each(CONTAINERD_VERSIONS)(
   'containerd %i pulls through it, and gets a new password while containers run',
   async (major) => {
     served = [];

@@ -8,7 +8,7 @@ const ROOT = join(SETUP, '..');
 test('each spec file, also a later one, is in exactly one job of the workflow [long]', () => {
   const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8'));
   const names: string[] = jobs.test.strategy.matrix.include.flatMap(
-    ({ command }: { command: string }) => /--part=(?!nats-version)(\S+)/.exec(command)?.[1] ?? [],
+    ({ command }: { command: string }) => /--part=(?!nats-version)(\S+)$/.exec(command)?.[1] ?? [],
   );
   const later = ['system', 'exclusive', 'unit', 'sim', 'new-folder'].map(
     (one) => `specs/${one}/later.spec.ts`,
