@@ -52,13 +52,17 @@ export async function readsRegistryCredentials(programs: Programs): Promise<bool
 }
 
 async function dump(entries: readonly TomlEntry[], programs: Programs): Promise<ProgramResult> {
-  const folder = await mkdtemp(join(tmpdir(), 'troupe-containerd-'));
+  let folder: string | undefined;
   try {
+    folder = await mkdtemp(join(tmpdir(), 'troupe-containerd-'));
     const file = join(folder, 'trial.toml');
     await writeFile(file, `version = 2\n${tomlText(entries)}`);
     return await programs.run('containerd', ['-c', file, 'config', 'dump']);
+  } catch (error) {
+    // A node must start on a full disk, to reclaim space.
+    return { exitCode: 1, stdout: '', stderr: (error as Error).message };
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    if (folder) await rm(folder, { recursive: true, force: true });
   }
 }
 
