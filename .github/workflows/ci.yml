@@ -43,6 +43,7 @@ jobs:
           - { command: "npm run test:system -- --part=data", minutes: 35 }
           - { command: "npm run test:system -- --part=nodes", minutes: 35 }
           - { command: "npm run test:system -- --part=pods", minutes: 35 }
+          - { command: "npm run test:system -- --part=pods --containerd-2", minutes: 35 }
           - { command: "npm run test:system -- --part=api", minutes: 35 }
           - { command: "npm run test:system -- --part=nats", minutes: 35 }
           - { command: "npm run test:system -- --part=package", minutes: 35 }
