@@ -7,6 +7,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { type ClusterPlan, nodeResourceNames } from '../state/state-directory.ts';
 import { cgroupCheck } from './cgroup-checks.ts';
 import { type Check, type ComputerProbe, ok, type Verdict } from './check.ts';
+import { additionChecks, credentialChecks } from './containerd-setting-checks.ts';
 import { diskCheck, evictionProblem, overlayCheck } from './disk-checks.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { bridgeFilterProblem, forwardingCheck, ipvsCheck, nftablesChecks } from './kernel-checks.ts';
@@ -136,6 +137,16 @@ export const CHECKS: readonly CheckRow[] = [
       consequence: 'containerd cannot start',
       remedy: 'install util-linux, and run as root with CAP_SYS_ADMIN; a container needs --privileged',
     }),
+  },
+  {
+    scope: 'private containerd',
+    atStart: 'refuse',
+    check: ({ probe, setup }) => additionChecks(probe, setup.containerdConfig),
+  },
+  {
+    scope: 'private containerd',
+    atStart: 'warn',
+    check: ({ probe, setup }) => credentialChecks(probe, setup.registriesFile),
   },
   // A node that starts replaces a containerd that hangs.
   { scope: 'private containerd', check: ({ directory, clock }) => hungRuntimeChecks(directory, clock) },
