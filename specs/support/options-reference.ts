@@ -179,6 +179,7 @@ const SECTIONS: readonly Section[] = [
     table: CLUSTER_OPTIONS,
     types: [
       'library/cluster-options.ts ClusterOptions',
+      'daemon/node/settings/node-settings.ts NodeSettings nodeSettings',
       'daemon/audit/options.ts AuditOptions audit',
       'actors/runtime/limits.ts RuntimeLimits limits',
       'actors/resources/limits.ts KernelLimits limits',
