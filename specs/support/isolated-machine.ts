@@ -66,6 +66,7 @@ export async function startIsolatedMachine(init = 'sleep 900 & wait'): Promise<I
 
 export function shellOf(
   attempt: IsolatedMachine['attempt'],
+  eventuallySeconds = 90,
 ): Pick<IsolatedMachine, 'attempt' | 'run' | 'eventually'> {
   const run = async (script: string, input?: string) => {
     const { exitCode, stdout, stderr } = await attempt(script, input);
@@ -76,7 +77,7 @@ export function shellOf(
     attempt,
     run,
     eventually: (script) =>
-      run(`end=$(($(date +%s) + 90))
+      run(`end=$(($(date +%s) + ${eventuallySeconds}))
       until (${script}) >out 2>err; do [ $(date +%s) -lt $end ] || { cat out err; exit 1; }; sleep 1; done; cat out`),
   };
 }

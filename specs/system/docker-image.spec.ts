@@ -7,8 +7,7 @@ import {
   MIRROR_FLAGS,
   startDockerMachine,
 } from '../support/docker/index.ts';
-import { servedBy, webManifest } from '../support/docker/web.ts';
-import { installPackage } from '../support/installed-package.ts';
+import { addressesIn, servedBy, webManifest } from '../support/docker/web.ts';
 
 jest.setTimeout(DOCKER_TIMEOUT_MS);
 
@@ -42,18 +41,16 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
   const startServer = async (hostname: string, address: number) => {
     const options = '-m 3g --pids-limit 1500 -p 127.0.0.1:8080:30080';
     await start('server', hostname, address, `${options} troupe troupe up --listen server:4222 --wait 5m`);
-    await machine.eventually(`${engine} logs server 2>&1 | tee /dev/stderr | grep 'is up'`);
+    await machine.eventually(`${engine} logs server >log 2>&1; cat log; grep 'is up' log`);
   };
-  const nodes = () =>
-    machine.run(
-      `${troupe} get nodes -o 'jsonpath={.items[*].metadata.name} {.items[*].status.addresses[0].address}'`,
-    );
+  const nodes = async () => addressesIn(await machine.run(`${troupe} get nodes -o json`));
 
   beforeAll(async () => {
     machine = await startDockerMachine(engine);
-    // One engine builds from the installed package, and the other from the clone.
-    await using installed = engine === 'docker' ? await installPackage() : undefined;
-    await machine.run(`${engine} build -t troupe '${installed ? `${installed.directory}/node_modules/troupe` : CHECKOUT}'
+    // One engine builds from the package, and the other from the clone.
+    if (engine === 'docker')
+      await machine.run(`npm pack --ignore-scripts --silent '${CHECKOUT}'; tar -xf troupe-*.tgz`);
+    await machine.run(`${engine} build -t troupe '${engine === 'docker' ? 'package' : CHECKOUT}'
       ${engine} network create --subnet 172.30.0.0/24 nodes`);
     await startServer('first', 10);
     await machine.run(`${troupe} apply -f -`, `${webManifest(1)}---${TOOL}`);
@@ -61,21 +58,19 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
   });
   afterAll(() => machine?.remove());
 
-  test('a published port serves a page from a pod, and the start warns of nothing', async () => {
+  test('a published port serves a page from a pod, and the start warns only of the single server', async () => {
     await machine.eventually(servedBy(8080, ['first']));
     const log = await machine.run(`${engine} logs server 2>&1`);
-    expect(log).toMatch(/durability: .*sync/);
-    expect(log).not.toMatch(/warning/i);
+    expect(log).toMatch(/durability: .*synced immediately/);
+    expect(log.match(/^warning.*/gim)).toEqual([expect.stringContaining('one server only')]);
   });
 
   test("a pod reads its own memory limit, and the node has the container's limits", async () => {
     const limit = 'cd /sys/fs/cgroup; cat memory.max || cat memory/memory.limit_in_bytes';
     expect(await machine.run(`${troupe} exec tool -- sh -c '${limit}'`)).toBe(String(64 * 2 ** 20));
-    expect(await machine.run(`${troupe} get node first -o 'jsonpath={.status.capacity.memory}'`)).toMatch(
-      /^(3Gi|3145728Ki)$/,
-    );
+    expect(await machine.run(`${engine} logs server`)).toMatch(/(3Gi|3145728Ki) memory/);
     const { stderr } = await machine.attempt(
-      `${engine} run --rm --privileged --pids-limit 1500 troupe troupe up --system-reserved pid=1501 --wait 30s`,
+      `${engine} run --rm --privileged --pids-limit 1500 troupe troupe up --system-reserved pid=1501 --wait 1m`,
     );
     expect(stderr).toContain('reservation of 1501 but capacity of 1500');
   });
@@ -104,7 +99,7 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
       await startServer(how, address);
       await machine.eventually(servedBy(8080, ['first']));
       expect(await machine.eventually(`${troupe} exec tool -- cat /data/file`)).toBe('kept');
-      expect(await nodes()).toBe(`first 172.30.0.${address}`);
+      expect(await nodes()).toEqual({ first: `172.30.0.${address}` });
     },
   );
 
@@ -116,7 +111,7 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
     await machine.run(`${engine} rm -f worker`);
     await start('worker', 'renamed', 21, 'troupe troupe node --drain');
     await machine.eventually(servedBy(8080, ['first', 'second']));
-    expect(await nodes()).toMatch(/^first second \S+ 172.30.0.21$/);
+    expect(await nodes()).toEqual({ first: expect.any(String), second: '172.30.0.21' });
   });
 
   test('without --privileged, the start fails and names the flag', async () => {

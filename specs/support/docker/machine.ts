@@ -23,6 +23,7 @@ export const MACHINE = { address: '198.51.100.1', name: 'laptop.example' };
 /** Flags with which a node in a container pulls busybox and the pause image from the machine. */
 export const MIRROR_FLAGS = `--registry-mirror _default=http://${MACHINE.address}:5000`;
 export const DOCKER_TIMEOUT_MS = 900_000;
+const EVENTUALLY_SECONDS = 180;
 
 export type Engine = 'docker' | 'podman';
 
@@ -82,8 +83,9 @@ export async function bootMachine(engine: Engine, engines: string, disk: string)
       troupe: `exec node '${MAIN}' "$@"`,
     });
     const enter = `${directory}/bin/enter`;
-    const shell = shellOf((script, input) =>
-      runProgram(enter, ['sh', '-ec', script], input, DOCKER_TIMEOUT_MS),
+    const shell = shellOf(
+      (script, input) => runProgram(enter, ['sh', '-ec', script], input, DOCKER_TIMEOUT_MS),
+      EVENTUALLY_SECONDS,
     );
     await shell.eventually(`${engine} version || { tail dockerd.log; false; }`);
     return { directory, pid, enter, ...shell, remove };

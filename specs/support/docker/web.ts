@@ -1,4 +1,5 @@
 // The application of the image's specs: a page with the node's name, on NodePort 30080.
+import type { Node } from '../../../schemas/node.ts';
 
 /** A Deployment whose replicas run on different nodes, and its Service. */
 export function webManifest(replicas: number): string {
@@ -36,4 +37,12 @@ spec:
 export function servedBy(port: number, nodes: readonly string[]): string {
   const pages = `for i in $(seq 30); do curl -sS -m 3 127.0.0.1:${port} || { echo failed; break; }; done`;
   return `found=$(${pages} | sort -u | xargs); echo "$found"; [ "$found" = '${nodes.toSorted().join(' ')}' ]`;
+}
+
+/** The address of each node in the output of `troupe get nodes -o json`. */
+export function addressesIn(json: string): Record<string, string> {
+  const nodes: Node[] = JSON.parse(json).items;
+  return Object.fromEntries(
+    nodes.map(({ metadata, status }) => [metadata.name, status!.addresses![0]!.address]),
+  );
 }
