@@ -146,6 +146,8 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     const caller = journal.find(parent!.token, parent!.to);
     const version = caller.commits[0]?.version;
     if (version) return !version.calls[parent!.token]?.includes(work.token) && hasFailedBy(version.at);
+    // The redelivery of that dead letter makes the call again.
+    if (entriesOf(parent!).some((spec) => !spec.review && hasLostActor(caller, spec))) return true;
     const run = caller.runs.at(-1);
     if (run?.hasRefused) return !run.calls.has(work.token) && hasFailedBy(caller.ranUntil);
     if (caller.answer === 'declined' || caller.wasErrorSeen)
@@ -201,7 +203,7 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
         : has('rerunFailed') && hasId(work);
     return entriesOf(work).some((spec) =>
       spec.review
-        ? spec.review === 'PartlyApplied' && needsReview(spec)
+        ? spec.review === 'PartlyApplied' && (needsReview(spec) || needsLostState(journal, work, spec))
         : mayStay || hasLostActor(piece, spec) || (spec.final === 'Reported' && hasListedCalls(work)),
     );
   }

@@ -15,7 +15,7 @@ export interface Run {
   /** What a handler has read from its actor's state. */
   readonly amount?: number;
   hasRefused?: boolean;
-  /** When it has thrown, or has returned a state that cannot be stored. */
+  /** When it has thrown or timed out, or has returned a state that cannot be stored. */
   failedAt?: number;
 }
 

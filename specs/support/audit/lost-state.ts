@@ -1,6 +1,6 @@
 // The auditor's rules for a handler whose actor is deleted or expires. They compare what the handler has read with the
 // stored versions of its actor, and do not rely on what Troupe says about that state.
-import type { Journal, Life, Piece, Version } from './journal.ts';
+import { type Journal, type Life, type Piece, tokenOf, type Version } from './journal.ts';
 import { childrenOf, type Work } from './plan.ts';
 
 /** After a rollback, the field that the second release adds is a change too. */
@@ -25,15 +25,18 @@ function hasLostState({ lives }: Journal, life: Life, failedAt: number, hasCalls
 }
 
 /** True if the work of this dead letter, or a handler that it calls, has started from a state that is gone. */
-export function needsLostState(journal: Journal, work: Work, { run, final, message }: any): boolean {
+export function needsLostState(journal: Journal, work: Work, { run, final, review, message }: any): boolean {
   const { uid } = JSON.parse(run ?? '{}') ?? {};
-  const { storedAt = 0 } = journal.letters.findLast((spec) => spec.run === run) ?? {};
+  const { storedAt = 0 } =
+    journal.letters.findLast((spec) => spec.run === run && tokenOf(spec) === work.token) ?? {};
   function lostBy({ token, to }: Work): Life[] {
     const hasCalls = journal.find(token, to).runs.some(({ calls }) => calls.size > 0);
     return journal.lives.filter((life) => life.id === to && hasLostState(journal, life, storedAt, hasCalls));
   }
   const isLost = (call: Work): boolean => lostBy(call).length > 0 || ownCallsOf(call).some(isLost);
-  if (lostBy(work).some((life) => life.uid === uid)) return true;
+  // An entry for review does not name its actor's UID.
+  const isOwn = (life: Life) => (review ? life.endedAt! >= storedAt : life.uid === uid);
+  if (lostBy(work).some(isOwn)) return true;
   return final === 'Reported' && /actor that is gone/.test(message) && ownCallsOf(work).some(isLost);
 }
 

@@ -14,6 +14,7 @@ export const STREAM = 'WORK';
 export const WORK_SCHEMA = z.looseObject({ token: z.string() });
 /** Longer than a client waits by default. */
 const SLOW_MS = 70_000;
+const ATTEMPT_MS = 4 * SLOW_MS;
 
 export const eventOf = (work: Work) => ({ type: isImmediate(work) ? 'note' : 'run', input: work });
 export const subjectOf = ({ to }: Work) => `work.${kindOf(to)}.${to}`;
@@ -87,7 +88,7 @@ export class Program {
   }
 
   get retryPolicy(): object | undefined {
-    return this.has('retry policy') ? { attempts: 2, timeoutMs: 4 * SLOW_MS } : undefined;
+    return this.has('retry policy') ? { attempts: 2, timeoutMs: ATTEMPT_MS } : undefined;
   }
 
   /** The options that both kinds have. `upgradeOf` makes an upgrade of records from one of states. */
@@ -170,6 +171,10 @@ export class Program {
     journal.note(`  ${id} runs ${work.token} in release ${this.release}`);
     if (key) {
       piece.runs.push(run);
+      signal.addEventListener('abort', () => {
+        // The time of an attempt starts just before its code does.
+        if (this.retryPolicy && journal.now() - run.at >= ATTEMPT_MS - 1_000) run.failedAt = journal.now();
+      });
       // An error that an earlier run has ended with is not the end of this one.
       if (!piece.parent) piece.wasErrorSeen = false;
       piece.keys.add(key);

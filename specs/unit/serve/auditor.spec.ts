@@ -87,6 +87,18 @@ describe('an unawaited call of a handler that throws to its caller', () => {
   });
 });
 
+test('a hanging call that the last run does not make needs no entry only if it has timed out [long]', async () => {
+  const body = [
+    { token: 's2', form: 'flaky I/O', calls: [], failsOn: [1] },
+    { token: 's3', form: 'catch and throw', calls: [work('t4', 'call', { to: 'w2', conduct: 'hang' })] },
+  ];
+  const journal = await cleanRun(['retry policy', 'endless policy'], {
+    0: work('t1', 'ask', { ms: 0, body }),
+  });
+  journal.find('t4', 'w2').runs[0]!.failedAt = undefined;
+  expect(violatedRules(journal)).toEqual([NO_END]);
+});
+
 test('a timer whose method a rollback has removed outlasts cancel only if it was due before', async () => {
   const journal = await cleanRun(['renamed method'], {
     0: work('t1', 'rolling update'),
@@ -136,6 +148,32 @@ describe('a handler that has failed after a call, and whose actor is then delete
   });
 });
 
+test.each<[string, (journal: Journal) => unknown]>([
+  ['it has not failed', (journal) => delete journal.find('t3', 'w2').runs[0]!.failedAt],
+  ['that handler is not listed', ({ rest }) => rest.letters.splice(0)],
+])('the call of a deleted handler must not be left undone if %s', async (_, plant) => {
+  const body = awaiting(work('t3', 'call', { to: 'w2', conduct: 'throw late' }));
+  const journal = await cleanRun([], {
+    0: work('t1', 'ask'),
+    1: work('t2', 'send', { body }),
+    5: work('t4', 'delete'),
+  });
+  plant(journal);
+  expect(audit(journal)).toContainEqual({ rule: NO_END, detail: expect.stringMatching(/^t3 /) });
+});
+
+test('a partly applied callee is left undone by the retry of its caller only if its actor is gone', async () => {
+  const inner = awaiting(work('t4', 'call', { to: 'w3' }));
+  const body = awaiting(work('t3', 'call', { to: 'w2', conduct: 'throw', body: inner }));
+  const journal = await cleanRun([], {
+    0: work('t1', 'ask', { to: 'w2' }),
+    1: work('t2', 'send', { body }),
+    5: work('t5', 'delete', { to: 'w2' }),
+  });
+  delete journal.lives[0]!.endedAt;
+  expect(violatedRules(journal)).toEqual([NO_END]);
+});
+
 test("a client's repeat runs on a later actor only if no call was applied", async () => {
   const body = awaiting(work('t3', 'call', { to: 'w2', conduct: 'refuse' }));
   const journal = await cleanRun(['rerunFailed'], {
@@ -157,7 +195,7 @@ test('a handler without a state or a call is left undone after a deletion, but n
   expect(violatedRules(journal)).toEqual([NO_END]);
 });
 
-describe('the command that `failures` advises', () => {
+describe('the command that `failures` advises [long]', () => {
   test('finishes a handler whose policy keeps getting the exception of a call', async () => {
     const body = awaiting(work('t2', 'call', { to: 'w2', conduct: 'throw' }));
     const journal = await cleanRun(['endless policy'], { 0: work('t1', 'send', { body }) });
