@@ -91,7 +91,7 @@ test('a pod on containerd 2.x reaches a Service on the other node and keeps its 
 });
 
 test("the chain in FORWARD accepts another node's traffic, and a node port that leads back to that node", async () => {
-  const clusterIP = await first.run(`${CLIENT} get service web -o jsonpath={.spec.clusterIP}`);
+  const { clusterIP } = JSON.parse(await first.run(`${CLIENT} get service web -o json`)).spec;
   const get = (address: string) =>
     first.eventually(`busybox timeout 5 busybox wget -qO- http://${address}/hostname`);
   expect(await get(clusterIP)).toBe('web');
@@ -106,7 +106,7 @@ test("the chain in FORWARD accepts another node's traffic, and a node port that 
     JSON.stringify({ ...pod, metadata: { name: 'local', labels: { app: 'local' } } }),
   );
   await first.run(`${CLIENT} expose pod local --port 8080 --type NodePort`);
-  const port = await first.run(`${CLIENT} get service local -o 'jsonpath={.spec.ports[0].nodePort}'`);
+  const port = JSON.parse(await first.run(`${CLIENT} get service local -o json`)).spec.ports[0].nodePort;
   expect(await get(`192.0.2.2:${port}`)).toBe('local');
   await first.run(`${CLIENT} delete pod local`);
 });

@@ -52,7 +52,7 @@ beforeAll(async () => {
   dockerRules = await rules();
 }, DOCKER_TIMEOUT_MS);
 
-afterAll(() => machine?.remove(), 120_000);
+afterAll(() => machine?.remove(), DOCKER_TIMEOUT_MS);
 
 test('pods reach pods, Services and an outside host, which reaches only node ports and host ports', async () => {
   expect(dockerRules).toContain('-P FORWARD DROP');
@@ -65,7 +65,8 @@ test('pods reach pods, Services and an outside host, which reaches only node por
   await apply({ ...web, metadata });
   await apply({ apiVersion: 'v1', kind: 'Service', metadata, spec });
   await apply(busybox('client', ['sleep', '900']));
-  podIP = await machine.eventually(`${CLIENT} get pod web -o jsonpath={.status.podIP} | grep .`);
+  const stored = await machine.eventually(`${CLIENT} get pod web -o json >web; grep -q podIP web && cat web`);
+  podIP = JSON.parse(stored).status.podIP;
   await untilAllIsReached();
   expect((await machine.attempt(`${OUTSIDE} ${get(podIP)}`)).exitCode).not.toBe(0);
   expect((await machine.attempt('troupe doctor --directory state')).stdout).toMatch(/ok +firewall/);
