@@ -41,9 +41,13 @@ test('a failing seed shrinks to its cause, and replays', async () => {
     apply.call(this, state, work, ...rest);
     if (work.via === 'ask') state.applied[work.token] += 1;
   });
-  const shrunk = await shrink(await runInMemory(planOf(2)));
+  // A new feature changes the plan of every seed, so the spec looks for one that meets this bug.
+  const plan = Array.from({ length: 49 }, (_, at) => planOf(at + 1)).find(
+    ({ steps: [first] }) => first!.name === 'ask' && first!.work.conduct === 'succeed' && !first!.work.body,
+  )!;
+  const shrunk = await shrink(await runInMemory(plan));
   expect(shrunk.violations).toMatchObject([{ rule: 'work is applied at most once' }]);
   expect(shrunk.journal.plan).toMatchObject({ options: [], steps: [{ name: 'ask' }] });
-  const replayed = await runInMemory(withOnly(planOf(2), partsOf(shrunk.journal.plan)));
+  const replayed = await runInMemory(withOnly(plan, partsOf(shrunk.journal.plan)));
   expect(reportOf(replayed)).toBe(reportOf(shrunk));
 });
