@@ -14,9 +14,11 @@ const FIRST = [
   'call-contract',
   'bad-week',
   'node-bad-day',
+  'docker-image',
   'advice',
   'lab-volumes',
   'run-a-service',
+  'docker-compose',
   'package',
   // It checks the machine's hostPort rules, so it must end before pod-network starts.
   'runtime-containerd',

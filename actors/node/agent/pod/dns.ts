@@ -60,7 +60,7 @@ function dnsForPolicy({ machine, clusterServers, clusterDomain }: Resolver, { sp
     return machine();
   if (dnsPolicy === 'Default') {
     const own = machine();
-    // The pod cannot reach a resolver on the computer's loopback, such as Docker's, but the node's server forwards to it.
+    // The pod cannot reach a resolver on loopback, such as Docker's, but the node's server forwards to it.
     return isOnLoopback(own) ? { ...own, servers: clusterServers } : own;
   }
   const services = `svc.${clusterDomain}`;
