@@ -1,16 +1,12 @@
 // Measures how long a computer takes to join through the CLI. Containers are simulated, so only the join is measured.
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { performance } from 'node:perf_hooks';
 import { readComputerInfo } from '../actors/node/agent/real/real-computer.ts';
-import { programPath } from '../daemon/supervision/roles.ts';
+import { LIMIT_MS, MAIN, timed, troupe } from './command.ts';
 import { type Figure, quantile } from './figures.ts';
 
-const MAIN = programPath();
 const NODES = 10;
-/** Timeout of each command, so that the benchmark cannot hang. */
-const LIMIT_MS = 120_000;
 
 /**
  * `join-time`: the median of 10 runs of `troupe node join`, until the node is Ready and the command has exited.
@@ -50,22 +46,6 @@ export async function joinTime(): Promise<Figure[]> {
     for (const one of [...names.map(at), first]) await troupe(['down', '--directory', one]).catch(() => {});
     await rm(directory, { recursive: true, force: true });
   }
-}
-
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const since = performance.now();
-  await work();
-  return performance.now() - since;
-}
-
-function troupe(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const options = { env: { ...process.env, ...env }, timeout: LIMIT_MS };
-    execFile(process.execPath, [MAIN, ...args], options, (error, stdout, stderr) => {
-      if (error) reject(new Error(`troupe ${args[0]}: ${stderr}`));
-      else resolve(stdout);
-    });
-  });
 }
 
 /** Starts the agent of a joined computer as its supervisor would, and terminates it once it is ready. */

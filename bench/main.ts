@@ -6,6 +6,7 @@ import { claimsBound, claimsBoundToExisting } from './claims.ts';
 import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';
 import { dnsQueries } from './dns.ts';
+import { dockerFirstPod } from './docker.ts';
 import { endpointChange } from './endpoint-change.ts';
 import { simExplore } from './explore.ts';
 import { failoverHost, failoverLeader } from './failover.ts';
@@ -76,6 +77,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'endpoint-change': endpointChange,
   'service-rules': serviceRules,
   'service-requests': serviceRequests,
+  'docker-first-pod': dockerFirstPod,
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   'idle-actors': idleActors,

@@ -6,6 +6,7 @@ import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { optionsOf, readCommandLine, verbsOf } from './command-line.ts';
 import { declareConnectionFlags } from './connection-flags.ts';
+import { runForDocker } from './docker/routes.ts';
 import { AlreadyReportedError, errorText, UsageError, unreachableText, withOneLine } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
@@ -136,10 +137,17 @@ async function declareProgram(
     const execute = async (args: string[], parsed = command): Promise<void> => {
       const globals = program.opts<GlobalOptions>();
       const options = { ...parsed.opts(), ...command.opts() };
-      const warnings = await checkSharedFlags(row.name, { args, options, globals, env: world.io.env });
+      const line = { args, options, globals, env: world.io.env };
+      const warnings = await checkSharedFlags(row.name, line);
       const session = new Session(world, globals);
       for (const warning of [...repeats, ...warnings]) session.warn(`Warning: ${warning}`);
-      outcome.code = await runInSession(session, () => definition.run(session, args, options));
+      outcome.code = await runInSession(
+        session,
+        async () =>
+          (await runForDocker(session, row.name, line)) ??
+          (await definition.run(session, args, options)) ??
+          0,
+      );
     };
     command.action(() => execute(command.args));
     // A subcommand has its own help, and runs as the first argument of its parent.

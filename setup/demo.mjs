@@ -13,7 +13,8 @@ import { runLast, SetupProblem } from './run.mjs';
 export async function runDemo(root, args) {
   try {
     // Debian's packages mostly wait for the network and the disk, so the rest runs beside them.
-    const results = await Promise.allSettled([tryPackages(root), build(root)]);
+    const packages = args.includes('--docker') ? undefined : tryPackages(root);
+    const results = await Promise.allSettled([packages, build(root)]);
     for (const { status, reason } of results) if (status === 'rejected') throw reason;
     return await runLast(process.execPath, [join(root, 'dist/bin/main.js'), 'demo', ...args]);
   } finally {

@@ -27,6 +27,7 @@ const TIMEOUT_MS = 900_000;
 const ENGINES =
   `aardvark-dns ca-certificates catatonit curl dnsmasq-base docker-buildx docker-cli docker-registry docker.io
   iproute2 mount netavark nftables podman procps`.split(/\s+/);
+const NGINX = ['base-files', 'media-types', 'netbase', 'nginx'];
 const BASE = ['libatomic1', 'mount'];
 
 const sha256 = (data) => createHash('sha256').update(data).digest('hex');
@@ -99,6 +100,13 @@ function offlineFiles(base) {
     addNpmCache(draft, manifest);
   });
 }
+
+/** An apt repository from which the demo can build nginx. Its base is empty, so it has every library. */
+export const nginxTree = () =>
+  cached('nginx', NGINX, (draft) => {
+    write(join(draft.work, 'var/lib/dpkg/status'), '');
+    addAptRepository(draft, draft.work, NGINX);
+  });
 
 export const enginesTree = () => debian('engines', ENGINES);
 

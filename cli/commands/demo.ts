@@ -9,6 +9,8 @@ import { commandName } from '../up/summary.ts';
 
 interface DemoFlags {
   readonly keep?: boolean;
+  readonly docker?: boolean;
+  readonly inContainer?: boolean;
   readonly directory?: string;
   readonly serveImages?: boolean;
   readonly serveDashboard?: boolean;
@@ -18,6 +20,8 @@ export const command: CommandDefinition<DemoFlags> = {
   declare: (on: Command) =>
     on
       .option('--keep', 'leave the cluster running, with a dashboard and a kubeconfig')
+      .option('--docker', 'run real containers without root, in a privileged Docker or Podman container')
+      .addOption(on.createOption('--in-container').hideHelp())
       .addOption(on.createOption('--directory <path>').hideHelp())
       .addOption(on.createOption('--serve-images').hideHelp())
       .addOption(on.createOption('--serve-dashboard').hideHelp()),
@@ -35,7 +39,12 @@ export const command: CommandDefinition<DemoFlags> = {
     const print = (line: string) => io.stdout.write(`${line}\n`);
     try {
       const keep = flags.keep ?? false;
-      return await demo({ keep, command, clock, progress, print, signal: interrupt.signal });
+      const options = { keep, command, clock, progress, print, signal: interrupt.signal };
+      if (flags.docker) await (await import('../demo/docker.ts')).dockerDemo(options, io.env);
+      else if (flags.inContainer && flags.directory)
+        await (await import('../demo/real.ts')).containerDemo(flags.directory, options);
+      else return await demo(options);
+      return 0;
     } finally {
       interrupt.release();
     }

@@ -55,6 +55,8 @@ interface RestoreFlags {
   readonly streams?: boolean;
   readonly replaceStreams?: boolean;
   readonly yes?: boolean;
+  /** Set by `--docker`, whose copy of the key is temporary. */
+  readonly unencryptedStore?: boolean;
 }
 
 const EXAMPLES = `
@@ -75,10 +77,12 @@ export const command: CommandDefinition<RestoreFlags> = {
         'the state directory of the cluster, if it is not the default, or a local store',
       )
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
+      .option('--docker', 'restore a new cluster that runs in Docker or Podman')
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file; with -n, also show what would be created')
       .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine')
+      .addOption(on.createOption('--unencrypted-store').hideHelp())
       .addHelpText('after', EXAMPLES),
   run: async (session, [wanted], flags) => {
     if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
@@ -188,7 +192,11 @@ async function restorePrivate(
   if (isNew) {
     await mkdir(paths.nats, { recursive: true, mode: 0o700 });
     await writeFile(mark, '', { mode: 0o600, flush: true });
-    if (encryptionKeyFile !== undefined && !storeKey(paths.nats, encryptionKeyFile))
+    if (encryptionKeyFile !== undefined && flags.unencryptedStore)
+      session.warn(
+        'WARNING: the key only decrypts the backup: the store of a cluster in Docker is not encrypted',
+      );
+    else if (encryptionKeyFile !== undefined && !storeKey(paths.nats, encryptionKeyFile))
       await prepareStore(store, { encryptionKeyFile });
   }
   const canRevoke = isNew || !existsSync(serverPaths(paths.nats).creds('admin'));

@@ -32,6 +32,7 @@ import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
+import { declareDocker } from '../docker/flags.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
@@ -60,7 +61,14 @@ import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.t
 import { guardCleanup, withInterrupt } from '../up/signals.ts';
 import { declareSigner } from '../up/signer-flags.ts';
 import { declareStore } from '../up/store-flags.ts';
-import { commandName, contextFileFlag, memberHints, nextStepHints, nodeLine } from '../up/summary.ts';
+import {
+  commandName,
+  contextFileFlag,
+  FOREGROUND_HINT,
+  memberHints,
+  nextStepHints,
+  nodeLine,
+} from '../up/summary.ts';
 
 interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
   readonly apiOnly?: boolean;
@@ -92,6 +100,7 @@ const FLAG_GROUPS = [
   declareApi,
   declareAudit,
   declareSigner,
+  declareDocker,
 ];
 
 function declare(on: Command): void {
@@ -187,7 +196,7 @@ export const command: CommandDefinition<UpFlags> = {
         : nextStepHints(command, context, up.paths, locationFlag);
     for (const line of hints) session.print(line);
     if (flags.detach || flags.systemd) return 0;
-    session.print('Press Ctrl-C to stop the cluster; its data is kept.');
+    session.print(FOREGROUND_HINT);
     const interrupt = guardCleanup(session.io.signal, () => progress.log('still cleaning up'));
     try {
       return await foreground(session, up, progress, interrupt.signal);

@@ -6,14 +6,14 @@ import { packageFile } from '../../messaging/system/index.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { Table } from '../print/table.ts';
-import { check, type Demo, STEP_TIMEOUT_MS } from './context.ts';
+import { type Demo, STEP_TIMEOUT_MS } from './context.ts';
 import { MessageLog } from './message-log.ts';
-import { fetchPage, pageTitle } from './page.ts';
+import { showPage } from './page.ts';
 
 const MANIFEST = 'examples/nginx-pod.yaml';
 
 export async function runFirstPod(demo: Demo): Promise<void> {
-  const { client, clock, print, signal } = demo;
+  const { client, print } = demo;
   print(`\n1. Run a pod: ${MANIFEST}`);
   using log = await MessageLog.open(demo, ({ from, to }) => [from, to].includes('pod nginx-pod'));
   await client.apply(readFileSync(packageFile(MANIFEST), 'utf8'));
@@ -21,11 +21,7 @@ export async function runFirstPod(demo: Demo): Promise<void> {
   await log.printThrough(/fact: ready/);
   const table = new Table({ columns: columnsOf(kindNamed('pods'), true) });
   print(table.rows([pod], client.clock.now()).trimEnd());
-  if (demo.isSimulated) return;
-  const url = `http://${pod.status!.podIP}/`;
-  const page = await fetchPage(url, clock, signal);
-  check(page.status === 200, `${url} answers ${page.status}`);
-  print(`${url} answers 200, "${pageTitle(page)}" from ${page.server}`);
+  if (!demo.isSimulated) await showPage(`http://${pod.status!.podIP}/`, demo);
 }
 
 function untilRunning({ client, progress, signal }: Demo): Promise<Pod> {

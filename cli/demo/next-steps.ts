@@ -7,9 +7,12 @@ import { packageFile } from '../../messaging/system/index.ts';
 import { alignRows } from '../print/table.ts';
 import type { DemoOptions } from './context.ts';
 
-export function printNextSteps({ command, print }: DemoOptions): void {
+export function printNextSteps({ command, print }: DemoOptions, after?: 'simulation' | 'docker'): void {
+  const real = ['  Run it on real containers, in Docker or Podman:', `${command} demo --docker`];
+  const keep = after === 'docker' ? `${command} demo --docker --keep` : `${command} demo --keep`;
   const rows = [
-    ['  Keep the cluster, with a dashboard and kubectl:', `${command} demo --keep`],
+    ...(after === 'simulation' ? [real] : []),
+    ['  Keep the cluster, with a dashboard and kubectl:', keep],
     ['  Drive it with NATS tools:', pathOf('docs/guides/nats.md')],
     ['  Run it inside your own service:', pathOf('docs/guides/embedding.md')],
     ['  Find the outages in your manifests:', pathOf('docs/guides/sim-check.md')],

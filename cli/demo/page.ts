@@ -1,8 +1,9 @@
-// Fetches a web page over plain HTTP, directly from the pod's IP and without a proxy.
+// Fetches a web page over plain HTTP, without a proxy.
 import { get } from 'node:http';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { check, type DemoOptions } from './context.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 /** A container is running shortly before its server listens. */
@@ -14,6 +15,13 @@ export interface WebPage {
   readonly status: number;
   readonly server: string;
   readonly body: string;
+}
+
+/** Prints the page's title. Fails the demo unless the status is 200. */
+export async function showPage(url: string, { clock, signal, print }: DemoOptions): Promise<void> {
+  const page = await fetchPage(url, clock, signal);
+  check(page.status === 200, `${url} answers ${page.status}`);
+  print(`${url} answers 200, "${pageTitle(page)}" from ${page.server}`);
 }
 
 /** Errors: `UNAVAILABLE` if the server does not respond within ten seconds. */

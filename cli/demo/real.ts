@@ -1,19 +1,26 @@
 // The demo on real containers: starts a cluster in a temporary directory and runs the steps. It then removes the
 // cluster and verifies that the computer is unchanged.
 
+import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { realProbe } from '../../daemon/checks/probe.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
-import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
+import {
+  createStateDirectory,
+  nodeResourceNames,
+  type PlanSettings,
+} from '../../daemon/state/state-directory.ts';
 import { stopCluster, takeDown } from '../../daemon/take-down.ts';
 import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { nodeLine } from '../up/summary.ts';
+import { INNER_PORTS } from '../docker/access.ts';
+import { FOREGROUND_HINT, nodeLine } from '../up/summary.ts';
 import { startServer } from './background.ts';
 import { type ComputerState, computerState, type Difference, diffComputerState } from './computer-state.ts';
 import { type DemoOptions, temporaryDirectory } from './context.ts';
@@ -50,8 +57,29 @@ export async function realDemo(options: DemoOptions): Promise<number> {
   return code;
 }
 
-async function startDemoCluster(directory: string, options: DemoOptions): Promise<StartedCluster> {
-  const up = await startWithImages(directory, options);
+/** The part of `--docker` that runs in the container. The cluster ends with the container, so nothing is removed. */
+export async function containerDemo(directory: string, options: DemoOptions): Promise<void> {
+  const { print, signal } = options;
+  const address = hostname();
+  createStateDirectory(directory);
+  await startDemoCluster(directory, options, {
+    listen: { address, port: INNER_PORTS.nats },
+    apiListen: { address, port: INNER_PORTS.api },
+  });
+  await using connection = await connectToDemo(directory, options);
+  await runDemoSteps({ ...options, ...realCluster(directory, connection, options) });
+  print(FOREGROUND_HINT);
+  if (!signal.aborted) await once(signal, 'abort');
+}
+
+type Addresses = Pick<PlanSettings, 'listen' | 'apiListen'>;
+
+async function startDemoCluster(
+  directory: string,
+  options: DemoOptions,
+  addresses: Addresses = {},
+): Promise<StartedCluster> {
+  const up = await startWithImages(directory, options, addresses);
   options.print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
   options.print(nodeLine(up.node));
   logWarnings(options.progress, up.warnings);
@@ -59,10 +87,21 @@ async function startDemoCluster(directory: string, options: DemoOptions): Promis
 }
 
 /** Uses the public images if the node can pull them, and otherwise a mirror with images that are built here. */
-async function startWithImages(directory: string, options: DemoOptions): Promise<StartedCluster> {
+async function startWithImages(
+  directory: string,
+  options: DemoOptions,
+  addresses: Addresses,
+): Promise<StartedCluster> {
   const { clock, progress, print, signal } = options;
   const start = (registryMirrors: Record<string, string>) =>
-    bringUp({ directory, cluster: CLUSTER, settings: { registryMirrors }, clock, progress, signal });
+    bringUp({
+      directory,
+      cluster: CLUSTER,
+      settings: { ...addresses, registryMirrors },
+      clock,
+      progress,
+      signal,
+    });
   const step = progress.step('checking the public registry');
   const isReachable = await publicRegistryReachable();
   step.done();

@@ -27,7 +27,7 @@ export async function simulatedDemo(options: DemoOptions): Promise<void> {
   const settings = { cluster: 'demo', nodes: 3, defaultStorageClass: true };
   await using cluster = await startCluster({ ...settings, clock: virtual, api: true });
   await runDemoSteps({ ...options, ...simulatedCluster(cluster) });
-  if (!keep) return printNextSteps(options);
+  if (!keep) return printNextSteps(options, 'simulation');
   printKeptCluster(options, (await cluster.dashboard()).url, cluster.kubeconfigPath);
   print('The cluster lives in this process, so use another terminal. Press Ctrl-C to remove it.');
   if (!signal.aborted) await once(signal, 'abort');

@@ -18,7 +18,7 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
   // Secrets stay out of the plan.
   ...['token', 'tokenFile'],
   // Their effect is stored elsewhere.
-  ...['encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
+  ...['docker', 'encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
 ]);
 
 /**

@@ -5,6 +5,9 @@ import type { StartedCluster } from '../../daemon/start.ts';
 import type { StateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
 
+/** The last line of the summary in the foreground. `--docker` waits for it in the container's log. */
+export const FOREGROUND_HINT = 'Press Ctrl-C to stop the cluster; its data is kept.';
+
 /** Returns the command with which the user invoked this program, for hints that can be copied. */
 export function commandName(argv: readonly string[], workingDirectory: string): string {
   const program = argv[1] ?? 'troupe';

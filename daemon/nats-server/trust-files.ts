@@ -312,7 +312,8 @@ async function writeServerCertificate(
 ): Promise<void> {
   const { certificate, key } = await newServerCertificate(
     authority,
-    withFallbackName(names),
+    // Clients reach a container's server through a port on their own loopback.
+    withFallbackName([...names, '127.0.0.1']),
     now,
     validForMs,
   );

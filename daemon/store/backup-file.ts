@@ -109,7 +109,8 @@ export async function writeFramedBackup(
 const frameKey = (key: EncryptionKey, header: Buffer): Buffer =>
   createHmac('sha256', key.derive('backup')).update(header).digest();
 
-async function replaceBackup(
+/** Like {@link writeBackup}, for a file that `write` fills. */
+export async function replaceBackup(
   path: string,
   write: (file: FileHandle) => Promise<void>,
   onReplaced?: () => void,

@@ -154,6 +154,7 @@ const MESSAGE_READERS = [
   // Container runtimes and system tools
   'actors/node/drivers/',
   'cli/commands/cp.ts',
+  'cli/docker/engine.ts',
   // The packages commander, tar-stream and yaml, and Helm
   'cli/run.ts',
   'cli/images/archive.ts',

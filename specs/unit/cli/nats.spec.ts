@@ -113,7 +113,7 @@ describe('renew', () => {
     const { code, out } = await renew('10.0.0.1 fd00::9 10.0.0.3');
     expect([code, out.split('\n')[0]]).toEqual([0, "# Copy each server's directory to its machine:"]);
     expect(certificateOf('fd00::9').subjectAltName).toBe(
-      'IP Address:FD00:0:0:0:0:0:0:9, IP Address:FD00:0:0:0:0:0:0:2, DNS:localhost',
+      'IP Address:FD00:0:0:0:0:0:0:9, IP Address:FD00:0:0:0:0:0:0:2, IP Address:127.0.0.1, DNS:localhost',
     );
     const configuration = read('fd00::9/nats-server.conf');
     expect(configuration).toContain('server_name: "fd00::2"\nlisten: "[fd00::9]:4222"');

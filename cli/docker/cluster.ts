@@ -1,0 +1,213 @@
+// A cluster in Docker: one container that runs `troupe up` in the foreground, and one volume with its state. Each start
+// creates a new container, so nothing in it is worth keeping. Both carry a label, and only what has it is removed.
+import { randomBytes } from 'node:crypto';
+import { contextFlag, directoryFlag } from '../../daemon/printed-command.ts';
+import type { Progress } from '../../daemon/reporting.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Io } from '../io.ts';
+import { type Engine, findEngine, PROGRAMS } from './engine.ts';
+import { ensureImage } from './image.ts';
+import { checkIsUnused, type DockerRecord, readRecord, removeRecord, writeRecord } from './record.ts';
+import { VOLUME_PATH } from './routes.ts';
+
+const LABEL = 'dev.troupe.owner';
+const WITHOUT_DOCKER = 'For a cluster without real containers, use --runtime simulated instead of --docker.';
+/** The command in the container takes a signal within a second of the first for its duplicate. */
+const SECOND_SIGNAL_MS = 2_000;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+export interface DockerOptions {
+  /** The absolute state directory on this computer. */
+  readonly directory: string;
+  readonly env: Io['env'];
+  readonly clock: Clock;
+  readonly progress: Progress;
+  readonly signal: AbortSignal;
+}
+
+interface Labeled {
+  readonly Labels?: Readonly<Record<string, string>> | null;
+}
+
+export class DockerCluster {
+  readonly options: DockerOptions;
+  readonly engine: Engine;
+  #record: DockerRecord;
+
+  private constructor(options: DockerOptions, engine: Engine, record: DockerRecord) {
+    this.options = options;
+    this.engine = engine;
+    this.#record = record;
+  }
+
+  /** Resolves to undefined if the directory has no such cluster. Errors: `SETUP`. */
+  static async open(options: DockerOptions): Promise<DockerCluster | undefined> {
+    const record = readRecord(options.directory);
+    if (!record) return undefined;
+    const alternative =
+      `Cluster "${record.cluster}" runs in a container. ` +
+      'For one without, use --runtime simulated with another --cluster.';
+    return new DockerCluster(options, await findEngine(options.env, [record.program], alternative), record);
+  }
+
+  /** Builds the image, and writes the record before anything that it names exists. Errors: `SETUP`. */
+  static async create(
+    options: DockerOptions,
+    cluster: string,
+    alternative = WITHOUT_DOCKER,
+  ): Promise<DockerCluster> {
+    const { directory, env, progress, signal } = options;
+    checkIsUnused(directory);
+    const engine = await findEngine(env, PROGRAMS, alternative);
+    const image = await ensureImage(engine, progress, signal);
+    // Another command may have taken the directory during the build.
+    checkIsUnused(directory);
+    const name = `troupe-${cluster}-${randomBytes(4).toString('hex')}`;
+    const record = { cluster, program: engine.program, name, image };
+    writeRecord(directory, record);
+    return new DockerCluster(options, engine, record);
+  }
+
+  get record(): DockerRecord {
+    return this.#record;
+  }
+
+  get name(): string {
+    return this.#record.name;
+  }
+
+  /** The container in which a command works on the volume of a stopped cluster. */
+  get taskName(): string {
+    return `${this.name}-task`;
+  }
+
+  /** It names the node, so a backup finds its node again in a new container. */
+  get hostname(): string {
+    return `troupe-${this.#record.cluster}`
+      .toLowerCase()
+      .replaceAll('.', '-')
+      .slice(0, 63)
+      .replace(/-+$/, '');
+  }
+
+  get innerDirectory(): string {
+    return `${VOLUME_PATH}/${this.#record.cluster}`;
+  }
+
+  /** The flag with which a printed command selects this cluster. */
+  get location(): string {
+    return directoryFlag(this.options.directory, this.options.env);
+  }
+
+  update(change: Partial<DockerRecord>): void {
+    this.#record = { ...this.#record, ...change };
+    writeRecord(this.options.directory, this.#record);
+  }
+
+  /** The options of every container on the volume. */
+  containerFlags(name: string): string[] {
+    return [
+      ...['--name', name, '--hostname', this.hostname, '--label', `${LABEL}=${this.name}`],
+      ...['--privileged', '--cgroupns=private', '--pids-limit=-1', '--stop-timeout=60', '--pull=never'],
+      ...['--volume', `${this.name}:${VOLUME_PATH}`, '--env', `TROUPE_CLUSTER=${this.#record.cluster}`],
+    ];
+  }
+
+  /** With another default directory, the command names its own in all advice, which {@link translate} replaces. */
+  innerCommand(command: string, words: readonly string[]): string[] {
+    return ['env', 'XDG_STATE_HOME=/run', 'troupe', command, `--directory=${this.innerDirectory}`, ...words];
+  }
+
+  /** Makes the commands that were printed in the container select this cluster on this computer. */
+  translate(text: string): string {
+    const { directory, env } = this.options;
+    return text
+      .replaceAll(` --directory ${this.innerDirectory}`, () => this.location)
+      .replaceAll(` --context-file ${this.innerDirectory}/context.json`, () => contextFlag(directory, env));
+  }
+
+  /** Such as `running` or `exited`; undefined without a container. Errors: `SETUP`. */
+  async status(name = this.name): Promise<string | undefined> {
+    const found = await this.engine.inspect<{ Config: Labeled; State: { Status: string } }>(
+      'container',
+      name,
+    );
+    if (found) this.#checkIsOwn(`container ${name}`, found.Config);
+    return found?.State.Status;
+  }
+
+  async hasVolume(): Promise<boolean> {
+    const found = await this.engine.inspect<Labeled>('volume', this.name);
+    if (found) this.#checkIsOwn(`volume ${this.name}`, found);
+    return found !== undefined;
+  }
+
+  /** Errors: `SETUP` if the cluster has run and its volume is missing, since a new one would hide the loss. */
+  async ensureVolume(): Promise<void> {
+    if (await this.hasVolume()) return;
+    const { cluster, program, ports } = this.#record;
+    if (ports)
+      throw new TroupeError(
+        'SETUP',
+        `the volume ${this.name} of cluster "${cluster}" is missing: connect ${program} to the engine that ` +
+          `has it, or give the cluster up with "troupe down${this.location}"`,
+      );
+    await this.engine.call(['volume', 'create', '--label', `${LABEL}=${this.name}`, this.name]);
+  }
+
+  /** Resolves to false if the engine cannot change the policy, as with Podman before 5.1. */
+  setRestartPolicy(policy: 'no' | 'unless-stopped'): Promise<boolean> {
+    return this.engine.call(['update', `--restart=${policy}`, this.name]).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /**
+   * Stops the container. With `grace`, SIGINT gives each pod its own grace period, and SIGTERM ends them all.
+   * SIGTERM alone gives them five seconds.
+   */
+  async stop(grace?: { readonly maxSeconds?: number; readonly interrupt: AbortSignal }): Promise<void> {
+    const { clock, progress } = this.options;
+    const status = await this.status();
+    if (status === undefined || status === 'exited' || status === 'created') return;
+    const step = progress.step('terminating pods and processes');
+    const ended = new AbortController();
+    try {
+      if (status === 'paused') await this.engine.call(['unpause', this.name]);
+      if (grace && status !== 'restarting') {
+        await this.setRestartPolicy('no');
+        await this.engine.call(['kill', '--signal=INT', this.name]);
+        const limitMs = Math.min((grace.maxSeconds ?? Number.POSITIVE_INFINITY) * 1_000, MAX_TIMER_MS);
+        const limit = clock.sleep(limitMs, AbortSignal.any([grace.interrupt, ended.signal]));
+        await Promise.race([
+          this.engine.call(['wait', this.name], { signal: ended.signal }),
+          Promise.all([limit, clock.sleep(SECOND_SIGNAL_MS, ended.signal)]),
+        ]);
+      }
+      await this.engine.call(['stop', this.name]);
+    } finally {
+      ended.abort();
+      step.done();
+    }
+  }
+
+  async removeContainer(): Promise<void> {
+    if ((await this.status()) === undefined) return;
+    await this.stop();
+    await this.engine.call(['rm', '--volumes', this.name]);
+  }
+
+  /** Removes the container, the volume with all that it holds, and the record. The image stays. */
+  async remove(): Promise<void> {
+    await this.removeContainer();
+    if (await this.hasVolume()) await this.engine.call(['volume', 'rm', this.name]);
+    await removeRecord(this.options.directory);
+  }
+
+  #checkIsOwn(description: string, { Labels }: Labeled): void {
+    if (Labels?.[LABEL] !== this.name)
+      throw new TroupeError('SETUP', `Troupe did not create the ${description}: rename or remove it`);
+  }
+}

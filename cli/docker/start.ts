@@ -1,0 +1,147 @@
+// Creates the container of a cluster, and waits until `troupe up` in it is ready and this computer can reach it.
+import { logWarnings } from '../../daemon/reporting.ts';
+import { poll } from '../../messaging/retry.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { flagName } from '../up/remembered-flags.ts';
+import { FOREGROUND_HINT } from '../up/summary.ts';
+import { choosePorts, copyCredentials, INNER_PORTS, LOOPBACK, natsResponds, type Ports } from './access.ts';
+import type { DockerCluster } from './cluster.ts';
+import { eachLine } from './engine.ts';
+import { copyInto } from './files.ts';
+import { innerFlags } from './flags.ts';
+import type { DockerRecord } from './record.ts';
+
+const REACHABLE = { delayMs: 100, withinMs: 15_000 };
+
+export interface ContainerSettings extends Pick<DockerRecord, 'image' | 'publish' | 'files'> {
+  /** The parsed flags of `troupe up`. */
+  readonly flags: Readonly<Record<string, unknown>>;
+}
+
+const innerFile = (flag: string): string => `/etc/troupe/${flagName(flag).slice(2)}`;
+
+/** The flags of `troupe up` in the container. */
+export function upFlags({ hostname }: DockerCluster, { flags, files = {} }: ContainerSettings): string[] {
+  return innerFlags({
+    ...flags,
+    ...Object.fromEntries(Object.keys(files).map((flag) => [flag, innerFile(flag)])),
+    listen: `${hostname}:${INNER_PORTS.nats}`,
+    apiListen: `${hostname}:${INNER_PORTS.api}`,
+  });
+}
+
+/** The lines of the summary of `troupe up` that also hold outside the container. */
+export const isSummaryLine = (line: string): boolean => /^(node |durability: )/.test(line);
+
+/** Replaces any earlier container with one that runs `troupe up`. Resolves to its summary. Errors: `SETUP`. */
+export async function startContainer(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
+  if (await cluster.status(cluster.taskName))
+    throw new TroupeError('SETUP', `another command uses the volume, in the container ${cluster.taskName}`);
+  await cluster.ensureVolume();
+  await cluster.removeContainer();
+  const output: string[] = [];
+  await runContainer(cluster, {
+    ...settings,
+    ports: await choosePorts(cluster),
+    command: cluster.innerCommand('up', upFlags(cluster, settings)),
+    activity: 'starting the cluster',
+    print: (line) => output.push(line),
+  });
+  return output.filter(isSummaryLine);
+}
+
+interface ContainerRun extends Omit<ContainerSettings, 'flags'> {
+  readonly ports: Ports;
+  /** It prints `FOREGROUND_HINT` when its cluster is ready, or exits within a time limit of its own. */
+  readonly command: readonly string[];
+  /** Shown while the command prints nothing. */
+  readonly activity: string;
+  /** Receives the standard output until the cluster is ready. */
+  readonly print: (line: string) => void;
+}
+
+/** After a failure, there is no container, and the record is unchanged. Errors: `SETUP`. */
+export async function runContainer(cluster: DockerCluster, run: ContainerRun): Promise<void> {
+  const { engine, name, options } = cluster;
+  const { image, ports, publish = [], files = {} } = run;
+  const own = [
+    `${LOOPBACK}:${ports.nats}:${INNER_PORTS.nats}`,
+    `${LOOPBACK}:${ports.api}:${INNER_PORTS.api}`,
+  ];
+  options.progress.log(
+    `starting the container ${name}. It is privileged: it has full access to the machine that runs it`,
+  );
+  await engine.call([
+    'create',
+    ...cluster.containerFlags(name),
+    ...['--log-driver=json-file', '--log-opt=max-size=10m'],
+    ...[...own, ...publish].map((port) => `--publish=${port}`),
+    // Without a value, since the headers of an exporter can hold a secret.
+    ...Object.keys(options.env).flatMap((variable) => (/^OTEL_/.test(variable) ? `--env=${variable}` : [])),
+    image,
+    ...run.command,
+  ]);
+  try {
+    for (const [flag, file] of Object.entries(files)) await copyInto(cluster, name, file, innerFile(flag));
+    await engine.call(['start', name]);
+    await followStart(cluster, run);
+    cluster.update({ image, ports, publish, files });
+  } catch (error) {
+    await cluster.removeContainer().catch(({ message }: Error) => logWarnings(options.progress, [message]));
+    throw error;
+  }
+}
+
+/** Call after a successful start, so that Docker does not repeat one that fails. */
+export async function restartWithDocker(cluster: DockerCluster): Promise<void> {
+  if (await cluster.setRestartPolicy('unless-stopped')) return;
+  logWarnings(cluster.options.progress, [
+    `${cluster.engine.program} will not restart the container: ` +
+      `after a reboot, run "troupe up --detach${cluster.location}"`,
+  ]);
+}
+
+/** Shows the container's output until this computer has access to its cluster. */
+async function followStart(cluster: DockerCluster, run: ContainerRun): Promise<void> {
+  const { progress, signal } = cluster.options;
+  const { files = {} } = run;
+  const failure: string[] = [];
+  const followed = new AbortController();
+  let step = progress.step(run.activity);
+  let ready: Promise<void> | undefined;
+  const stdout = eachLine((line) => {
+    // On a terminal, this clears the line of progress.
+    step.done();
+    step = progress.step(run.activity);
+    if (line !== FOREGROUND_HINT) return run.print(line);
+    ready = connectTo(cluster, run.ports);
+    void Promise.allSettled([ready]).then(() => followed.abort());
+  });
+  const stderr = eachLine((inner) => {
+    let line = cluster.translate(inner);
+    for (const [flag, file] of Object.entries(files)) line = line.replaceAll(innerFile(flag), () => file);
+    const waiting = /^(.*) … \d+ s$/.exec(line)?.[1];
+    if (failure.length > 0 || /^(error:|Error from)/.test(line)) failure.push(line.replace(/^error: /, ''));
+    else if (waiting) step.update(waiting);
+    else progress.log(line);
+  });
+  try {
+    const until = AbortSignal.any([signal, followed.signal]);
+    await cluster.engine.stream(['logs', '--follow', cluster.name], { stdout, stderr, signal: until });
+    if (!ready) throw new TroupeError('SETUP', failure.join('\n') || 'the container exited during its start');
+    await ready;
+  } finally {
+    step.done();
+  }
+}
+
+async function connectTo(cluster: DockerCluster, ports: Ports): Promise<void> {
+  const { clock, signal } = cluster.options;
+  if (await poll({ ...REACHABLE, clock }, signal, () => natsResponds(ports)))
+    return copyCredentials(cluster, ports);
+  throw new TroupeError(
+    'SETUP',
+    `the cluster started, but its published port ${LOOPBACK}:${ports.nats} does not respond. ` +
+      `If ${cluster.engine.program} runs its containers on another machine, run this command there.`,
+  );
+}

@@ -1,0 +1,80 @@
+// `troupe stop` and `troupe down` for a cluster in Docker.
+import { staleNatsContexts } from '../../daemon/nats-context.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
+import { confirm, isInteractive } from '../confirm.ts';
+import { AlreadyReportedError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { parseGracePeriod } from '../up/grace-period-flag.ts';
+import { withInterrupt } from '../up/signals.ts';
+import type { DockerCluster } from './cluster.ts';
+import { innerFlags } from './flags.ts';
+import { withCluster } from './open.ts';
+import { removeCredentials } from './record.ts';
+import { type DockerInvocation, VOLUME_PATH } from './routes.ts';
+import { Task } from './task.ts';
+
+export function stop(session: Session, line: DockerInvocation): Promise<number> {
+  const maxSeconds = parseGracePeriod(line.options.gracePeriod as string | undefined, line.command);
+  return withCluster(session, line, async (cluster) => {
+    await stopGracefully(cluster, maxSeconds);
+    if (cluster.record.ports) await cluster.ensureVolume();
+    session.print(
+      `cluster "${cluster.record.cluster}" is stopped; its data is kept in the volume ${cluster.name}`,
+    );
+    session.print(`Start it again with: troupe up --detach${cluster.location}`);
+    return 0;
+  });
+}
+
+export function down(session: Session, line: DockerInvocation): Promise<number> {
+  const { io } = session;
+  const { directory, options } = line;
+  if (options.keepData) return stop(session, line);
+  const maxSeconds = parseGracePeriod(options.gracePeriod as string | undefined, 'down');
+  return withCluster(session, line, async (cluster) => {
+    const { name, record, location } = cluster;
+    const { progress } = cluster.options;
+    if (!options.yes && isInteractive(io)) {
+      const erased = `the store, containers, images, credentials${options.volumes ? ', persistent volumes' : ''}`;
+      progress.log(
+        `This erases from the volume ${name}: ${erased}. "troupe stop${location}" keeps the data.`,
+      );
+      if (!(await confirm(io, `Erase cluster "${record.cluster}"?`))) {
+        progress.log('nothing was changed');
+        return 1;
+      }
+    }
+    const hasVolume = await cluster.hasVolume();
+    if (maxSeconds !== undefined) await stopGracefully(cluster, maxSeconds);
+    await cluster.removeContainer();
+    if (hasVolume && !(await erase(session, cluster, options.volumes))) {
+      await removeCredentials(directory);
+      cluster.update({ ports: undefined, publish: undefined, files: undefined });
+      progress.log(
+        `kept the volume ${name}, which has these files; the next cluster of ${directory} uses it`,
+      );
+    } else {
+      await cluster.remove();
+      if (hasVolume)
+        progress.log(`removed the container and the volume ${name}; kept the image ${record.image}`);
+      else if (record.ports) logWarnings(progress, [`${record.program} has no volume ${name} to erase`]);
+    }
+    for (const path of await staleNatsContexts(directory, io.env).catch(() => []))
+      progress.log(`kept the NATS context ${path}, whose credentials are erased`);
+    session.print(`cluster "${record.cluster}" is down`);
+    return 0;
+  });
+}
+
+function stopGracefully(cluster: DockerCluster, maxSeconds: number | undefined): Promise<void> {
+  const { clock, signal } = cluster.options;
+  return withInterrupt(clock, signal, (interrupt) => cluster.stop({ maxSeconds, interrupt }));
+}
+
+/** `troupe down` in a container decides what is kept. Resolves to true if no file is. */
+async function erase({ io }: Session, cluster: DockerCluster, volumes: unknown): Promise<boolean> {
+  await using task = await Task.open(cluster);
+  const output = { stdout: { write: () => {} }, stderr: io.stderr };
+  if ((await task.run('down', innerFlags({ volumes }), output)) !== 0) throw new AlreadyReportedError();
+  return (await task.shell('find "$0" ! -type d -print -quit', VOLUME_PATH)) === '';
+}

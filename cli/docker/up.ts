@@ -1,0 +1,164 @@
+// `troupe up --docker`, and every later `troupe up` of that directory.
+import { resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { contextFlag } from '../../daemon/printed-command.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { poll } from '../../messaging/retry.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { givenConnectionFlag } from '../connection-flags.ts';
+import { AlreadyReportedError, UsageError } from '../errors.ts';
+import { parseDuration } from '../print/time.ts';
+import type { Session } from '../session.ts';
+import { namesServer } from '../shared-flags/uses.ts';
+import { flagName, inheritedLine } from '../up/remembered-flags.ts';
+import { guardCleanup, withInterrupt } from '../up/signals.ts';
+import { commandName, FOREGROUND_HINT, nextStepHints } from '../up/summary.ts';
+import { copyCredentials, natsResponds } from './access.ts';
+import type { DockerCluster } from './cluster.ts';
+import { eachLine } from './engine.ts';
+import { checkIsReadable } from './files.ts';
+import { COPIED_FLAGS, checkFlags, OWN_NATS, parsePublish, refusal } from './flags.ts';
+import { ensureImage } from './image.ts';
+import { withCluster } from './open.ts';
+import { readRecord } from './record.ts';
+import type { DockerInvocation } from './routes.ts';
+import {
+  type ContainerSettings,
+  isSummaryLine,
+  restartWithDocker,
+  startContainer,
+  upFlags,
+} from './start.ts';
+
+const POLL_MS = 300;
+
+export async function up(session: Session, line: DockerInvocation): Promise<number> {
+  const { directory, options: flags, env } = line;
+  checkFlags('up', flags);
+  const server = givenConnectionFlag(line.globals) ?? (namesServer(line) && '--server or TROUPE_SERVER');
+  if (server) throw refusal(server, OWN_NATS);
+  const withinMs = parseDuration(String(flags.wait));
+  if (!withinMs || withinMs <= 0)
+    throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
+  const { inherited, ...outer } = outerSettings(line);
+  if (inherited.length > 0) session.warn(inheritedLine(inherited));
+  const { cluster, wasUp, summary } = await withCluster(session, line, async (cluster) => {
+    const image = await ensureImage(cluster.engine, cluster.options.progress, session.io.signal);
+    const wasUp = await isUp(cluster, withinMs);
+    const summary = await (wasUp ? describeRunning : start)(cluster, { ...outer, image, flags });
+    await restartWithDocker(cluster);
+    return { cluster, wasUp, summary };
+  });
+  session.print(`cluster "${cluster.record.cluster}" is ${wasUp ? 'already up' : 'up'}: ${directory}`);
+  session.print(`${cluster.engine.program}: privileged container and volume ${cluster.name}`);
+  for (const text of summary) session.print(text);
+  for (const port of cluster.record.publish ?? [])
+    session.print(`published: ${port.replace(/:(?=\d+\/)/, ' to port ')}`);
+  if (wasUp) return 0;
+  const command = commandName(process.argv, process.cwd());
+  const hints = nextStepHints(command, contextFlag(directory, env), statePaths(directory), cluster.location);
+  for (const text of hints) session.print(text);
+  if (flags.detach) return 0;
+  session.print(FOREGROUND_HINT);
+  return foreground(cluster);
+}
+
+/** The flags that this computer remembers. `troupe up` in the container remembers the others. */
+function outerSettings({ directory, options }: DockerInvocation) {
+  const record = readRecord(directory);
+  const isKept = (flag: string) => !(options.forget as string[] | undefined)?.includes(flag);
+  const files: Record<string, string> = {};
+  for (const flag of COPIED_FLAGS.up!) {
+    const given = options[flag] as string | undefined;
+    const file = given ?? (isKept(flag) ? record?.files?.[flag] : undefined);
+    if (file === undefined) continue;
+    checkIsReadable(
+      file,
+      given === undefined ? `. Restore it, or pass --forget ${flagName(flag).slice(2)}` : '',
+    );
+    files[flag] = resolve(file);
+  }
+  const given = (options.publish as string[] | undefined)?.map(parsePublish);
+  const publish = [...new Set(given ?? (isKept('publish') ? record?.publish : []))];
+  const used = [...Object.keys(files), ...(publish.length > 0 ? ['publish'] : [])];
+  return { files, publish, inherited: used.filter((flag) => !(flag in options)).map(flagName) };
+}
+
+/** Waits for a container that Docker has just restarted. Resolves to false if it is not running, or exits. */
+async function isUp(cluster: DockerCluster, withinMs: number): Promise<boolean> {
+  const { clock, signal, directory, progress } = cluster.options;
+  const step = progress.step(`waiting for the container ${cluster.name}`);
+  const found = await poll({ clock, delayMs: POLL_MS, withinMs }, signal, async () => {
+    if ((await cluster.status()) !== 'running') return 'stopped';
+    // A concurrent first start records its ports when it has succeeded.
+    const record = readRecord(directory);
+    if (!record?.ports || !(await natsResponds(record.ports))) return false;
+    cluster.update(record);
+    return 'up';
+  }).finally(() => step.done());
+  if (found) return found === 'up';
+  throw new TroupeError(
+    'SETUP',
+    `the container runs, but its cluster does not respond: see "${cluster.engine.program} logs ${cluster.name}", ` +
+      `and run "troupe stop${cluster.location}" before the next start`,
+  );
+}
+
+async function start(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
+  const { image: previous } = cluster.record;
+  const { acceptDataLoss, ...flags } = settings.flags;
+  // Docker repeats a container's command at each restart, and the user has accepted only this loss.
+  if (acceptDataLoss) await startContainer(cluster, settings);
+  const summary = await startContainer(cluster, { ...settings, flags });
+  // The engine refuses while the container of another cluster has the image.
+  if (previous !== settings.image) await cluster.engine.call(['image', 'rm', previous]).catch(() => {});
+  return summary;
+}
+
+/** Changes nothing in the container, and warns about each setting that would. */
+async function describeRunning(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
+  const { record, options } = cluster;
+  const changed = [
+    ...(record.image === settings.image ? [] : ['this version of Troupe']),
+    ...(isDeepStrictEqual(record.publish, settings.publish) ? [] : ['--publish']),
+    ...COPIED_FLAGS.up!.filter((flag) => record.files?.[flag] !== settings.files?.[flag]).map(flagName),
+  ];
+  const flags = Object.fromEntries(
+    Object.entries(settings.flags).filter(([flag]) => !COPIED_FLAGS.up!.includes(flag)),
+  );
+  const command = cluster.innerCommand('up', ['--detach', ...upFlags(cluster, { ...record, flags })]);
+  const summary: string[] = [];
+  const code = await cluster.engine.stream(['exec', cluster.name, ...command], {
+    stdout: eachLine((text) => summary.push(text)),
+    stderr: eachLine((text) => options.progress.log(cluster.translate(text))),
+    signal: options.signal,
+  });
+  if (changed.length > 0)
+    logWarnings(options.progress, [
+      `not applied to the running container: ${changed.join(', ')}. Run "troupe stop${cluster.location}" first.`,
+    ]);
+  if (code !== 0) throw new AlreadyReportedError();
+  await copyCredentials(cluster, record.ports!);
+  return summary.filter(isSummaryLine);
+}
+
+/** Prints the container's log until Ctrl-C, and then stops it. */
+async function foreground(cluster: DockerCluster): Promise<number> {
+  const { clock, progress } = cluster.options;
+  const { signal, release } = guardCleanup(cluster.options.signal, () => progress.log('still cleaning up'));
+  try {
+    const show = eachLine((text) => progress.log(cluster.translate(text)));
+    const streams = { stdout: show, stderr: show, signal };
+    await cluster.engine.stream(['logs', '--follow', '--tail=0', cluster.name], streams);
+    if (!signal.aborted) {
+      progress.log('the container exited');
+      return 1;
+    }
+    await withInterrupt(clock, signal, (interrupt) => cluster.stop({ interrupt }));
+    progress.log('the cluster has stopped; the data is kept');
+    return 0;
+  } finally {
+    release();
+  }
+}
