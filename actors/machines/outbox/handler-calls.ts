@@ -20,7 +20,7 @@ import { digestOf } from '../xstate/slots.ts';
 import { cycleError, cycleText, describeActor } from './call-cycles.ts';
 import { Labels } from './call-notes.ts';
 import { callName } from './calls.ts';
-import { type Inputs, KeyChanges, shapeOf, withoutCurrentTime } from './key-changes.ts';
+import { type Inputs, KeyChanges, keysIn, shapeOf, withoutCurrentTime } from './key-changes.ts';
 import type { Outbox } from './outbox.ts';
 import { STATE_EDITED, UNREPEATED } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
@@ -42,8 +42,8 @@ export class HandlerCalls implements Attempt {
   readonly notes: CallNote[] = [];
   readonly inherited: CallLogs;
   private readonly labels = new Labels();
-  /** The digest of the handler's source, once a label has it. */
-  private code: string | undefined;
+  /** The digests of the handler's source, once a label has them. */
+  private source: Pick<CallLabel, 'code' | 'keys'> | undefined;
   private digestOfState: string | undefined;
   /** Set if an earlier run has made calls. */
   private readonly earlier: KeyChanges | undefined;
@@ -61,7 +61,7 @@ export class HandlerCalls implements Attempt {
     const stored = outboxOf(outbox.record)?.calls?.[run.run];
     const logs = stored ? withoutPacks(stored) : {};
     this.inherited = outbox.attempt?.inherited ?? logs;
-    this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, digestOf(String(run.code)));
+    this.earlier = stored && new KeyChanges(logs, this.inherited, this.made, String(run.code));
     if (!run.signal.aborted && !run.hasThrown && outbox.record && isRunActive(outbox.record, run.run))
       outbox.attempt = this;
   }
@@ -134,9 +134,10 @@ export class HandlerCalls implements Attempt {
     const shape = shapeOf(timeless);
     const label = shape ? { ...named, shape } : named;
     const withInput = hasKey || whole !== timeless ? { ...label, input: digestOf(timeless) } : label;
-    if (this.code && !hasKey) return withInput;
-    this.code ??= digestOf(String(this.run.code));
-    return { ...withInput, code: this.code, ...(hasKey && { state: this.stateDigest }) };
+    if (this.source && !hasKey) return withInput;
+    const text = String(this.run.code);
+    this.source ??= { code: digestOf(text), keys: keysIn(text) };
+    return { ...withInput, ...this.source, ...(hasKey && { state: this.stateDigest }) };
   }
 
   private get stateDigest(): string {

@@ -3,7 +3,7 @@
 // Two calls are the same if their receivers, methods and inputs are, apart from the time at which each was made. Any
 // other pair with one receiver and method may be the same, so the later call is not sent. But a handler can also call
 // one method with and without keys, so a call is held back only if there is a sign that its key has changed.
-// Every fix changes the handler's source, so that counts only if too little is stored to compare the inputs.
+// Every fix changes the handler's source, so that is no sign if the source spells out the same keys as before.
 
 import type { CallLabel, CallLog, EventMessage } from '../../runtime/index.ts';
 import { errorIn } from '../record/applied-calls.ts';
@@ -15,6 +15,8 @@ import { callName } from './calls.ts';
 /** Epoch milliseconds, and the text of a Date. */
 const TIME = /\b\d{13}\b|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g;
 const UUID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gi;
+/** An option `{ key }` in source text, as an argument or a variable, with the method that follows it. */
+const KEY_OPTION = /[,=]\s*\{\s*key\b[^);\n]*(?:\)\s*\.\w+)?/g;
 /** The `now` of a scope is as old as its run. */
 const RECENT_MS = 600_000;
 /** Without a label, a call with a key can have any receiver and method. */
@@ -34,6 +36,12 @@ export function withoutCurrentTime(json: string, nowMs: number): string {
 export function shapeOf(json: string): string | undefined {
   const rest = json.replace(UUID, '');
   return rest === json ? undefined : digestOf(rest);
+}
+
+/** See `CallLabel.keys`. */
+export function keysIn(source: string): string | undefined {
+  const options = source.match(KEY_OPTION);
+  return options ? digestOf(options.join().replace(/\s/g, '')) : undefined;
 }
 
 /**
@@ -61,13 +69,18 @@ export class KeyChanges {
   private readonly changedMethods = new Set<string>();
   /** True if the earlier calls are known to come from this source of the handler. */
   private readonly isSameCode: boolean;
+  /** True if they are known to come from sources that spell out the same keys as this one. */
+  private readonly hasSameKeys: boolean;
 
   /** `inherited` has the calls that another release may have made. Neither set of logs has packs. */
-  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, code: string) {
+  constructor(logs: CallLogs, inherited: CallLogs, made: ReadonlySet<string>, source: string) {
     this.logs = logs;
     this.made = made;
-    const codes = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label?.code]));
-    this.isSameCode = codes[0] === code && codes.every((one) => one === undefined || one === code);
+    const [code, keys] = [digestOf(source), keysIn(source)];
+    const labels = Object.values(logs).flatMap(({ isQuery, label }) => (isQuery ? [] : [label]));
+    const sources = labels.filter((label, index) => index === 0 || label?.code);
+    this.isSameCode = sources.length > 0 && sources.every((label) => label?.code === code);
+    this.hasSameKeys = keys !== undefined && sources.every((label) => label?.keys === keys);
     for (const [stored, { label, isQuery, results, count }] of inMatchOrder(logs).reverse()) {
       const name = stored.replace(FAILED_CALL, '');
       const [first, input] = name.split('.');
@@ -133,6 +146,7 @@ export class KeyChanges {
     if (this.usesBoth(group) || (hasKey && has(UNLABELLED))) return false;
     const shape = shapeOf(timeless);
     if (this.changedMethods.has(method) || has(`${match} like ${shape}`)) return true;
+    if (!this.isSameCode && !this.hasSameKeys) return true;
     // The name of a call without a key is enough to compare an input that has no time and no UUID.
     return hasUnlabelled && !this.isSameCode && (!hasKey || whole !== timeless || shape !== undefined);
   }

@@ -429,6 +429,8 @@ export interface CallLabel {
   readonly shape?: string;
   /** For the first call of a run, and one with a key: a digest of its handler's source. */
   readonly code?: string;
+  /** @internal Beside `code`: a digest of the `key` options in that source, if it has any. */
+  readonly keys?: string;
   /** @internal For a call with a key: a digest of the state that its run has started from. */
   readonly state?: string;
 }

@@ -38,25 +38,22 @@ test.each([
 });
 
 test.each([
-  ['the last call', 0, {}, KEY],
-  ['the last call', 22, {}, KEY],
-  ['the call in the catch', 0, KEY, {}],
-  ['the call in the catch', 22, KEY, {}],
+  ['the last call', 0, '{}', "{ key: 'price' }"],
+  ['the last call', 22, '{}', "{ key: 'price' }"],
+  ['the call in the catch', 0, "{ key: 'fee' }", '{}'],
+  ['the call in the catch', 22, "{ key: 'fee' }", '{}'],
 ])('a fix that leaves the key of %s finishes, behind %d calls', async (_, count, inCatch, atEnd) => {
   const bank = await sagaBank();
-  async function pay({ call }: any, book: () => void) {
-    for (let index = 0; index < count; index += 1) await call(Wallet, 'bob').debit(1);
-    try {
-      book();
-    } catch (error) {
-      await call(Wallet, 'ada', inCatch).debit(1);
-      throw error;
-    }
-    await call(Wallet, 'ada', atEnd).debit(30);
-  }
-  bank.code.pay = (scope) => pay(scope, fail);
+  const source = `async ({ call }) => {
+    const options = ${atEnd};
+    for (let index = 0; index < ${count}; index += 1) await call(Wallet, 'bob').debit(1);
+    try { fail() } catch (error) { await call(Wallet, 'ada', ${inCatch}).debit(1); throw error }
+    await call(Wallet, 'ada', options).debit(30);
+  }`;
+  const compile = (text: string) => new Function('Wallet', 'fail', `return ${text}`)(Wallet, fail);
+  bank.code.pay = compile(source);
   await bank.send();
-  bank.code.pay = (scope) => pay(scope, () => {});
+  bank.code.pay = compile(source.replace('fail()', ''));
   await bank.retry();
   await bank.clock.advance(35_000);
   expect(await bank.entries()).toEqual([-1, -30]);
@@ -111,4 +108,25 @@ test.each([
   bank.code.pay = pay;
   await bank.retry();
   expect([await bank.entries(), await bank.failures()]).toMatchObject([[-30], listed]);
+});
+
+test.each([
+  ['adds an argument', "call(Wallet, 'ada')", "call(Wallet, 'ada', { key: 'price' })"],
+  ['removes an argument', "call(Wallet, 'ada', { key: 'price' })", "call(Wallet, 'ada')"],
+  [
+    'adds a variable',
+    "call(Wallet, 'ada')",
+    "0; const once = { key: 'price' }; await call(Wallet, 'ada', once)",
+  ],
+])('a fix that %s with a key does not repeat a call whose input varies', async (_, before, after) => {
+  const bank = await sagaBank();
+  const compile = (body: string) =>
+    new Function('Wallet', 'fail', `return async ({ call }) => { await ${body} }`)(Wallet, fail);
+  bank.code.pay = compile(`${before}.debit(30); fail()`);
+  await bank.send();
+  bank.code.pay = compile(`${after}.debit(31)`);
+  await bank.retry();
+  await bank.clock.advance(35_000);
+  expect(await bank.entries()).toEqual([-30]);
+  expect(await bank.failures()).toMatchObject([{ needsReview: true }]);
 });

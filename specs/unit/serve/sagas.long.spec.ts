@@ -206,10 +206,11 @@ describe.each([
   ['adds', {}, { key: 'debit' }],
   ['removes', { key: 'debit' }, {}],
 ])('a deploy that %s a key', (_, before, after) => {
+  let serial = 0;
   test.each([
     ['is the same', () => 0, []],
     ['has now', (now: number) => [now, new Date(now)], []],
-    ['has a UUID', () => crypto.randomUUID(), [{ needsReview: true, calls: [named('debit')] }]],
+    ['differs', () => ++serial, [{ needsReview: true, calls: [named('debit')] }]],
   ])('debits once if the input %s', async (_, at, listed) => {
     const bank = await sagaBank();
     const pay = ({ call, now }: any, options: object) =>
