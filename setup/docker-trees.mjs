@@ -1,4 +1,4 @@
-// `node setup/docker-trees.mjs` prints, as JSON, the directories from which specs/support/docker runs Docker and Podman.
+// `node setup/docker-trees.mjs` prints as JSON the directories from which specs/support/docker runs Docker and Podman.
 // It installs them on first use into node_modules/.cache/docker, from Debian 13's packages and from npm, so that the
 // specs need no image registry.
 // - `engines`: a root file system with both engines.
