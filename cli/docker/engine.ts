@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { TroupeError } from '../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 
 export const PROGRAMS = ['docker', 'podman'] as const;
@@ -45,7 +45,12 @@ export class Engine {
     const exit = new Promise<number>((resolve, reject) => {
       child.once('error', reject).once('close', (code) => resolve(code ?? 1));
     });
-    const terminate = () => child.pid !== undefined && child.kill();
+    // The whole group gets the signal, because the command may be a script that forwards none.
+    const terminate = () => {
+      const { pid, exitCode, signalCode } = child;
+      if (pid === undefined || exitCode !== null || signalCode !== null) return;
+      orElse(false, () => process.kill(isOnTerminal ? pid : -pid));
+    };
     if (signal?.aborted) terminate();
     signal?.addEventListener('abort', terminate);
     // A command that exits early closes the pipe, and its exit code reports the failure.
