@@ -164,6 +164,8 @@ interface Group {
   readonly samples: ObjectName[];
   /** The first one. */
   deadLetter?: ObjectName;
+  /** False if one of its dead letters is not addressed to an actor. */
+  hasOnlyReceivers: boolean;
   /** Up to two, which is enough to choose between `-n` and `-A`. */
   readonly namespaces: Set<string>;
 }
@@ -215,6 +217,7 @@ class Groups {
       actors: 0,
       messages: 0,
       samples: [],
+      hasOnlyReceivers: true,
       namespaces: new Set(),
     };
     if ((latest.since ?? '') > (group.latest.since ?? '')) group.latest = latest;
@@ -227,6 +230,7 @@ class Groups {
     if (group.namespaces.size < 2) group.namespaces.add((actor ?? deadLetter)!.namespace);
     group.deadLetter ??= deadLetter;
     if (deadLetter) group.messages += 1;
+    group.hasOnlyReceivers &&= actor !== undefined;
     if (!actor) return;
     if (deadLetter) {
       const id = `${group.latest.kind} ${group.latest.cause} ${actor.namespace} ${actor.name}`;
@@ -246,7 +250,9 @@ class Groups {
   }
 }
 
-function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group, kind: string): string {
+function commandFor(group: Group, kind: string): string {
+  const { latest, namespaces, deadLetter, hasOnlyReceivers } = group;
+  const [sample] = group.samples;
   const { sort, cause, reason, name = '', needsReview } = latest;
   const scope = (namespace = '') => (['', DEFAULT_NAMESPACE].includes(namespace) ? [] : ['-n', namespace]);
   const all = namespaces.size > 1 ? ['-A'] : scope([...namespaces][0]);
@@ -267,7 +273,11 @@ function commandFor({ latest, samples: [sample], namespaces, deadLetter }: Group
       'actor',
       'redeliver',
       '--field-selector',
-      `spec.code=${reason === 'Refused' ? 'CONFLICT' : reason}${/^[\w.-]+$/.test(name) ? `,spec.type=${name}` : ''}`,
+      [
+        `spec.code=${reason === 'Refused' ? 'CONFLICT' : reason}`,
+        ...(/^[\w.-]+$/.test(name) ? [`spec.type=${name}`] : []),
+        ...(hasOnlyReceivers ? [`spec.receiver.kind=${latest.kind}`] : []),
+      ].join(),
       ...scope(deadLetter!.namespace),
     );
   if (sort === 'overdue') return command('why', `${kind}/${sample!.name}`, ...scope(sample!.namespace));

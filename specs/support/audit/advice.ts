@@ -37,6 +37,9 @@ async function retry(service: Service, failure: any, plural: string, cause: stri
 
 async function list(service: Service, failure: any, fieldSelector: string) {
   const { items } = await service.web.app.resource('deadletters').list({ fieldSelector });
+  const isForeign = ({ spec }: any) => spec.receiver?.kind !== failure.kind;
+  if (failure.command.includes('redeliver') && failure.actors > 0 && items.some(isForeign))
+    return 'selects another kind';
   const isShown = ({ id }: any) => items.some(({ spec }: any) => spec.receiver?.name === id);
   if (items.length >= failure.messages && failure.samples.every(isShown)) return undefined;
   // Work that continues withdraws its entry.
