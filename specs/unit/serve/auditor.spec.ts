@@ -209,10 +209,12 @@ describe('the command that `failures` advises [long]', () => {
     ['refuse', 'troupe actor retry wallets --cause 00000000', 'does not suit'],
   ])('is a violation after a %s if it is `%s`', async (conduct, command, problem) => {
     const { failures } = App.prototype;
-    using _ = jest.spyOn(App.prototype, 'failures').mockImplementation(async function (this: App) {
+    const spy = jest.spyOn(App.prototype, 'failures').mockImplementation(async function (this: App) {
       return (await failures.call(this)).map((failure) => ({ ...failure, command }));
     });
-    const { violations } = await runOf([], { 0: work('t1', 'send', { conduct }) });
+    const { violations } = await runOf([], { 0: work('t1', 'send', { conduct }) }).finally(() =>
+      spy.mockRestore(),
+    );
     expect(violations).toContainEqual({
       rule: 'an advised command does what it says',
       detail: expect.stringContaining(problem),
