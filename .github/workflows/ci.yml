@@ -31,6 +31,8 @@ jobs:
         include:
           - { command: bash .ci/run, minutes: 45 }
           - { command: "npm run test:released -- --all", minutes: 35 }
+          # Without KVM, it emulates every instruction.
+          - { command: "npm ci && npm run test:machine -- debian-13", minutes: 150 }
           # The parts of setup/parts.mjs. Each has 25 minutes, and 10 to install and build.
           - { command: "npm run test:system -- --part=simulation", minutes: 35 }
           - { command: "npm run test:system -- --part=unit", minutes: 35 }

@@ -35,7 +35,7 @@ export async function runInside(program, args, { kernel, shared, cwd, env = {}, 
   return { code: code || 1, late };
 }
 
-/** qemu's arguments, with the console on the first serial port. init.sh gets `variables` as its environment. */
+/** qemu's arguments for a guest that sees this machine's files. init.sh gets `variables` as its environment. */
 export function devices({ kernel, shared, archive, variables, shift }) {
   const environment = Object.entries({ ...variables, shared, modules: kernel.modules });
   const given = environment.map(([name, value]) => `${name}="${value}"`).join(' ');
@@ -47,13 +47,29 @@ export function devices({ kernel, shared, archive, variables, shift }) {
     ...['-device', `virtio-9p-pci,fsdev=${id},mount_tag=${id}`],
   ];
   return [
+    ...board({ image: kernel.image, parameters: given, directory: shared, shift }),
+    ...['-initrd', archive],
+    ...files('machine', '/', ',readonly=on'),
+    ...files('shared', shared, ''),
+  ];
+}
+
+/** qemu's arguments for one CPU that boots the kernel `image`. The first serial port writes `console` in `directory`. */
+export function board({ image, parameters, directory, shift }) {
+  return [
     ...['-nodefaults', '-no-reboot', '-display', 'none', '-machine', 'q35', '-cpu', 'max'],
     ...['-smp', '1', '-m', String(MEMORY_MIB)],
     ...acceleratorsOf(existsSync('/dev/kvm') ? readFileSync('/proc/cpuinfo', 'utf8') : '', shift),
-    ...['-kernel', kernel.image, '-initrd', archive],
-    ...['-append', `console=ttyS0 quiet panic=-1 mitigations=off transparent_hugepage=never ${given}`],
-    ...['-serial', `file:${join(shared, 'console')}`],
-    ...files('machine', '/', ',readonly=on'),
-    ...files('shared', shared, ''),
+    ...['-kernel', image],
+    ...['-append', `console=ttyS0 quiet panic=-1 mitigations=off transparent_hugepage=never ${parameters}`],
+    ...['-serial', `file:${join(directory, 'console')}`],
+  ];
+}
+
+/** The serial port for the scripts of systemd.sh, and a network that has only the port forwardings in `network`. */
+export function connections(directory, network) {
+  return [
+    ...['-serial', `unix:${join(directory, 'scripts.sock')},server=on,wait=off`],
+    ...['-netdev', `user,id=net,restrict=on,${network}`, '-device', 'virtio-net-pci,netdev=net,romfile='],
   ];
 }

@@ -36,7 +36,7 @@ async function runSpecs(args) {
 }
 
 async function runMachineSpecs(args) {
-  await ensurePackages(join(root, 'setup'));
+  for (const table of ['debian.json', 'debian-specs.json']) await ensurePackages(join(root, 'setup'), table);
   for (const table of ['debian.json', 'debian-systemd.json'])
     await ensurePackages(import.meta.dirname, table);
   const problem = await ensureNewerPrograms(root);

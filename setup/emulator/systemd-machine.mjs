@@ -10,17 +10,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { run } from '../run.mjs';
 import { DISK_MODULES, initramfs } from './initramfs.mjs';
 import { ensureKernel } from './kernel.mjs';
-import { devices } from './machine.mjs';
+import { connections, devices } from './machine.mjs';
 
 const DISK_SIZE = '8G';
 const [shared, network] = process.argv.slice(2);
-const [archive, image, disk, pid, scripts] = [
-  'initramfs',
-  'disk.img',
-  'disk.sock',
-  'disk.pid',
-  'scripts.sock',
-].map((name) => join(shared, name));
+const [archive, image, disk, pid] = ['initramfs', 'disk.img', 'disk.sock', 'disk.pid'].map((name) =>
+  join(shared, name),
+);
 const WITH_THIS_PROCESS = ['--pdeathsig', 'KILL'];
 
 const kernel = await ensureKernel(join(import.meta.dirname, '../..'));
@@ -45,9 +41,8 @@ const { code } = await run('setpriv', [
   ...[...WITH_THIS_PROCESS, 'qemu-system-x86_64'],
   // A whole cluster on one CPU needs a faster processor than specs/kernel do.
   ...devices({ kernel, shared, archive, variables: { inside, disk: '/dev/vda' }, shift: 0 }),
-  ...['-serial', `unix:${scripts},server=on,wait=off`],
+  ...connections(shared, network),
   ...['-drive', `if=virtio,format=raw,file=nbd+unix:///?socket=${disk}`],
-  ...['-netdev', `user,id=net,restrict=on,${network}`, '-device', 'virtio-net-pci,netdev=net,romfile='],
 ]);
 nbdkit.kill('SIGKILL');
 process.exitCode = code ?? 1;

@@ -5,7 +5,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/r
 if [ "$1" = serve ]; then
   exec 3<> /dev/ttyS1
   stty raw -echo <&3
-  touch /run/shared/booted
+  echo 'serving scripts' > /dev/console
   while read -r script <&3; do
     sh -ec "$(echo "$script" | base64 -d)" > /run/output 2>&1 < /dev/null 3>&-
     echo "$? $(base64 -w0 /run/output)" >&3

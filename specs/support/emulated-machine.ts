@@ -1,8 +1,7 @@
-// An emulated machine with systemd, cgroup v2, containerd 2 and a disk that drops unsynced writes. The spec runs
-// outside, where it is much faster, and reaches the machine through a serial port and forwarded ports.
+// An emulated machine with systemd and cgroup v2. The spec runs outside, where it is much faster, and reaches the
+// machine through a serial port and forwarded ports.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import path from 'node:path';
@@ -17,7 +16,7 @@ export const GUEST_MIRROR = 'http://10.0.2.100:5000';
 const API_PORTS = [6443, 6444];
 
 export interface EmulatedMachine {
-  /** Is `/run/shared` in the machine. */
+  /** Is `/run/shared` in a machine of the default system. */
   readonly directory: string;
   /** The port on loopback for each of the machine's ports 6443 and 6444. */
   readonly ports: ReadonlyMap<number, number>;
@@ -30,7 +29,20 @@ export interface EmulatedMachine {
   remove(): Promise<void>;
 }
 
-export async function startEmulatedMachine(): Promise<EmulatedMachine> {
+export interface EmulatedSystem {
+  /** The script that runs qemu. */
+  readonly program: string;
+  beforeBoot?(directory: string): Promise<void>;
+  afterBoot?(machine: EmulatedMachine): Promise<unknown>;
+}
+
+/** The files of this computer, with containerd 2 and a disk that drops unsynced writes. */
+const THIS_SYSTEM: EmulatedSystem = {
+  program: 'setup/emulator/systemd-machine.mjs',
+  afterBoot: async (machine) => machine.run(await installScript()),
+};
+
+export async function startEmulatedMachine(system = THIS_SYSTEM): Promise<EmulatedMachine> {
   const directory = await mkdtemp('/tmp/troupe-emulated-');
   const mirror = await startMirror();
   const ports = new Map<number, number>();
@@ -46,10 +58,14 @@ export async function startEmulatedMachine(): Promise<EmulatedMachine> {
     ports,
     run,
     async boot() {
-      const booted = path.join(directory, 'booted');
-      await rm(booted, { force: true });
-      power = powerOn(directory, network.join(','));
-      await until('the machine boots', () => existsSync(booted) || !power!.isOn() || undefined, EMULATED_MS);
+      const hasBooted = async () => (await consoleOf(directory)).includes('serving scripts');
+      await rm(path.join(directory, 'console'), { force: true });
+      power = powerOn(system.program, directory, network.join(','));
+      await until(
+        'the machine boots',
+        async () => (await hasBooted()) || !power!.isOn() || undefined,
+        EMULATED_MS,
+      );
       if (!power.isOn()) throw new Error(`the machine did not boot:\n${await consoleOf(directory)}`);
     },
     async powerOff() {
@@ -65,8 +81,9 @@ export async function startEmulatedMachine(): Promise<EmulatedMachine> {
     },
   };
   try {
+    await system.beforeBoot?.(directory);
     await machine.boot();
-    await run(await installScript());
+    await system.afterBoot?.(machine);
   } catch (error) {
     await machine.remove();
     throw error;
@@ -87,8 +104,8 @@ interface Power {
   cut(): Promise<void>;
 }
 
-function powerOn(directory: string, network: string): Power {
-  const argv = [process.execPath, 'setup/emulator/systemd-machine.mjs', directory, network];
+function powerOn(program: string, directory: string, network: string): Power {
+  const argv = [process.execPath, program, directory, network];
   const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...argv], {
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],
