@@ -6,6 +6,12 @@ import { join } from 'node:path';
 import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import {
+  attachImage,
+  detachImage,
+  detachLoopDevicesBelow,
+  loopDevices,
+} from '../../actors/node/drivers/storage/real-images.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
@@ -141,4 +147,21 @@ test('a volume that contains a mount is not deleted', async () => {
   }
   await storage.unprovision({ ...volume, source: {} });
   await expect(stat(point)).rejects.toThrow('ENOENT');
+});
+
+test("a cleanup keeps the devices of another container's images below the same path", async () => {
+  const images = ['same', 'other'].map((name) => join(directory, name));
+  const counts = async () => (await Promise.all(images.map(loopDevices))).map(({ length }) => length);
+  await succeed('truncate', '--size=1M', ...images);
+  try {
+    for (const image of images) await attachImage(image);
+    await mount('-t', 'tmpfs', 'tmpfs', directory);
+    await writeFile(images[0]!, '');
+    await detachLoopDevicesBelow(directory).finally(() => succeed('umount', directory));
+    expect(await counts()).toEqual([1, 1]);
+    await detachLoopDevicesBelow(directory);
+    expect(await counts()).toEqual([0, 0]);
+  } finally {
+    for (const image of images) await detachImage(image);
+  }
 });

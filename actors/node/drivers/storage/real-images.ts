@@ -2,6 +2,7 @@
 // its last mount, but a raw block volume's loop device must be attached and detached explicitly. An image can grow at
 // any time. Its file system grows online if the kernel allows it, and otherwise once it is unused.
 
+import { unescape as unescapeBytes } from 'node:querystring';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { isPresent, rename, stat, writeFile } from '../files/real-user-paths.ts';
@@ -69,7 +70,14 @@ export async function detachImage(path: string): Promise<void> {
 export async function detachLoopDevicesBelow(directory: string): Promise<void> {
   const { stdout } = await runProgram('losetup', ['--noheadings', '--raw', '--output', 'NAME,BACK-FILE']);
   for (const [, device, file] of stdout.matchAll(/^(\S+) (.*)$/gm)) {
-    if (file!.startsWith(`${directory}/`)) await runProgram('losetup', ['--detach', device!]);
+    if (!file!.startsWith(`${directory}/`)) continue;
+    // Containers share loop devices, and another one can have the same path. For a present file, losetup compares inodes.
+    const path = unescapeBytes(file!.replaceAll('%', '%25').replaceAll('\\x', '%'));
+    if (
+      path.endsWith(' (deleted)') ||
+      ((await isPresent(path)) && (await loopDevices(path)).includes(device!))
+    )
+      await runProgram('losetup', ['--detach', device!]);
   }
 }
 
