@@ -114,6 +114,13 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
     expect(await nodes()).toEqual({ first: expect.any(String), second: '172.30.0.21' });
   });
 
+  test('a volume image can be mounted on a loop device that the container did not start with', async () => {
+    const script = `findmnt --types tmpfs /dev >&2; rm -f /dev/loop[0-9]*
+      cd /var/lib/troupe; mkfs.ext4 -q image 8M >&2
+      sh /usr/local/lib/node_modules/troupe/setup/entrypoint.sh mount -o loop image /mnt; ls /mnt; umount /mnt`;
+    expect(await machine.run(`${engine} run --rm --privileged troupe sh -ec '${script}'`)).toBe('lost+found');
+  });
+
   test('without --privileged, the start fails and names the flag', async () => {
     const { exitCode, stderr } = await machine.attempt(`${engine} run --rm troupe`);
     expect(stderr).toContain('--privileged');
