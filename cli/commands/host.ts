@@ -51,7 +51,10 @@ export const command: CommandDefinition<HostFlags> = {
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
     const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);
-    const name = flags.name ?? joinedName(statePaths(stateDirectory), 'host') ?? `${computerName()}-host`;
+    const name =
+      flags.name ??
+      (await joinedName(statePaths(stateDirectory), 'host', contextFile)) ??
+      `${computerName()}-host`;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
     const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;

@@ -42,7 +42,8 @@ export const command: CommandDefinition<NodeFlags> = {
     const candidates = [contextPath(cluster, io.env), statePaths(directory).context];
     const contextFile = globals.contextFile ?? candidates.find(existsSync) ?? candidates[0]!;
     const trace = jsonTrace({ sink: io.stderr, clock });
-    const name = flags.name ?? joinedName(statePaths(directory), 'node') ?? computerName();
+    const name =
+      flags.name ?? (await joinedName(statePaths(directory), 'node', contextFile)) ?? computerName();
     const { drain } = flags;
     const { signal } = io;
     const runtime = flags.runtime === undefined ? undefined : parseRuntime(flags, 'node');

@@ -2,7 +2,7 @@
 // credential for that key, and saves the credential and the context in private files for the host or agent. A computer
 // that joined before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { JoinReply, Sealed } from '../../actors/cluster/joining/join-handler.ts';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
@@ -19,7 +19,7 @@ import { exponential, linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { saveContext } from '../context.ts';
+import { loadContext, saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
 import type { KeyFiles } from '../nats-server/key-files.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
@@ -85,10 +85,15 @@ export function hasJoined(paths: StateDirectory, role: JoinRole, now: number): b
   return expiresAt > now;
 }
 
-/** The name that the saved credential is valid for, whatever the hostname is now. */
-export function joinedName(paths: StateDirectory, role: JoinRole): string | undefined {
+/** The name that the saved credential is valid for, whatever the hostname is now, if the context uses that credential. */
+export async function joinedName(
+  paths: StateDirectory,
+  role: JoinRole,
+  contextFile: string,
+): Promise<string | undefined> {
   const creds = credsFile(paths, role);
-  if (!existsSync(creds)) return undefined;
+  const used = (await loadContext(contextFile).catch(() => undefined))?.creds;
+  if (!used || resolve(used) !== resolve(creds) || !existsSync(creds)) return undefined;
   const { name } = readCreds(readFileSync(creds, 'utf8'), creds);
   return name.startsWith(`${role}-`) ? name.slice(role.length + 1) : undefined;
 }
