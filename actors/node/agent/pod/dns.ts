@@ -61,7 +61,10 @@ function dnsForPolicy({ machine, clusterServers, clusterDomain }: Resolver, { sp
   if (dnsPolicy === 'Default') {
     const own = machine();
     // The pod cannot reach a resolver on loopback, such as Docker's, but the node's server forwards to it.
-    return isOnLoopback(own) ? { ...own, servers: clusterServers } : own;
+    // A pod that lists further servers keeps using those.
+    return isOnLoopback(own) && !spec!.dnsConfig?.nameservers?.length
+      ? { ...own, servers: clusterServers }
+      : own;
   }
   const services = `svc.${clusterDomain}`;
   const searches = [`${metadata.namespace ?? 'default'}.${services}`, services, clusterDomain];

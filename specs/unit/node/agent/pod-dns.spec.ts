@@ -70,6 +70,12 @@ test.each<[string, Resolver, object, object]>([
     { ...onLoopback, servers: CLUSTER.servers },
   ],
   [
+    'dnsPolicy Default with a resolver on loopback and a server of its own',
+    inDocker,
+    { dnsPolicy: 'Default', dnsConfig: { nameservers: ['192.0.2.53'] } },
+    { ...onLoopback, servers: [...onLoopback.servers, '192.0.2.53'] },
+  ],
+  [
     'hostNetwork with a resolver on loopback',
     inDocker,
     { dnsPolicy: 'Default', hostNetwork: true },
