@@ -2,7 +2,7 @@
 // creates a new container, so nothing in it is worth keeping. Both carry a label, and only what has it is removed.
 import { randomBytes } from 'node:crypto';
 import { contextFlag, directoryFlag } from '../../daemon/printed-command.ts';
-import type { Progress } from '../../daemon/reporting.ts';
+import { logWarnings, type Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
@@ -12,6 +12,7 @@ import { checkIsUnused, type DockerRecord, readRecord, removeRecord, writeRecord
 import { VOLUME_PATH } from './routes.ts';
 
 const LABEL = 'dev.troupe.owner';
+const DIRECTORY_LABEL = 'dev.troupe.directory';
 const WITHOUT_DOCKER = 'For a cluster without real containers, use --runtime simulated instead of --docker.';
 /** The command in the container takes a signal within a second of the first for its duplicate. */
 const SECOND_SIGNAL_MS = 2_000;
@@ -60,6 +61,7 @@ export class DockerCluster {
     const { directory, env, progress, signal } = options;
     checkIsUnused(directory);
     const engine = await findEngine(env, PROGRAMS, alternative);
+    logWarnings(progress, await earlierClusterWarnings(engine, directory));
     const image = await ensureImage(engine, progress, signal);
     // Another command may have taken the directory during the build.
     checkIsUnused(directory);
@@ -153,7 +155,8 @@ export class DockerCluster {
         `the volume ${this.name} of cluster "${cluster}" is missing: connect ${program} to the engine that ` +
           `has it, or give the cluster up with "troupe down${this.location}"`,
       );
-    await this.engine.call(['volume', 'create', '--label', `${LABEL}=${this.name}`, this.name]);
+    const labels = [`--label=${LABEL}=${this.name}`, `--label=${directoryLabel(this.options.directory)}`];
+    await this.engine.call(['volume', 'create', ...labels, this.name]);
   }
 
   /** Resolves to false if the engine cannot change the policy, as with Podman before 5.1. */
@@ -210,4 +213,21 @@ export class DockerCluster {
     if (Labels?.[LABEL] !== this.name)
       throw new TroupeError('SETUP', `Troupe did not create the ${description}: rename or remove it`);
   }
+}
+
+/** Podman splits some lists at commas. */
+function directoryLabel(directory: string): string {
+  return `${DIRECTORY_LABEL}=${encodeURI(directory).replaceAll(',', '%2C')}`;
+}
+
+/** Such a cluster is neither adopted nor removed: its directory may have moved, or be on another client of the engine. */
+async function earlierClusterWarnings(engine: Engine, directory: string): Promise<string[]> {
+  const { program } = engine;
+  const names = await engine.call(['volume', 'ls', '--quiet', `--filter=label=${directoryLabel(directory)}`]);
+  return (names.match(/\S+/g) ?? []).map(
+    (name) =>
+      `creating a new cluster, although an earlier one of ${directory} is in the volume ${name}, and may still run. ` +
+      `Erase that one with "${program} rm --force ${name}; ${program} volume rm ${name}", ` +
+      'or see docs/reference/docker.md to recover it.',
+  );
 }

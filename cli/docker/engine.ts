@@ -37,7 +37,8 @@ export class Engine {
   async stream(args: readonly string[], { input, stdout, stderr, signal }: Streams): Promise<number> {
     const isOnTerminal = input === 'terminal';
     const child = spawn(this.program, args, {
-      env: { ...this.#env, DOCKER_CLI_HINTS: 'false' },
+      // The node must have the engine's architecture, because an emulator lacks system calls that containerd needs.
+      env: { ...this.#env, DOCKER_CLI_HINTS: 'false', DOCKER_DEFAULT_PLATFORM: undefined },
       stdio: [isOnTerminal ? 'inherit' : 'pipe', 'pipe', 'pipe'],
       // In its own process group, a step of a cleanup outlasts Ctrl-C.
       detached: !isOnTerminal,

@@ -83,13 +83,26 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
   ]);
   try {
     for (const [flag, file] of Object.entries(files)) await copyInto(cluster, name, file, innerFile(flag));
-    await engine.call(['start', name]);
+    await engine.call(['start', name]).catch((error: Error) => {
+      throw takenPortError(error, publish) ?? error;
+    });
     await followStart(cluster, run);
     cluster.update({ image, ports, publish, files });
   } catch (error) {
     await cluster.removeContainer().catch(({ message }: Error) => logWarnings(options.progress, [message]));
     throw error;
   }
+}
+
+/** Only the engine can tell that a port is taken, since it may bind ports that this user cannot. */
+function takenPortError(cause: Error, publish: readonly string[]): TroupeError | undefined {
+  if (!/already (in use|allocated)/i.test(cause.message)) return undefined;
+  const taken = publish
+    .map((port) => port.split(':').at(-2))
+    .find((local) => new RegExp(`:${local}\\b`).test(cause.message));
+  if (!taken) return undefined;
+  const remedy = 'stop the program or container that has it, or --publish another local port';
+  return new TroupeError('SETUP', `port ${taken} is in use: ${remedy}`, { cause });
 }
 
 /** Call after a successful start, so that Docker does not repeat one that fails. */

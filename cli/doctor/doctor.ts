@@ -61,7 +61,7 @@ function withoutContainers({ platform, uid }: User, { fix }: DoctorInput): Check
   return (fix ? warning : missing)(
     'root',
     `${reason}: real containers and labs need root on Linux, and were not checked`,
-    'use troupe up --runtime simulated',
+    'use troupe up --docker, which needs only Docker or Podman, or troupe up --runtime simulated',
   );
 }
 

@@ -59,6 +59,9 @@ export function parseSettings(
 export async function checkRuntime({ runtime, proxy }: PlanSettings): Promise<void> {
   if (runtime !== 'containerd') return;
   if (process.getuid?.() !== 0)
-    throw new TroupeError('SETUP', 'running containers needs root. Run as root, or try --runtime simulated.');
+    throw new TroupeError(
+      'SETUP',
+      'running containers needs root. Run as root, use "troupe up --docker", or try --runtime simulated.',
+    );
   await checkProxy(proxy);
 }

@@ -78,8 +78,12 @@ describe('with Docker', () => {
     expect(stderr).toMatch(/permission denied.*has no access to Docker.*--runtime simulated/s);
   });
 
+  test('a user who omits --docker is pointed to it', async () => {
+    expect(await failure('troupe up')).toContain('"troupe up --docker"');
+  });
+
   test('the first use builds the image, and a start that fails leaves nothing else', async () => {
-    const error = await failure('troupe up --docker --max-replicas many');
+    const error = await failure('DOCKER_DEFAULT_PLATFORM=linux/s390x troupe up --docker --max-replicas many');
     expect(error).toMatch(
       /building the image localhost\/troupe:.*built the image.*\nerror: invalid .*--max-replicas/s,
     );
@@ -205,6 +209,16 @@ describe('with Docker', () => {
     await user.run(
       `troupe stop; ${/^ +(troupe restore .*)/m.exec(restored)![1]}; troupe ${UP}; troupe get configmap later`,
     );
+  });
+
+  test('after the loss of the state directory, a start names the cluster and its port, and the docs recover it', async () => {
+    const error = await failure(`rm -r ${STATE}; troupe ${UP} --docker --publish 808 --publish 8080:30080`);
+    expect(error).toContain(`an earlier one of ${STATE} is in the volume ${name}`);
+    expect(error).toContain('error: port 8080 is in use');
+    const reference = readFileSync(`${CHECKOUT}/docs/reference/docker.md`, 'utf8');
+    await user.run(`name=${name}\n${/^directory=[^`]+/m.exec(reference)![0]}`);
+    await user.run(`troupe ${UP} --publish 8080:30080 --audit-policy-file policy.yaml`);
+    expect(await user.eventually(PAGE)).toContain(page);
   });
 
   test('down keeps persistent volumes unless told otherwise, and removes nothing of the user', async () => {

@@ -37,7 +37,7 @@ test.each([
   ['darwin', 0],
 ])('on %s, uid %d misses only root and nats-server', async (platform, uid) => {
   expect((await doctor(platform, uid)).filter(({ verdict }) => verdict !== 'ok')).toMatchObject([
-    { name: 'root', verdict: 'missing' },
+    { name: 'root', verdict: 'missing', cure: expect.stringContaining('troupe up --docker') },
     { name: 'nats-server', verdict: 'missing', cure: 'correct or unset NATS_SERVER' },
     { name: 'usable', verdict: 'warning', found: expect.stringMatching(/^only with nats-server/) },
   ]);
