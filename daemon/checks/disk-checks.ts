@@ -1,17 +1,12 @@
 // Checks the file systems of a state directory: their free space, and whether they can hold an overlay.
 import { shortagesOf } from '../../actors/node/agent/eviction/thresholds.ts';
 import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import {
-  evictionThresholdsOf,
-  type NodeDefaults,
-  newNodeDefaults,
-  storedNodeDefaults,
-} from '../../actors/node/agent/real/node-defaults.ts';
+import { evictionThresholdsOf, type NodeDefaults } from '../../actors/node/agent/real/node-defaults.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
-import { orElse } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, warning } from './check.ts';
+import { addedChoice, defaultsOf } from './node-choices.ts';
 
 const GIB = 1024 ** 3;
 const MIN_FREE_BYTES = GIB / 2;
@@ -42,7 +37,7 @@ function tryOverlay(probe: ComputerProbe, directory: string): ReturnType<Compute
   return probe.run('sh', ['-ec', OVERLAY_SCRIPT, 'sh', imageDirectory(directory)]);
 }
 
-/** The snapshotter for a new node in this state directory. A trial that cannot run, as on a full disk, rules out nothing. */
+/** The best snapshotter for this state directory. A trial that cannot run, as on a full disk, rules out nothing. */
 export async function chooseSnapshotter(
   probe: ComputerProbe,
   directory: string,
@@ -50,13 +45,15 @@ export async function chooseSnapshotter(
   return (await tryOverlay(probe, directory)).exitCode === MOUNT_REFUSED ? 'native' : 'overlayfs';
 }
 
-/** Undefined for a new node. A node reports defaults that it cannot read when it starts. */
-function storedDefaults(directory: string): NodeDefaults | undefined {
-  return orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
-}
-
-export async function overlayCheck(probe: ComputerProbe, directory: string): Promise<Check> {
-  const snapshotter = storedDefaults(directory)?.snapshotter;
+export async function overlayCheck(
+  probe: ComputerProbe,
+  directory: string,
+  config: NodeConfig,
+): Promise<Check> {
+  if (config.criSocket !== undefined) return ok('overlayfs', 'the existing runtime has its own snapshotter');
+  const added = addedChoice(config, 'snapshotter');
+  if (added && added !== 'overlayfs') return ok('overlayfs', `pods use the ${added} snapshotter`);
+  const snapshotter = added ?? (await defaultsOf(probe, directory)).snapshotter;
   const result = await tryOverlay(probe, directory);
   const slower = 'pods use the native snapshotter, which is slower and copies the image for each container';
   if (result.exitCode === 0)
@@ -73,7 +70,7 @@ export async function overlayCheck(probe: ComputerProbe, directory: string): Pro
   const fix = isInKernel
     ? 'put the state directory on ext4 or XFS; in a container, use a volume'
     : 'modprobe overlay';
-  return snapshotter === 'overlayfs'
+  return added === 'overlayfs'
     ? missing('overlayfs', `${found}, which this node's snapshotter needs: no pod can start`, fix)
     : warning('overlayfs', `${found}: ${slower}`, fix);
 }
@@ -102,8 +99,11 @@ export async function evictionProblem(
     'imagefs.available': imagefs.bytes,
     'imagefs.inodesFree': imagefs.inodes,
   };
-  const defaults = storedDefaults(directory) ?? newNodeDefaults();
-  const thresholds = evictionThresholdsOf(config, defaults, nodefs.bytes?.capacity ?? 0);
+  const thresholds = evictionThresholdsOf(
+    config,
+    await defaultsOf(probe, directory),
+    nodefs.bytes?.capacity ?? 0,
+  );
   const [worst] = shortagesOf(levels, thresholds).sort((left, right) => right.threshold - left.threshold);
   if (!worst) return undefined;
   const { resource, signal, available, threshold } = worst;

@@ -12,7 +12,7 @@ interface PackageRow {
   readonly directories?: readonly string[];
   /** The program counts only if it is statically linked. */
   readonly static?: boolean;
-  /** A node with a private containerd does not start without it. */
+  /** A node does not start without its first program, and runs no pod without the others. */
   readonly required?: boolean;
   /** The service that the package starts. */
   readonly service?: string;
@@ -88,6 +88,19 @@ export async function packageChecks(
       isDebian ? `apt-get install ${name}` : `install this system's equivalent of the Debian package ${name}`,
     ),
   );
+}
+
+/** An incomplete package has its first program, but lacks another. */
+export async function requiredPackageChecks(
+  probe: ComputerProbe,
+  state: 'absent' | 'incomplete',
+): Promise<Check[]> {
+  const names = new Set<string>();
+  for (const row of packageTable().filter(({ required }) => required)) {
+    const [first] = await programsOf(probe, row);
+    if ((await isInstalled(probe, first!)) === (state === 'incomplete')) names.add(row.name);
+  }
+  return packageChecks(probe, ({ name }) => names.has(name));
 }
 
 export async function isDebianFamily(probe: ComputerProbe): Promise<boolean> {

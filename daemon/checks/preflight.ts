@@ -17,7 +17,7 @@ interface Finding {
   readonly stopsDemo: boolean;
 }
 
-/** Returns warnings for the user. Errors: `SETUP` if the node could not run pods. */
+/** Returns warnings for the user. Errors: `SETUP` if the node could not start. */
 export async function preflight(directory: string, setup: NodeSetup, clock: Clock): Promise<string[]> {
   const problems = await realProblems(directory, setup, clock);
   const refusals = problems.filter(({ refusesStart }) => refusesStart);
@@ -62,14 +62,12 @@ function concernsNode({ scope }: CheckRow, { runtime, criSocket }: NodeSetup): b
 
 async function runRows(rows: readonly CheckRow[], given: CheckInput): Promise<Finding[]> {
   const input = await withStoredNode(given);
-  const findingsOf = async (row: CheckRow): Promise<Finding[]> => {
-    const mayRefuse = row.atStart === 'refuse' || (row.atStart === 'refuse a new node' && !input.hasPodCidr);
-    return [await row.check(input)].flat().map((check) => ({
+  const findingsOf = async (row: CheckRow): Promise<Finding[]> =>
+    [await row.check(input)].flat().map((check) => ({
       check,
-      refusesStart: mayRefuse && check.verdict === 'missing',
+      refusesStart: row.atStart === 'refuse' && check.verdict === 'missing',
       stopsDemo: row.stopsDemo ? check.verdict !== 'ok' : check.verdict === 'missing',
     }));
-  };
   return (await Promise.all(rows.map(findingsOf))).flat();
 }
 

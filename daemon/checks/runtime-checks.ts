@@ -1,5 +1,6 @@
 // Checks the container runtime: that a private containerd can start containers, or that a running one answers.
 import { existsSync } from 'node:fs';
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { runningContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
@@ -9,6 +10,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok } from './check.ts';
+import { addedChoice, defaultsOf } from './node-choices.ts';
 
 const ANSWER_MS = 10_000;
 
@@ -17,9 +19,18 @@ export async function namespaceProblem(probe: ComputerProbe): Promise<string | u
   return failure && `cannot create a mount namespace: ${failure}`;
 }
 
-export async function privateRuntimeCheck(probe: ComputerProbe): Promise<Check> {
+export async function privateRuntimeCheck(
+  probe: ComputerProbe,
+  directory: string,
+  config: NodeConfig,
+): Promise<Check> {
   try {
-    return ok('runtime', (await selectOciRuntimes(probe)).summary);
+    const added = addedChoice(config, 'default_runtime_name');
+    const preferred =
+      added === 'crun' || added === 'runc' ? added : (await defaultsOf(probe, directory)).ociRuntime;
+    const { summary, ociRuntimes } = await selectOciRuntimes(probe, preferred);
+    const isOverridden = added && added !== ociRuntimes[0]!.name;
+    return ok('runtime', isOverridden ? `${summary}; the default runtime is ${added}` : summary);
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
     const { found = error.message, remedy = '' } = error.details;

@@ -11,7 +11,7 @@ import { additionChecks, credentialChecks } from './containerd-setting-checks.ts
 import { diskCheck, evictionProblem, overlayCheck } from './disk-checks.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { bridgeFilterProblem, forwardingCheck, ipvsCheck, nftablesChecks } from './kernel-checks.ts';
-import { installedPackagesCheck, packageChecks } from './package-checks.ts';
+import { installedPackagesCheck, packageChecks, requiredPackageChecks } from './package-checks.ts';
 import { nodeCheck, privilegeCheck } from './process-checks.ts';
 import { routeChecks } from './route-checks.ts';
 import {
@@ -50,10 +50,10 @@ export interface CheckRow {
    */
   readonly scope: 'computer' | 'real node' | 'private containerd';
   /**
-   * What a start does with the verdict `missing`; it shows every warning. Only a row that tries the thing may refuse.
-   * A node that could start, although without pods, is refused only if it is new, so that a store can always be opened.
+   * What a start does with the verdict `missing`; it shows every warning. A row refuses only if the node could not
+   * start at all, because a cluster without pods still serves its store and its actors.
    */
-  readonly atStart?: 'refuse' | 'refuse a new node' | 'warn';
+  readonly atStart?: 'refuse' | 'warn';
   /** True if even a warning means that the demo would fail. */
   readonly stopsDemo?: boolean;
   readonly check: (input: TrialInput) => Check | Promise<Check | Check[]>;
@@ -87,18 +87,23 @@ export const CHECKS: readonly CheckRow[] = [
   {
     scope: 'computer',
     atStart: 'refuse',
-    check: ({ probe }) => packageChecks(probe, ({ required = false }) => required),
+    check: ({ probe }) => requiredPackageChecks(probe, 'absent'),
+  },
+  {
+    scope: 'computer',
+    atStart: 'warn',
+    check: ({ probe }) => requiredPackageChecks(probe, 'incomplete'),
   },
   { scope: 'computer', check: ({ probe }) => packageChecks(probe, ({ required }) => !required) },
   {
     scope: 'computer',
-    atStart: 'refuse a new node',
+    atStart: 'warn',
     check: ({ probe, uid }) => cgroupCheck(probe, uid === 0),
   },
   {
     scope: 'computer',
     atStart: 'warn',
-    check: ({ probe, directory }) => overlayCheck(probe, directory),
+    check: ({ probe, directory, setup }) => overlayCheck(probe, directory, setup),
   },
   {
     // A node reports this itself, once it has a policy to enforce.
@@ -153,9 +158,9 @@ export const CHECKS: readonly CheckRow[] = [
   {
     scope: 'real node',
     atStart: 'refuse',
-    check: ({ probe, setup, clock }) =>
+    check: ({ probe, directory, setup, clock }) =>
       setup.criSocket === undefined
-        ? privateRuntimeCheck(probe)
+        ? privateRuntimeCheck(probe, directory, setup)
         : existingRuntimeCheck(probe, setup.criSocket, clock),
   },
   {

@@ -12,7 +12,7 @@ import { type ClusterPlan, readPlan, type StateDirectory } from '../state/state-
 
 const REQUEST_TIMEOUT_MS = 3_000;
 
-/** Returns warnings for the user. Errors: `SETUP` if the node could not run pods. */
+/** Returns warnings for the user. Errors: `SETUP` if the node could not start. */
 export async function joinPreflight(paths: StateDirectory, clock: Clock): Promise<string[]> {
   const plan = readPlan(paths)!;
   if (plan.runtime === 'simulated') return [];

@@ -1,4 +1,5 @@
 // The trials of the machine's checks, on an isolated machine that has the faults.
+import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 
@@ -10,7 +11,8 @@ let machine: IsolatedMachine;
 beforeAll(async () => {
   machine = await startIsolatedMachine();
   await machine.run(`ip link add eth0 type veth peer name far; ip link set far up; ip link set eth0 up
-    ip address add 192.168.50.10/24 dev eth0; ip route add default dev eth0`);
+    ip address add 192.168.50.10/24 dev eth0; ip route add default dev eth0
+    mkdir l u w o; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay o`);
 }, TIMEOUT_MS);
 
 afterAll(() => machine?.remove());
@@ -18,7 +20,6 @@ afterAll(() => machine?.remove());
 test(
   'on overlayfs a pod runs after a warning, and doctor finds a containerd that hangs',
   async () => {
-    await machine.run('mkdir l u w o; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay o');
     try {
       expect(await machine.run(`${UP} --directory o/s 2>&1`)).toMatch(
         /WARNING: overlayfs: .*native snapshotter/,
@@ -45,16 +46,36 @@ test(
 );
 
 test(
-  'up refuses a new node that cannot create a cgroup, and creates nothing',
+  'a node of 0.8.0 on overlayfs runs its waiting pod after the upgrade',
   async () => {
-    const { exitCode, stderr } = await machine.attempt(
-      'unshare -m sh -e',
+    const release = execFileSync(process.execPath, ['setup/last-release.mjs', '0.8.0'], { encoding: 'utf8' });
+    const former = `${NODE} '${resolve(release.trim(), 'dist/bin/main.js')}'`;
+    const troupe = 'troupe --context-file o/old/context.json';
+    try {
+      await machine.run(`${UP.replace('troupe', former)} --directory o/old`);
+      await machine.run(`${troupe} run one --image busybox -- sleep 600`);
+      await machine.eventually(`${troupe} describe pod one | grep FailedCreatePodSandBox`);
+      await machine.run(`${former} stop --directory o/old`);
+      expect(await machine.run(`${UP} --directory o/old 2>&1`)).toMatch(/native snapshotter/);
+      await machine.eventually(`${troupe} get pod one | grep Running`);
+    } finally {
+      await machine.run('troupe down --directory o/old --volumes --grace-period 0');
+    }
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  'a node that cannot create a cgroup starts with a warning',
+  async () => {
+    const output = await machine.run(
+      'unshare -m sh -e 2>&1',
       `for tree in $(findmnt -nl -t cgroup,cgroup2 -o TARGET); do mount -o remount,bind,ro $tree; done
-    ${UP} --directory refused`,
+    trap 'troupe down --directory limited' EXIT
+    ${UP} --directory limited`,
     );
-    expect(stderr).toMatch(/cannot create a cgroup in \S+ \(Read-only file system\): no pod can start/);
-    expect(exitCode).not.toBe(0);
-    expect(await machine.run('ls -A')).not.toMatch(/refused|trial/);
+    expect(output).toMatch(/cannot create a cgroup in \S+ \(Read-only file system\): no pod can start/);
+    expect(await machine.run('ls -A')).not.toMatch(/limited|trial/);
   },
   TIMEOUT_MS,
 );

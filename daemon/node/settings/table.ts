@@ -3,6 +3,7 @@
 import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thresholds.ts';
 import { IMAGE_THRESHOLDS } from '../../../actors/node/agent/images/thresholds.ts';
 import type { NodeConfig } from '../../../actors/node/agent/real/node-config.ts';
+import { storedThresholds } from '../../../actors/node/agent/real/node-defaults.ts';
 import { MAX_PODS, nodeIpProblem } from '../../../actors/node/agent/real/real-computer.ts';
 import { parseReserved, sumReserved } from '../../../actors/node/agent/resources/reserved.ts';
 import { SCHEDULERS } from '../../../actors/node/drivers/network/ipvs/virtual-services.ts';
@@ -71,7 +72,7 @@ export const NODE_SETTINGS: Readonly<Record<keyof NodeSettings, Setting>> = {
     argument: 'thresholds',
     help: 'eviction thresholds, such as memory.available<100Mi,nodefs.available<10%',
     storedAs: 'evictionHard',
-    parse: parseEvictionThresholds,
+    parse: (text) => storedThresholds(parseEvictionThresholds(text)),
   },
   evictionPressureTransitionPeriod: {
     type: 'string',

@@ -25,7 +25,9 @@ test.each([
 
 test('parses eviction thresholds and the pressure transition period', () => {
   const text = 'memory.available<1Gi';
-  expect(parseNodeFlags({ evictionHard: text }, 'up').evictionHard).toEqual(parseEvictionThresholds(text));
+  expect(parseNodeFlags({ evictionHard: text }, 'up').evictionHard).toEqual(
+    expect.arrayContaining([...parseEvictionThresholds(text)]),
+  );
   expect(() => parseNodeFlags({ evictionHard: 'memory<1' }, 'up').evictionHard).toThrow(
     /"memory<1" for "--eviction-hard" flag: "memory<1" is not a threshold/,
   );

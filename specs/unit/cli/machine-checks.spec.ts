@@ -1,5 +1,5 @@
 // What `doctor`, a start and the demo make of each fault of a fake machine.
-import { readFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { CNI_BIN_DIRS } from '../../../actors/node/drivers/runtime/containerd/containerd.ts';
 import { containerProblem } from '../../../cli/demo/demo.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
@@ -64,20 +64,13 @@ test.each<[string, Faults, string, string, string]>([
   ['4% of the disk free', { freeGib: 4 }, 'warning eviction', 'warns', 'simulated'],
   ['4% of the inodes free', { freeInodes: 4 }, 'warning eviction', 'warns', 'simulated'],
   ['no overlay', { failing: NO_OVERLAY }, 'warning overlayfs', 'warns', 'real'],
-  ['read-only cgroups', { failing: NO_CGROUP }, 'missing cgroups', 'refuses', 'simulated'],
-  [
-    'read-only cgroups under a node that has run',
-    { failing: NO_CGROUP, files: { 'node.json': '{"podCIDR":"10.244.0.0/24"}' } },
-    'missing cgroups',
-    'warns',
-    'simulated',
-  ],
+  ['read-only cgroups', { failing: NO_CGROUP }, 'missing cgroups', 'warns', 'simulated'],
   ['hybrid cgroups', { files: { mountinfo: HYBRID } }, '', '', 'real'],
   [
     'a v2 tree that cannot be hidden',
     { files: { mountinfo: HYBRID }, failing: /umount/ },
     'missing cgroups',
-    'refuses',
+    'warns',
     'simulated',
   ],
   [
@@ -93,6 +86,7 @@ test.each<[string, Faults, string, string, string]>([
   ['no br_netfilter', { files: { 'bridge-nf-call-iptables': '0' } }, 'warning bridge-nf', '', 'real'],
   ['the CNI plugins in /opt', { absent: /^\/usr.*cni/ }, '', '', 'real'],
   ['no CNI plugins', { absent: /cni/ }, 'missing containernetworking-plugins', 'refuses', 'simulated'],
+  ['no portmap', { absent: /portmap/ }, 'missing containernetworking-plugins', 'warns', 'simulated'],
   ['a dynamic busybox', { ldd: 'libc.so.6 => /lib/libc.so.6' }, 'warning busybox-static', '', 'real'],
   ['no registry server', { absent: /docker-registry/ }, 'warning docker-registry', '', 'real'],
 ])('doctor, a start and the demo agree about a machine with %s', async (_, faults, doctor, start, demo) => {
@@ -133,6 +127,22 @@ test.each([
   [1, 'overlayfs'],
 ])('after a trial with the exit code %i, a new node uses the snapshotter %s', async (exitCode, expected) => {
   expect(await chooseSnapshotter(machine({ failing: NO_OVERLAY, exitCode }).probe, '/none')).toBe(expected);
+});
+
+test.each([
+  ['', /with runc[^;]*$/, 'warning'],
+  ['default_runtime_name = "crun"\nsnapshotter = "overlayfs"', /with crun[^;]*$/, 'missing'],
+  ['default_runtime_name = "kata"\nsnapshotter = "zfs"', /the default runtime is kata$/, 'ok'],
+])('doctor checks what a node uses that chose runc and adds %j', async (additions, runtime, overlay) => {
+  const directory = mkdtempSync('/tmp/troupe-checks-');
+  const containerdConfig = `${directory}/more.toml`;
+  mkdirSync(`${directory}/node`);
+  writeFileSync(`${directory}/node/defaults.json`, '{ "version": 1, "ociRuntime": "runc" }');
+  writeFileSync(containerdConfig, `[plugins."io.containerd.grpc.v1.cri".containerd]\n${additions}`);
+  const input = { ...machine({ failing: NO_OVERLAY }, { containerdConfig }), directory };
+  const checks = await computerChecks(input).finally(() => rmSync(directory, { recursive: true }));
+  expect(checks.find(({ name }) => name === 'runtime')?.found).toMatch(runtime);
+  expect(checks.find(({ name }) => name === 'overlayfs')?.verdict).toBe(overlay);
 });
 
 test('the setup looks for the CNI plugins where the node does', () => {

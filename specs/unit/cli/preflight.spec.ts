@@ -43,6 +43,11 @@ test.each([
   },
 );
 
+test('under AppArmor, the runtime check of a new node names runc', async () => {
+  const texts = { containerd: 'containerd 1.7.0', crun: 'crun 1.21', runc: 'runc 1.1.5', enabled: 'Y\n' };
+  expect((await checks('runtime', texts))[0]?.found).toContain('with runc');
+});
+
 const VPN = { dst: '10.0.0.0/8', dev: 'tun0' };
 const BRIDGE = 'troupe123456789';
 

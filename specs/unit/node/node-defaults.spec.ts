@@ -39,7 +39,9 @@ test.each([`agent/${NODE_FILE}`, 'containerd/root/io.containerd.metadata.v1.bolt
   'a node that has only %s keeps the defaults of 0.8',
   async (name) => {
     write(name);
-    const defaults = await settleNodeDefaults(directory, async () => 'native');
+    const withoutOverlay = await settleNodeDefaults(directory, async () => 'native');
+    const defaults = await settleNodeDefaults(directory, async () => 'overlayfs');
+    expect(withoutOverlay).toEqual({ ...defaults, snapshotter: 'native' });
     expect(defaults).toEqual({ proxyMode: 'auto', ociRuntime: 'crun', snapshotter: 'overlayfs' });
     expect(evictionThresholdsOf({}, defaults, 100 * GIB)).toEqual(DEFAULT_EVICTION_HARD);
   },
@@ -57,6 +59,20 @@ test("a new node keeps 5% of the disk and the store's reserve free, but never mo
       Math.min(kubelet, reserveBytes({ freeBytes: size, totalBytes: size }, 0)),
     );
   }
+});
+
+test.each([0.5, 1, 2, 3])('on a disk of %d GiB, pods are evicted before they reach the reserve', (gib) => {
+  const totalBytes = gib * GIB;
+  const freeBytes = diskEvictionBytes(totalBytes, evictionThresholdsOf({}, newNodeDefaults(), totalBytes));
+  expect(freeBytes).toBeGreaterThan(reserveBytes({ freeBytes, totalBytes }, 0));
+});
+
+test('the plan lists every signal for an agent of 0.8, and a new node keeps its own defaults', () => {
+  const plan = parseNodeFlags({ evictionHard: 'pid.available<9' }, 'up');
+  expect(plan.evictionHard).toMatchObject([{ signal: 'pid.available' }, ...DEFAULT_EVICTION_HARD]);
+  expect(diskEvictionBytes(100 * GIB, evictionThresholdsOf(plan, newNodeDefaults(), 100 * GIB))).toBe(
+    5 * GIB,
+  );
 });
 
 test.each([

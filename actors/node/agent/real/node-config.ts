@@ -34,8 +34,8 @@ export interface NodeConfig {
   /** Overrides of the agent's default limits. */
   readonly limits?: Partial<AgentLimits>;
   readonly imageThresholds?: ImageThresholds;
-  /** The other signals keep the node's defaults. */
-  readonly evictionHard?: readonly Threshold[];
+  /** The node's defaults apply to the other signals, and replace the entries with `isDefault`. */
+  readonly evictionHard?: readonly (Threshold & { readonly isDefault?: boolean })[];
   /** Resources that are reserved for the system and not allocatable to pods. */
   readonly reserved?: ReservedResources;
   /** The Service proxy's backend and IPVS scheduler. */

@@ -15,7 +15,7 @@ import { realNodePaths } from './real-removal.ts';
 
 const FILE = 'defaults.json';
 const VERSION = 1;
-const APPARMOR_SWITCH = '/sys/module/apparmor/parameters/enabled';
+export const APPARMOR_SWITCH = '/sys/module/apparmor/parameters/enabled';
 
 export interface NodeDefaults extends RuntimeDefaults {
   readonly proxyMode: ProxyMode;
@@ -67,18 +67,20 @@ function hasStarted(directory: string): boolean {
   return existsSync(join(files, NODE_FILE)) || existsSync(database);
 }
 
-/** Stores the defaults unless they are stored. Call it before containerd and the agent start. Errors: `SETUP`. */
+/**
+ * Stores the defaults of a new node. Call it before containerd and the agent start. An existing node uses the native
+ * snapshotter while it cannot mount an overlay, since no pod would start otherwise. Errors: `SETUP`.
+ */
 export async function settleNodeDefaults(
   directory: string,
   chooseSnapshotter?: () => Promise<NodeDefaults['snapshotter']>,
 ): Promise<NodeDefaults> {
   const stored = storedNodeDefaults(directory);
-  if (stored) return stored;
+  if (stored?.snapshotter === 'native') return stored;
+  const snapshotter = (await chooseSnapshotter?.()) ?? 'overlayfs';
+  if (stored) return { ...stored, snapshotter };
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  const defaults = {
-    ...newNodeDefaults(),
-    ...(chooseSnapshotter && { snapshotter: await chooseSnapshotter() }),
-  };
+  const defaults = { ...newNodeDefaults(), snapshotter };
   writeDurablySync(join(directory, FILE), `${JSON.stringify({ version: VERSION, ...defaults }, null, 2)}\n`);
   return defaults;
 }
@@ -90,7 +92,7 @@ export function proxyOf({ proxy }: NodeConfig, { proxyMode }: NodeDefaults): Pro
 
 /**
  * The thresholds of a node whose disk has `diskBytes`. On a small disk the default rises until it covers the store's
- * reserve, but never above kubelet's.
+ * largest reserve, but never above kubelet's: the reserve itself shrinks when other files fill the disk.
  */
 export function evictionThresholdsOf(
   { evictionHard = [] }: NodeConfig,
@@ -101,6 +103,21 @@ export function evictionThresholdsOf(
   const defaults = DEFAULT_EVICTION_HARD.map((kubelet) =>
     isDiskSpace(kubelet) ? { ...kubelet, percent: Math.min(kubelet.percent!, percent) } : kubelet,
   );
-  const named = new Set(evictionHard.map(({ signal }) => signal));
-  return [...evictionHard, ...defaults.filter(({ signal }) => !named.has(signal))];
+  return withOtherSignals(
+    evictionHard.filter(({ isDefault }) => !isDefault),
+    defaults,
+  );
+}
+
+// COMPAT(0.8.0): its agent watches only the signals that the plan lists.
+export function storedThresholds(given: readonly Threshold[]): NodeConfig['evictionHard'] {
+  return withOtherSignals(
+    given,
+    DEFAULT_EVICTION_HARD.map((one) => ({ ...one, isDefault: true })),
+  );
+}
+
+function withOtherSignals(given: readonly Threshold[], defaults: readonly Threshold[]): Threshold[] {
+  const named = new Set(given.map(({ signal }) => signal));
+  return [...given, ...defaults.filter(({ signal }) => !named.has(signal))];
 }

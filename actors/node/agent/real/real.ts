@@ -70,7 +70,7 @@ export interface RealNodeOptions extends RealNodeLocation, NodeConfig {
   readonly version: string;
   /** Replaces the default of `nodeIp`, after the computer's address has changed. */
   readonly newAddress?: string;
-  /** Called only at the node's first start. Default: overlayfs. */
+  /** Tries which snapshotter works in `directory`. Default: overlayfs. */
   readonly chooseSnapshotter?: () => Promise<NodeDefaults['snapshotter']>;
   /** Returns the URLs of all NATS servers of the cluster. Without it, load balancer IPs are held without a lease. */
   readonly natsServers?: () => Promise<readonly string[]>;
@@ -322,13 +322,17 @@ async function applyCapacity(options: {
   readonly cgroups: Cgroups;
   readonly cgroupRoot: string;
   readonly reserved?: ReservedResources;
+  readonly world: World;
 }): Promise<NodeCapacity> {
-  const { computerInfo, levels, cgroups, cgroupRoot, reserved = {} } = options;
+  const { computerInfo, levels, cgroups, cgroupRoot, reserved = {}, world } = options;
   const capacity = { ...computerInfo.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
   const all = { ...capacity, processes: await capacityOf(levels, 'pid.available') };
   const problem = reservedProblem(all, reserved);
   if (problem) throw new TroupeError('SETUP', problem);
-  await limitPodsCgroup(cgroups, cgroupRoot, all, reserved);
+  await limitPodsCgroup(cgroups, cgroupRoot, all, reserved).catch((error: Error) => {
+    if (reserved.cpuMillis || reserved.memoryBytes || reserved.processes) throw error;
+    world.trace.log('warn', 'the CPU weight of the pods cannot be set', { error: error.message });
+  });
   return capacity;
 }
 

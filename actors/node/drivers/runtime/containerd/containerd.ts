@@ -30,6 +30,7 @@ import {
   type ContainerdPaths,
   containerdConfig,
   containerdPaths,
+  hasFailingSnapshotter,
   hasUserSettings,
   type RuntimeDefaults,
   type UserSettings,
@@ -123,7 +124,8 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   await writeHostsFiles(paths.mirrors, hostsFiles(registryMirrors, registries));
   const running = await runningContainerd(paths);
   if (running !== undefined) {
-    const isCurrent = hasUserSettings(await readFile(paths.config, 'utf8').catch(() => ''), paths, options);
+    const config = await readFile(paths.config, 'utf8').catch(() => '');
+    const isCurrent = hasUserSettings(config, paths, options) && !hasFailingSnapshotter(config, options);
     if (
       isCurrent &&
       (await waitUntilReady(paths, options.clock, () => isContainerd(running, paths.config)))

@@ -1,0 +1,30 @@
+// What a node uses, or would use at its first start. A file that cannot be read counts as absent: a start reports it.
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import {
+  APPARMOR_SWITCH,
+  type NodeDefaults,
+  newNodeDefaults,
+  storedNodeDefaults,
+} from '../../actors/node/agent/real/node-defaults.ts';
+import { readConfigAdditions } from '../../actors/node/drivers/runtime/containerd/config-additions.ts';
+import { CRI } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
+import { dottedKey, stringOf } from '../../actors/node/drivers/runtime/containerd/toml-entries.ts';
+import { orElse } from '../../schemas/errors.ts';
+import { statePaths } from '../state/state-directory.ts';
+import type { ComputerProbe } from './check.ts';
+
+export async function defaultsOf(probe: ComputerProbe, directory: string): Promise<NodeDefaults> {
+  const stored = orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
+  return stored ?? newNodeDefaults((await probe.read(APPARMOR_SWITCH))?.startsWith('Y') ?? false);
+}
+
+/** The value with which the additions to containerd's configuration override a default. */
+export function addedChoice(
+  { containerdConfig }: NodeConfig,
+  key: 'snapshotter' | 'default_runtime_name',
+): string | undefined {
+  if (containerdConfig === undefined) return undefined;
+  const additions = orElse(undefined, () => readConfigAdditions(containerdConfig));
+  const entry = additions?.entries.find(({ path }) => dottedKey(path) === `${CRI}.containerd.${key}`);
+  return entry && stringOf(entry.value);
+}
