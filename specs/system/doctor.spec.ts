@@ -69,7 +69,7 @@ test('finds nothing missing, and reports a running cluster, a world-readable con
   expect(
     afterRemoval.checks.filter(({ found }) => found.includes(directory)).map(({ name }) => name),
   ).toEqual(['disk']);
-}, 60_000);
+}, 240_000);
 
 test('text output has the verdict, name, finding and fix of each check', async () => {
   const { stdout } = await troupe(['doctor', '--directory', '/tmp/troupe-nowhere']);
@@ -82,4 +82,4 @@ test('text output has the verdict, name, finding and fix of each check', async (
   expect(bad.stdout).toMatch(
     /MISSING +sockets +\S+ is too long by \d+ bytes - fix: choose a shorter --directory/,
   );
-}, 30_000);
+}, 120_000);

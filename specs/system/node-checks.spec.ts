@@ -2,9 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
+import { busybox } from '../support/real-cluster.ts';
 
 const UP = `troupe up -d --wait 200s --registry-mirror _default=${MIRROR}`;
 const NODE = `'${process.execPath}'`;
+const POD = JSON.stringify(busybox('one', ['sleep', '600']));
 const TIMEOUT_MS = 300_000;
 let machine: IsolatedMachine;
 
@@ -26,7 +28,7 @@ test(
       );
       expect(await machine.run('ls -A o')).toBe('s');
       const troupe = 'troupe --context-file o/s/context.json';
-      await machine.run(`${troupe} run one --image busybox -- sleep 600`);
+      await machine.run(`${troupe} apply -f -`, POD);
       await machine.eventually(`${troupe} get pod one | grep Running`);
       expect(await machine.run('troupe doctor --directory o/s')).toMatch(/^ok +dns /m);
 
@@ -53,7 +55,7 @@ test(
     const troupe = 'troupe --context-file o/old/context.json';
     try {
       await machine.run(`${UP.replace('troupe', former)} --directory o/old`);
-      await machine.run(`${troupe} run one --image busybox -- sleep 600`);
+      await machine.run(`${troupe} apply -f -`, POD);
       await machine.eventually(`${troupe} describe pod one | grep FailedCreatePodSandBox`);
       await machine.run(`${former} stop --directory o/old`);
       expect(await machine.run(`${UP} --directory o/old 2>&1`)).toMatch(/native snapshotter/);
