@@ -4,7 +4,8 @@ import { randomInt } from 'node:crypto';
 import { closeSync, existsSync } from 'node:fs';
 import { findServer } from '../../messaging/nats-server/binary.ts';
 import type { ServerPaths } from '../../messaging/nats-server/configuration.ts';
-import { toolPath } from '../../messaging/nats-server/named-pipe.ts';
+import { createLockedFile } from '../../messaging/nats-server/file-lock.ts';
+import { createPipe, toolPath } from '../../messaging/nats-server/named-pipe.ts';
 import {
   createLock,
   type OwnLock,
@@ -23,22 +24,27 @@ const WAIT_MS = 3_000;
 /** A directory with one of these errors cannot be written either. Its user reports that. */
 const UNUSABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'EIO', 'ELOOP', 'ENAMETOOLONG'];
 
-/** Call when a holder has exited: some tools cannot copy a directory that has a pipe. */
+/** Call when a holder has exited. */
 export function removeClosedLocks(directory: string): void {
   locksIn(directory);
 }
 
-function locksIn(directory: string): PipeLock[] {
+function locksIn(directory: string, isRelevant?: (lock: PipeLock) => boolean): PipeLock[] {
   try {
-    return openLocks(directory);
+    return openLocks(directory, isRelevant);
   } catch (error) {
     if (UNUSABLE.includes((error as NodeJS.ErrnoException).code ?? '')) return [];
     throw error;
   }
 }
 
+/** Prefers a file, because `fs.cp` refuses a directory that has a pipe, and reading a pipe blocks. */
+function createFileOrPipe(path: string): number {
+  return createLockedFile(path) ?? createPipe(path);
+}
+
 /**
- * Resolves to undefined if no lock conflicts but no pipe can be created, as on a full disk or without `mkfifo`.
+ * Resolves to undefined if no lock conflicts but none can be created, as on a full disk.
  * Errors: `SETUP`.
  */
 export async function takeLock(
@@ -47,10 +53,12 @@ export async function takeLock(
   conflicts: (other: PipeLock) => boolean,
 ): Promise<OwnLock | undefined> {
   let own: OwnLock | undefined;
-  const isFree = () => !locksIn(directory).some((other) => other.pipes !== own?.pipes && conflicts(other));
+  const isFree = () =>
+    locksIn(directory, (other) => other.pipes !== own?.pipes && conflicts(other)).length === 0;
+  removeClosedLocks(directory);
   await waitOrRefuse(directory, () => {
     if (!isFree()) return false;
-    own = orElse(undefined, () => createLock(directory, group));
+    own = orElse(undefined, () => createLock(directory, group, createFileOrPipe));
     if (isFree()) return true;
     if (own) releaseLock(own);
     return false;
@@ -69,7 +77,7 @@ const isOfServer = ({ group }: PipeLock): boolean => group === undefined;
 export async function lockStore({ directory }: ServerPaths): Promise<number[]> {
   const lock = await takeLock(directory, undefined, isOfServer);
   if (!lock && process.platform === 'linux')
-    process.emitWarning(`mkfifo failed in ${directory}, so the store is not locked against other containers`);
+    process.emitWarning(`flock and mkfifo failed, so ${directory} is not locked against other containers`);
   return lock ? [lock.descriptor] : [];
 }
 
@@ -79,7 +87,7 @@ export function checkNoHiddenServer(paths: ServerPaths): Promise<void> {
   return waitOrRefuse(
     directory,
     () =>
-      !(locksIn(directory).some(isOfServer) || hasLogWriter(paths)) ||
+      !(locksIn(directory, isOfServer).length > 0 || hasLogWriter(paths)) ||
       serverProcesses(directory).length > 0 ||
       runningServerPid(
         paths,

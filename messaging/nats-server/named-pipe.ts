@@ -45,7 +45,7 @@ export function hasWriter(path: string): boolean {
   }
 }
 
-function unless<T>(codes: readonly string[], work: () => T): T | undefined {
+export function unless<T>(codes: readonly string[], work: () => T): T | undefined {
   try {
     return work();
   } catch (error) {

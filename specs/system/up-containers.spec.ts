@@ -2,10 +2,12 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
 import { withDescendants } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { startCluster, startNatsServer } from '../../index.ts';
+import { openLocks } from '../../messaging/nats-server/pipe-lock.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 import { MAIN, troupe } from '../support/real-cluster.ts';
 
@@ -67,7 +69,7 @@ test('a second container is refused for as long as the store is written, and the
   expect(await second.troupe(UP)).toContain('is up');
   expect(await second.client('get configmaps')).toContain('kept');
   await second.troupe('stop');
-  expect(await second.run(`find ${directory} -type p`)).toBe('');
+  expect(await second.run(`find ${directory} -name '*.lock'`)).toBe('');
   await second.troupe('down');
   expect(existsSync(directory)).toBe(false);
 }, 300_000);
@@ -90,6 +92,19 @@ test('an embedded cluster holds the lock until it is closed', async () => {
   await cluster.close();
   expect(readdirSync(directory).filter((name) => name.endsWith('.lock'))).toEqual([]);
 }, 120_000);
+
+test('the directory of a running cluster can be copied, and the copy is not locked', async () => {
+  await using _cluster = await startCluster({ nats: 'embedded', directory });
+  await cp(directory, `${root}/copy`, { recursive: true, filter: (path) => !path.endsWith('/jetstream') });
+  expect(openLocks(directory)).toHaveLength(2);
+  expect(openLocks(`${root}/copy`)).toEqual([]);
+}, 120_000);
+
+test('a pipe is the lock where flock has no effect', async () => {
+  const first = await startContainer('mount --bind /bin/true "$(command -v flock)"');
+  expect(await first.troupe(UP)).toContain('is up');
+  expect(await (await startContainer()).troupe('down')).toContain(`${directory} ${IN_USE}`);
+}, 300_000);
 
 test('concurrent starts on one store run one nats-server', async () => {
   const starts = await Promise.allSettled([1, 2, 3].map(() => startNatsServer({ directory })));
