@@ -19,6 +19,8 @@ const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
 /** A running host reissues the certificates daily. A copy of the kubeconfig stays valid for this long. */
 const CERTIFICATE_MS = 365 * DAY_MS;
+/** How often a gateway issues its certificates again. */
+export const RENEW_MS = DAY_MS;
 /** The labels of the DNS names by which pods reach the API. */
 const SERVICE_NAME_LABELS = ['kubernetes', 'default', 'svc', 'cluster', 'local'];
 

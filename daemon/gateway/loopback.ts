@@ -2,16 +2,20 @@
 // a kubeconfig in a private temporary directory.
 
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
 import { clientOf } from '../../client/index.ts';
-import { type Gateway, startGateway } from '../../gateway/index.ts';
+import { type Gateway, startGateway, type Tls } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
-import type { World } from '../../messaging/ports.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
+import type { Trace, World } from '../../messaging/ports.ts';
+import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import { type ApiSecret, issueApiCertificates } from './certificates.ts';
+import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
+import { type ApiCertificates, type ApiSecret, issueApiCertificates, RENEW_MS } from './certificates.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
@@ -51,17 +55,13 @@ export async function serveOnLoopback(
   };
   try {
     const addresses = await serviceAddresses(client);
-    const certificates = await issueApiCertificates(secret, cluster, addresses, Date.now());
-    const tls = {
-      ...certificates.server,
-      proxyClient: certificates.proxyClient,
-      clientAuthority: certificates.authority,
-    };
+    const issue = () => issueApiCertificates(secret, cluster, addresses, Date.now());
+    const certificates = await issue();
     gateway = await startGateway({
       client,
       address: '127.0.0.1',
       port: 0,
-      tls,
+      tls: tlsOf(certificates),
       clock,
       random,
       trace,
@@ -85,9 +85,32 @@ export async function serveOnLoopback(
     }
     const kubeconfigPath = join(directory, 'kubeconfig');
     await writeFile(kubeconfigPath, kubeconfigText(cluster, gateway.url, certificates), { mode: 0o600 });
+    void keepRenewed(trace, stopping.signal, async () => {
+      const renewed = await issue();
+      if (stopping.signal.aborted) return;
+      gateway!.renew(tlsOf(renewed));
+      // A cleaner of temporary files may have removed the directory.
+      if (existsSync(directory))
+        writeDurablySync(kubeconfigPath, kubeconfigText(cluster, gateway!.url, renewed));
+    });
     return { kubeconfigPath, close };
   } catch (error) {
     await close();
     throw error;
+  }
+}
+
+function tlsOf({ server, proxyClient, authority }: ApiCertificates): Tls {
+  return { ...server, proxyClient, clientAuthority: authority };
+}
+
+async function keepRenewed(trace: Trace, signal: AbortSignal, renew: () => Promise<void>): Promise<void> {
+  const clock = systemClock({ background: true });
+  const onRetry = (error: unknown) =>
+    trace.log('warn', 'the certificates cannot be renewed yet', { message: String(error) });
+  while (!signal.aborted) {
+    await sleepOnEitherClock(clock, RENEW_MS, signal);
+    if (!signal.aborted)
+      await retryUntilAborted({ clock, delayMs: exponential(250, 30_000), onRetry }, signal, renew);
   }
 }

@@ -14,7 +14,7 @@ import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state/state-directory.ts';
 import { API_NAMES, type HostNames } from './alternative-names.ts';
-import { apiAuthoritySecret } from './certificates.ts';
+import { apiAuthoritySecret, RENEW_MS } from './certificates.ts';
 import { publishGatewayEndpoint, removeLostGateways } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, serviceAddresses } from './in-cluster.ts';
@@ -27,7 +27,6 @@ const PORT = 6443;
 const RETRY_DELAY = exponential(250, 30_000);
 /** If the previous port is still in use after this many attempts, a new one is chosen. */
 const SAME_PORT_ATTEMPTS = 5;
-const RENEW_MS = 86_400_000;
 /** The timeout after which kubectl gets an error if the cluster does not respond. */
 const REQUEST_MS = 10_000;
 /** Longer than the longest timeout of a webhook. */
