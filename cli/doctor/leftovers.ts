@@ -4,7 +4,6 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
-import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
@@ -50,7 +49,7 @@ export async function leftoverChecks(
   const knownBridges = new Set<string>();
   for (const directory of known) {
     const plan = planIn(directory);
-    const bridge = plan?.bridge ?? bridgeName(join(directory, 'node', 'cni'));
+    const bridge = plan?.bridge ?? nodeResourceNames(directory).bridge;
     knownBridges.add(bridge);
     // A lab is reported and removed as a whole.
     if (isLab(dirname(directory))) continue;

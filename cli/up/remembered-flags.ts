@@ -21,6 +21,9 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
   ...['docker', 'encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
 ]);
 
+/** Their default depends on the node, so `--no-NAME` is remembered too. */
+const SAVED_IF_FALSE: ReadonlySet<string> = new Set(['disableForwardChain']);
+
 /**
  * Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. `globals`
  * names the global options that the command remembers by itself.
@@ -33,7 +36,7 @@ export function declareSavedFlags(on: Command, globals: readonly string[] = []):
   const collect = (text: string, before: string[] | undefined) => {
     const name = text.replace(/^--/, '');
     if (globals.includes(name)) return collectRepeated(name, before);
-    const option = saved.find((one) => one.name() === name);
+    const option = saved.find((one) => [one.name(), one.isBoolean() && `no-${one.name()}`].includes(name));
     if (!option) throw new UsageError(`invalid --forget "${text}": not a remembered flag`, on.name());
     return collectRepeated(option.attributeName(), before);
   };
@@ -61,7 +64,9 @@ export function mergeFlags<Flags extends ForgetFlags>(
   const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));
   const flags = { ...Object.fromEntries(kept), ...given };
   const saved = Object.fromEntries(
-    Object.entries<unknown>(flags).filter(([name, value]) => !ONE_SHOT.has(name) && value !== false),
+    Object.entries<unknown>(flags).filter(
+      ([name, value]) => !ONE_SHOT.has(name) && (value !== false || SAVED_IF_FALSE.has(name)),
+    ),
   ) as SavedFlags;
   // These can be on without their flags.
   const inEffect: SavedFlags = {
@@ -72,7 +77,8 @@ export function mergeFlags<Flags extends ForgetFlags>(
   const changed = Object.keys({ ...inEffect, ...saved }).filter(
     (name) => JSON.stringify(inEffect[name]) !== JSON.stringify(saved[name]),
   );
-  return { flags, saved, inherited: kept.map(([name]) => flagName(name)), changed: changed.map(flagName) };
+  const spelled = (name: string) => flagName(saved[name] === false ? `no-${name}` : name);
+  return { flags, saved, inherited: kept.map(([name]) => spelled(name)), changed: changed.map(spelled) };
 }
 
 export function inheritedLine(names: readonly string[]): string {

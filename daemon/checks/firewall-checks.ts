@@ -1,9 +1,17 @@
 // Checks whether the computer's firewall drops traffic from or to pods. Docker and ufw set a default drop policy.
 // The node opens the FORWARD chain of iptables itself. Any other chain is reported with the command that opens it.
 
-import { LEGACY_TABLES } from '../../actors/node/drivers/network/forward-chain.ts';
+import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
+import {
+  addsForwardChain,
+  newNodeDefaults,
+  storedNodeDefaults,
+} from '../../actors/node/agent/real/node-defaults.ts';
+import { forwardChainName, LEGACY_TABLES } from '../../actors/node/drivers/network/forward-chain.ts';
 import { POD_NETWORK } from '../../schemas/addresses.ts';
+import { orElse } from '../../schemas/errors.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
+import { nodeResourceNames, statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, ok, warning } from './check.ts';
 
 type AddressField = 'saddr' | 'daddr';
@@ -37,14 +45,31 @@ interface DropPolicyChain {
   readonly rules: readonly Rule[];
 }
 
-/**
- * `ownChain` is the chain that the node may add. Returns no check if the rules cannot be read, for lack of nftables or
- * of privileges.
- */
+interface OwnChain {
+  readonly name: string;
+  /** False for a node whose defaults lack the chain. */
+  readonly isEnabled: boolean;
+}
+
+const ENABLE_CHAIN =
+  'To let the node accept it, which also opens node ports and host ports, start it with ' +
+  '--no-disable-forward-chain or disableForwardChain: false';
+
+/** Undefined if a setting turns the chain off. */
+export function ownChainOf(directory: string, config: NodeConfig): OwnChain | undefined {
+  if (config.disableForwardChain) return undefined;
+  const stored = orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
+  return {
+    name: forwardChainName(nodeResourceNames(directory).bridge),
+    isEnabled: addsForwardChain(config, stored ?? newNodeDefaults()),
+  };
+}
+
+/** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
 export async function firewallChecks(
   probe: ComputerProbe,
   podNetwork: string = POD_NETWORK,
-  ownChain?: string,
+  ownChain?: OwnChain,
 ): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isListed = exitCode === 0;
@@ -54,9 +79,11 @@ export async function firewallChecks(
   ];
   const checks: Check[] = [];
   for (const chain of dropping) {
-    const isOpened = ownChain !== undefined && (await isIptablesForward(probe, chain));
-    const check = isOpened ? checkOwnChain(chain, ownChain) : checkChain(chain, podNetwork);
-    if (check) checks.push(check);
+    const canOpen = ownChain !== undefined && (await isIptablesForward(probe, chain));
+    const problem = checkChain(chain, podNetwork);
+    if (canOpen && ownChain.isEnabled) checks.push(checkOwnChain(chain, ownChain.name));
+    else if (problem)
+      checks.push(canOpen ? { ...problem, found: `${problem.found}. ${ENABLE_CHAIN}` } : problem);
   }
   if (checks.length > 0 || !isListed) return checks;
   return [ok('firewall', 'no policy drops pod traffic')];

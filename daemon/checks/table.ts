@@ -1,15 +1,14 @@
 // The one table of the computer's checks. `doctor` prints every row. `up`, `join`, the demo and `startCluster` run the
 // rows that have `atStart`. A row tries something, and a failure names its consequence and a remedy. Where these depend
 // on what the trial finds, the trial states them.
-import { forwardChainName } from '../../actors/node/drivers/network/forward-chain.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { type ClusterPlan, nodeResourceNames } from '../state/state-directory.ts';
+import type { ClusterPlan } from '../state/state-directory.ts';
 import { cgroupCheck } from './cgroup-checks.ts';
 import { type Check, type ComputerProbe, ok, type Verdict } from './check.ts';
 import { additionChecks, credentialChecks } from './containerd-setting-checks.ts';
 import { diskCheck, evictionProblem, overlayCheck } from './disk-checks.ts';
-import { firewallChecks } from './firewall-checks.ts';
+import { firewallChecks, ownChainOf } from './firewall-checks.ts';
 import { bridgeFilterProblem, forwardingCheck, ipvsCheck, nftablesChecks } from './kernel-checks.ts';
 import { installedPackagesCheck, packageChecks, requiredPackageChecks } from './package-checks.ts';
 import { nodeCheck, privilegeCheck } from './process-checks.ts';
@@ -172,11 +171,7 @@ export const CHECKS: readonly CheckRow[] = [
     scope: 'private containerd',
     atStart: 'warn',
     check: ({ probe, networks, directory, setup }) =>
-      firewallChecks(
-        probe,
-        networks.podNetwork,
-        setup.disableForwardChain ? undefined : forwardChainName(nodeResourceNames(directory).bridge),
-      ),
+      firewallChecks(probe, networks.podNetwork, ownChainOf(directory, setup)),
   },
   {
     scope: 'private containerd',

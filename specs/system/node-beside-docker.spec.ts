@@ -100,6 +100,19 @@ test('a NetworkPolicy still applies', async () => {
   expect(await machine.eventually(`${request} | grep denied`)).toBe('denied');
 }, 120_000);
 
+test('a node whose defaults lack the chain adds it only on request, and remembers that', async () => {
+  const restart = (flags = '') =>
+    machine.run(`troupe stop --keep-containers --directory state
+      troupe up -d --wait 180s --directory state ${flags} 2>&1`);
+  await machine.run(`sed -i /forwardChain/d state/node/defaults.json`);
+  expect(await restart()).toContain('start it with --no-disable-forward-chain');
+  await machine.eventually('! iptables -S | grep troupe');
+  expect((await machine.attempt(`${OUTSIDE} ${get('192.0.2.1:8080')}`)).exitCode).not.toBe(0);
+  await restart('--no-disable-forward-chain');
+  expect(await restart()).toMatch(/remembered flags: .*--no-disable-forward-chain/);
+  await machine.eventually(`${OUTSIDE} ${get('192.0.2.1:8080')}`);
+}, 400_000);
+
 test("down leaves only Docker's rules", async () => {
   await machine.run('troupe down --directory state');
   expect(await rules()).toEqual(dockerRules);

@@ -45,6 +45,6 @@ export interface NodeSettings {
   readonly proxyMode?: 'auto' | 'nftables' | 'ipvs';
   /** IPVS spreads connections with this scheduler. Default: `rr`. */
   readonly ipvsScheduler?: string;
-  /** If true, the node adds no chain for its pods to a firewall that drops forwarded packets. Default: false. */
+  /** If true, the node adds no chain to a firewall that drops forwarded packets. Default: false on a new node. */
   readonly disableForwardChain?: boolean;
 }

@@ -1,6 +1,9 @@
 // The firewall checks of `troupe doctor`, on output from nft 1.0.6 and iptables 1.8.9.
+
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { NODE_FILE } from '../../../actors/node/agent/registration/node-checkpoint.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
-import { firewallChecks } from '../../../daemon/checks/firewall-checks.ts';
+import { firewallChecks, ownChainOf } from '../../../daemon/checks/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
 const OK_CHECKS = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
@@ -47,6 +50,7 @@ function machineWithDropPolicy(...rules: string[]): ComputerProbe {
   return machine({
     'nft -j list chains': json(...chains),
     'nft -j list table ip filter': json(...chains, ...rules),
+    'iptables-nft -S FORWARD': '-P FORWARD DROP\n',
   });
 }
 
@@ -152,4 +156,18 @@ test('checks iptables-legacy, which nft does not show, only if its filter table 
 test('reports nothing without nft, iptables or permissions', async () => {
   expect(await firewallChecks(machine({}))).toEqual([]);
   expect(await firewallChecks(machine({}, 'filter\n'))).toEqual([]);
+});
+
+test.each([
+  ['a new node', undefined, /the node adds the chain/],
+  ['a new node', true, /may be unreachable$/],
+  ['a node of 0.8', undefined, /may be unreachable.* --no-disable-forward-chain/],
+  ['a node of 0.8', false, /the node adds the chain/],
+])('%s with disableForwardChain %s is told %s', async (node, disableForwardChain, found) => {
+  const directory = mkdtempSync('/tmp/troupe-firewall-');
+  mkdirSync(`${directory}/node/agent`, { recursive: true });
+  if (node === 'a node of 0.8') writeFileSync(`${directory}/node/agent/${NODE_FILE}`, '');
+  const chain = ownChainOf(directory, { disableForwardChain });
+  rmSync(directory, { recursive: true });
+  expect((await firewallChecks(machineWithDropPolicy(), PODS, chain))[0]!.found).toMatch(found);
 });

@@ -21,6 +21,8 @@ export interface NodeDefaults extends RuntimeDefaults {
   readonly proxyMode: ProxyMode;
   /** Pods are evicted when less of the disk is free. If it is absent, kubelet's thresholds apply. */
   readonly freeDiskPercent?: number;
+  /** If true, the node adds a chain to a firewall that drops forwarded packets. */
+  readonly forwardChain?: boolean;
 }
 
 // COMPAT(0.8.0): its nodes stored no defaults.
@@ -34,6 +36,7 @@ export function newNodeDefaults(hasAppArmor = isAppArmorEnabled()): NodeDefaults
     ociRuntime: hasAppArmor ? 'runc' : 'crun',
     snapshotter: 'overlayfs',
     freeDiskPercent: 5,
+    forwardChain: true,
     unprivilegedPorts: true,
     openFiles: 1_048_576,
   };
@@ -83,6 +86,11 @@ export async function settleNodeDefaults(
   const defaults = { ...newNodeDefaults(), snapshotter };
   writeDurablySync(join(directory, FILE), `${JSON.stringify({ version: VERSION, ...defaults }, null, 2)}\n`);
   return defaults;
+}
+
+/** The chain opens node ports and host ports, which the firewall of an existing node may be meant to close. */
+export function addsForwardChain({ disableForwardChain }: NodeConfig, defaults: NodeDefaults): boolean {
+  return disableForwardChain === undefined ? defaults.forwardChain === true : !disableForwardChain;
 }
 
 /** A scheduler without a mode asks for IPVS where it is available. */

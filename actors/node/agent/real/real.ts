@@ -50,7 +50,13 @@ import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../res
 import type { RecordEvent } from '../scope.ts';
 import { connectDnsProcess } from './dns-process.ts';
 import type { NodeConfig } from './node-config.ts';
-import { evictionThresholdsOf, type NodeDefaults, proxyOf, settleNodeDefaults } from './node-defaults.ts';
+import {
+  addsForwardChain,
+  evictionThresholdsOf,
+  type NodeDefaults,
+  proxyOf,
+  settleNodeDefaults,
+} from './node-defaults.ts';
 import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
 import { type RealNodeLocation, realNodePaths, resumePausedPods } from './real-removal.ts';
 import { computerDns } from './real-resolver.ts';
@@ -234,10 +240,11 @@ async function openDisk(options: SettledOptions) {
 
 /** Returns undefined for an existing containerd, which has its own network. */
 function networkOf(
-  { criSocket, directory, bridge, cluster, podNetwork, world, disableForwardChain }: RealNodeOptions,
+  options: SettledOptions,
   { address }: ComputerInfo,
   signal: AbortSignal,
 ): RealPodNetwork | undefined {
+  const { criSocket, directory, bridge, cluster, podNetwork, world, defaults } = options;
   if (criSocket !== undefined) return undefined;
   const { clock, trace } = world;
   return new RealPodNetwork({
@@ -246,9 +253,9 @@ function networkOf(
     cluster,
     address,
     podNetwork,
-    forwardChain: disableForwardChain
-      ? undefined
-      : new ForwardChain({ bridge, podNetwork, clock, trace, signal }),
+    forwardChain: addsForwardChain(options, defaults)
+      ? new ForwardChain({ bridge, podNetwork, clock, trace, signal })
+      : undefined,
   });
 }
 

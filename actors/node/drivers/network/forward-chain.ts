@@ -9,6 +9,7 @@ import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { MARK } from './nftables/base-table.ts';
+import type { PodRoute } from './routes.ts';
 
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 export const LEGACY_TABLES = '/proc/net/ip_tables_names';
@@ -36,10 +37,10 @@ export class ForwardChain {
     this.name = forwardChainName(options.bridge);
   }
 
-  /** `nodes` are the addresses of the other nodes. A failure is logged, and retried at the next check. */
-  async apply(nodes: readonly string[]): Promise<void> {
+  /** A failure is logged, and retried at the next check. */
+  async apply(routes: readonly PodRoute[]): Promise<void> {
     const previous = this.rules;
-    this.rules = forwardRules(this.options, nodes);
+    this.rules = forwardRules(this.options, routes);
     if (!previous) void this.keepApplied();
     if (previous?.join() !== this.rules.join()) await this.check();
   }
@@ -97,8 +98,9 @@ export class ForwardChain {
 
 function forwardRules(
   { bridge, podNetwork = POD_NETWORK }: ForwardChainOptions,
-  nodes: readonly string[],
+  routes: readonly PodRoute[],
 ): string[] {
+  const nodes = routes.filter(({ how }) => how === 'direct').map(({ via }) => via);
   const translated = '-m conntrack --ctstate DNAT';
   return [
     `-s ${podNetwork} -i ${bridge}`,
@@ -110,6 +112,7 @@ function forwardRules(
     // Only the first packet has the mark. A connection is confirmed only if some rule has accepted that packet.
     `${translated} --ctstatus CONFIRMED`,
     // Another node has already translated its traffic for a Service, and sends it from its own address.
+    // Through VXLAN, that address is in the pod network.
     ...[...new Set(nodes)]
       .filter(isIPv4)
       .sort()

@@ -89,7 +89,7 @@ export class RealPodNetwork implements PodRoutes {
   /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
     const { directory, bridge, forwardChain } = this.options;
-    await forwardChain?.apply(routes.map(({ via }) => via));
+    await forwardChain?.apply(routes);
     const usesVxlan = routes.some(({ how }) => how === 'vxlan') || (await this.routes.tunnel()) !== undefined;
     const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (usesVxlan ? VXLAN_OVERHEAD_BYTES : 0);
     if (mtu === this.mtu) return;
