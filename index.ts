@@ -78,6 +78,7 @@ export {
   systemClock,
 } from './library/building-blocks.ts';
 export {
+  type CloseOptions,
   Cluster,
   type ClusterOptions,
   type NatsTarget,

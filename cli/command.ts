@@ -12,6 +12,8 @@ export type Action<Options> = (
 ) => Promise<number> | Promise<void>;
 
 export interface CommandDefinition<Options = object> {
+  /** Adds `--directory`, which selects the cluster to which the session connects. */
+  readonly takesDirectory?: true;
   /** Adds arguments, options and examples. */
   readonly declare: (command: Command) => void;
   run(...args: Parameters<Action<Options>>): ReturnType<Action<Options>>;

@@ -17,6 +17,8 @@ import { repeatedFlagWarnings } from './shared-flags/repeats.ts';
 import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
 
+const DIRECTORY_HELP = 'the directory of a running cluster, such as an embedded one';
+
 /** Runs one command line, given without the program name. Resolves to the exit code and never throws. */
 export async function run(
   argv: readonly string[],
@@ -131,6 +133,7 @@ async function declareProgram(
     if (!argv.includes(row.name)) continue;
     const { command: definition } = await row.load();
     definition.declare(command);
+    if (definition.takesDirectory) command.option('--directory <path>', DIRECTORY_HELP);
     program.hook('preSubcommand', (_program, chosen) => {
       if (chosen === command) outcome.errorCode = () => definition.errorExitCode?.(command.args) ?? 1;
     });
@@ -139,7 +142,7 @@ async function declareProgram(
       const options = { ...parsed.opts(), ...command.opts() };
       const line = { args, options, globals, env: world.io.env };
       const warnings = await checkSharedFlags(row.name, line);
-      const session = new Session(world, globals);
+      const session = new Session(world, globals, definition.takesDirectory && options.directory);
       for (const warning of [...repeats, ...warnings]) session.warn(`Warning: ${warning}`);
       outcome.code = await runInSession(
         session,
@@ -216,7 +219,7 @@ async function runInSession(session: Session, work: () => ReturnType<Action<unkn
       throw withOneLine(error);
     const text = session.server && unreachableText(session.cluster, session.server, error);
     if (!text) throw error;
-    const local = session.localStore?.directory;
+    const local = session.localStore?.directory ?? session.embedded?.natsDirectory;
     session.warn(local ? `No program serves the actors in ${local}: start yours, and try again` : text);
     throw new AlreadyReportedError();
   } finally {

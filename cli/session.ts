@@ -4,13 +4,15 @@
 // Commands read the columns and schemas of the kinds that the client finds.
 import { printableLine } from './print/printable.ts';
 import '../schemas/built-in-kinds.ts';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
 import type { LocalStore } from '../messaging/nats-server/local-store.ts';
 import type { Bus, Clock, Store } from '../messaging/ports.ts';
 import { silentTrace } from '../messaging/system/index.ts';
-import { TroupeError } from '../schemas/errors.ts';
+import { orElse, TroupeError } from '../schemas/errors.ts';
+import type { EmbeddedCluster } from './embedded-cluster.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
 import { chooseLocalStore } from './local-store.ts';
@@ -53,14 +55,21 @@ export class Session {
   readonly version: string;
   readonly globals: GlobalOptions;
   readonly #world: CliWorld;
+  readonly #directory: string | undefined;
   #context: Context | undefined;
   #connection: Promise<Connection> | undefined;
   #localStore: LocalStore | undefined;
+  #embedded: EmbeddedCluster | undefined;
   #closed: Promise<void> | undefined;
   #hasWarnedWaiting = false;
   #unansweredSince: number | undefined;
 
-  constructor(world: CliWorld, globals: GlobalOptions) {
+  /** `directory` is that of a command that only connects to its cluster. */
+  constructor(world: CliWorld, globals: GlobalOptions, directory?: string) {
+    if (directory === '') throw new UsageError('--directory is empty');
+    if (directory && globals.contextFile)
+      throw new UsageError('--directory cannot be used with --context-file');
+    this.#directory = directory;
     this.io = world.io;
     this.clock = world.clock;
     this.version = world.version;
@@ -101,16 +110,26 @@ export class Session {
     return this.#localStore;
   }
 
+  /** Set once `context` has chosen an embedded cluster. */
+  get embedded(): EmbeddedCluster | undefined {
+    return this.#embedded;
+  }
+
   /**
    * The servers that the command addresses, given its `--directory`. The server of a local store is started if
    * necessary, and runs at least until `leaveStore`.
    */
-  async context(directory?: string): Promise<Context> {
+  async context(directory: string | undefined = this.#directory): Promise<Context> {
     const { globals, clock } = this;
     const { env } = this.io;
     const chosen = chooseLocalStore(globals, env, directory);
     if (!chosen) {
       const contextFile = globals.contextFile ?? (directory && resolve(directory, 'context.json'));
+      if (contextFile && !orElse(false, () => statSync(contextFile).isFile())) {
+        const embedded = (await import('./embedded-cluster.ts')).embeddedContext(contextFile, globals);
+        this.#embedded = embedded;
+        if (embedded) return embedded.context;
+      }
       return chooseContext({ ...globals, contextFile }, env);
     }
     const { openLocalStore } = await import('../messaging/nats-server/local-store.ts');

@@ -1,6 +1,6 @@
 // The private nats-server of an embedded cluster. It is started, adopted and restarted as that of `troupe up` is, with
 // the embedding process as its supervisor.
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isLocalStoreFolder } from '../messaging/nats-server/local-directory.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
@@ -17,6 +17,7 @@ import {
   lockName,
   tryLock,
 } from './state/directory-lock.ts';
+import { isSameFile, lastServerDirectory } from './state/former-path.ts';
 import { keepRunning, UNEXPECTED_EXIT } from './supervision/restart-loop.ts';
 import { isAlive } from './supervision/roles.ts';
 
@@ -55,6 +56,7 @@ export async function openEmbeddedStore(options: StoreOptions): Promise<Embedded
     if (!unlockServer && !isServing(directory)) throw inUseError(directory);
     lock = await lockDirectory(directory);
     const syncAlways = await syncsByDefault(directory);
+    forgetAccessOfOriginal(directory);
     const server = await startNatsServer({ directory, name: `troupe-${cluster}`, syncAlways, clock });
     const closing = new AbortController();
     let supervising: Promise<void> | undefined;
@@ -78,6 +80,13 @@ export async function openEmbeddedStore(options: StoreOptions): Promise<Embedded
     unlock();
     throw error;
   }
+}
+
+/** A copy gets a port and a password of its own, so that it can run beside its original. */
+function forgetAccessOfOriginal(directory: string): void {
+  const origin = lastServerDirectory(directory);
+  if (origin && existsSync(serverPaths(origin).remembered) && !isSameFile(origin, directory))
+    rmSync(serverPaths(directory).remembered, { force: true });
 }
 
 /** The servers of these stores have other settings, so a start would replace them. */

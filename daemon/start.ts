@@ -22,6 +22,7 @@ import { prepareRollback } from './rollback.ts';
 import { readSigningKey } from './signing/application-signing.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './signing/keys.ts';
 import { lockDirectory } from './state/directory-lock.ts';
+import { checkLocation } from './state/relocation.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -91,6 +92,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
   const plan = buildClusterPlan({ ...options, syncAlways }, previous);
   checkPlan(paths, plan, previous);
+  checkLocation(paths, previous);
   if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
   if (previous)
     await recoverStoreChange({ directory: paths.nats, cluster: plan.cluster, clock: options.clock });

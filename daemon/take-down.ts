@@ -17,6 +17,7 @@ import {
   checkCanErase,
   dataFolder,
   eraseLinkedVolumes,
+  unlinkVolumes,
 } from '../actors/node/drivers/storage/real-locations.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
@@ -24,6 +25,7 @@ import { startDnsForOlderAgent } from './dns/older-agent.ts';
 import { openSuspension } from './node/agent-suspension.ts';
 import type { Progress, Step } from './reporting.ts';
 import { checkNoProgramRuns, lockToStop } from './state/directory-lock.ts';
+import { isCopy } from './state/relocation.ts';
 import {
   beginErasing,
   readPlan,
@@ -166,7 +168,9 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   await beginErasing(paths);
   // A service manager of the user's may have restarted the supervisor while it still had its plan.
   if (roleProcesses(paths.directory).length > 0) await terminateRoles(options);
-  if (!keepVolumes || !hasVolumes)
+  // Without its plan, a later call could not tell that the links of a copy lead to the original's volumes.
+  if (isCopy(paths, plan)) await unlinkVolumes(persistent);
+  else if (!keepVolumes || !hasVolumes)
     await eraseLinkedVolumes(persistent, plan?.volumeDirectory && dataFolder(plan.volumeDirectory, plan));
   const volumes = relative(paths.directory, persistent);
   await removeStateFiles(paths.directory, plan, keepVolumes && hasVolumes ? [volumes] : []);
@@ -183,7 +187,7 @@ function pidsOf(directory: string, roles: readonly string[]): number[] {
 function realNodeOf(options: StopOptions, step: Step): RemovalOptions | undefined {
   const paths = statePaths(options.directory);
   const plan = readPlan(paths);
-  if (plan?.runtime !== 'containerd' || plan.joined?.role === 'host') return undefined;
+  if (plan?.runtime !== 'containerd' || plan.joined?.role === 'host' || isCopy(paths, plan)) return undefined;
   const { clock, progress, maxGraceSeconds, interrupt } = options;
   const { bridge, cgroupRoot, criSocket, cluster, node, nodeIp } = plan;
   return {

@@ -48,7 +48,16 @@ export type { NatsTarget } from './nats-target.ts';
 
 type Closer = () => Promise<void>;
 
+export interface CloseOptions {
+  /**
+   * If true, real containers keep running with their network, DNS and logs, and the next start on the directory adopts
+   * them. It needs a durable store. Simulated containers always end with their cluster. Default: false.
+   */
+  readonly keepContainers?: boolean;
+}
+
 interface Parts {
+  readonly keepContainers?: () => void;
   readonly hosts: readonly RunningHost[];
   readonly nodes: readonly SimulatedNode[];
   readonly closers: Closer[];
@@ -67,6 +76,7 @@ export class Cluster extends DashboardClient {
   readonly nodes: readonly SimulatedNode[];
   override readonly clock: Clock;
   readonly #parts: Parts;
+  #isClosing = false;
   #closed: Promise<void> | undefined;
   #reader: Promise<Client> | undefined;
 
@@ -131,13 +141,30 @@ export class Cluster extends DashboardClient {
     return this.#reader ?? this;
   }
 
-  /** Stops nodes, hosts and connections in reverse start order. */
-  override async close(): Promise<void> {
+  /**
+   * Stops nodes, hosts and connections in reverse start order. Only the first call's options apply.
+   * Errors: `BAD_REQUEST` for an invalid `keepContainers`, which leaves the cluster running.
+   */
+  override close(options: CloseOptions | undefined): Promise<void>;
+  override close(): Promise<void>;
+  override async close(options?: CloseOptions): Promise<void> {
+    if (keepsContainers(options) && !this.#isClosing) this.#parts.keepContainers?.();
+    this.#isClosing = true;
     this.#parts.faults?.close();
     await super.close();
     this.#closed ??= closeAll(this.#parts);
     await this.#closed;
   }
+}
+
+/** As a listener, `close` gets any argument, so it refuses only a mistake that would remove the containers. */
+function keepsContainers(options: CloseOptions | undefined): boolean {
+  const { keepContainers = false } = options ?? {};
+  const isMisspelled = Object.keys(options ?? {}).some(
+    (name) => /^keep.?(cont|pod)/i.test(name) && name !== 'keepContainers',
+  );
+  if (typeof keepContainers === 'boolean' && !isMisspelled) return keepContainers;
+  throw new TroupeError('BAD_REQUEST', 'the only option of close is keepContainers, which is true or false');
 }
 
 /** Runs every closer, even after one has failed, and throws the first error. */
@@ -218,9 +245,10 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     if (options.defaultStorageClass && isDurable(options)) await ensureBuiltInClass(client, cluster);
     transport.takeOver?.();
     computer?.takeOver();
+    const keepContainers = computer?.keepContainers;
     return new Cluster(
       { ...client, cluster, onWarning, traceparent: tracing?.traceparent },
-      { ...members, faults, closers, time, kubeconfigPath, worldOf, streams },
+      { ...members, faults, closers, time, kubeconfigPath, worldOf, streams, keepContainers },
     );
   } catch (error) {
     await closeAll({ closers, time }).catch(() => {});

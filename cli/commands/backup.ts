@@ -76,6 +76,7 @@ export const command: CommandDefinition<BackupFlags> = {
       servers: { url: server, credentials },
       withStreams: flags.streams !== false,
       signer: readPlan(statePaths(home))?.natsSigner,
+      embedded: session.embedded?.runtime,
       keys,
       encryptionKey: key,
       onReplaced: () => {

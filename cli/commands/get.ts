@@ -43,6 +43,7 @@ interface ListingOptions extends GetOptions {
 }
 
 export const command: CommandDefinition<GetOptions> = {
+  takesDirectory: true,
   declare(command) {
     declareListing(
       command

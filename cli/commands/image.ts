@@ -41,6 +41,7 @@ Examples:
   troupe image remove app:v1 app:v2`;
 
 export const command: CommandDefinition<ImageFlags> = {
+  takesDirectory: true,
   declare: (on) =>
     on
       .argument('<action>', 'import or remove')

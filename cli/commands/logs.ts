@@ -16,6 +16,7 @@ import type { Session } from '../session.ts';
 const DEFAULT_MAX_LOG_REQUESTS = 5;
 
 export const command: CommandDefinition<LogsFlags> = {
+  takesDirectory: true,
   declare(command) {
     command
       .argument('[pod...]', 'POD or TYPE/NAME, such as svc/web or deploy/web')

@@ -13,6 +13,7 @@ import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { isLoopback, type NatsServer, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
+import { checkLocation } from '../../daemon/state/relocation.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -40,6 +41,7 @@ import type { CommandDefinition } from '../command.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { restoreNamespace } from '../namespace-restore/command.ts';
+import { openEmbeddedTarget } from '../restore/embedded.ts';
 import { Replacement } from '../restore/replacement.ts';
 import { restoreTarget } from '../restore/target.ts';
 import type { Session } from '../session.ts';
@@ -109,7 +111,8 @@ export const command: CommandDefinition<RestoreFlags> = {
       session.print(`restored ${contents}; ${next}`);
       if (streams.length > 0) session.print(`restored ${streamSummary(streams)}`);
     };
-    const external = await externalServer(session, paths, snapshot);
+    await using embedded = await openEmbeddedTarget(session, paths, snapshot, flags);
+    const external = embedded ?? (await externalServer(session, paths, snapshot));
     const plan = session.localStore ? undefined : readPlan(paths);
     const target =
       external?.cluster ?? plan?.cluster ?? named ?? (await storedCluster(paths.nats)) ?? DEFAULT_CLUSTER;
@@ -146,7 +149,7 @@ export const command: CommandDefinition<RestoreFlags> = {
     } else {
       ({ streams, lost } = await restorePrivate(session, paths, { ...snapshot, keys }, flags, replacement));
     }
-    report(`start ${startAdvice(session, snapshot, paths, !!external, plan)}`);
+    report(`start ${embedded ? 'your program' : startAdvice(session, snapshot, paths, !!external, plan)}`);
     // Standard error, so that the output for scripts stays as it is.
     for (const line of lost?.summary ?? []) session.warn(line);
     await replacement.finish();
@@ -185,6 +188,7 @@ async function restorePrivate(
   const { encryptionKeyFile } = flags;
   using _lock = await lockDirectory(paths.directory);
   const plan = readPlan(paths);
+  checkLocation(paths, plan);
   const store = await stoppedStore(session, paths, backup.cluster);
   const yes = (await replacement.confirm()) || flags.yes;
   const mark = join(paths.directory, FIRST_RESTORE);
@@ -229,7 +233,8 @@ function restoreExternal(
     const isIncomplete = !(await (await existingBucket(access))?.get(clusterKey(backup.cluster)));
     const isNew = !plan && isIncomplete;
     if (!isNew && (await replacement.confirm())) await refuseRunningHosts(access);
-    const lost = isNew ? await offerToRemoveNodes(session, backup, flags) : undefined;
+    const { isEmbedded } = external;
+    const lost = isNew ? await offerToRemoveNodes(session, backup, { ...flags, isEmbedded }) : undefined;
     await using accounts = new BackupAccounts(access, external, plan?.natsSigner);
     const restored = await withTransfer(session, 'restoring', async (transfer) =>
       restoreMissingStreams(
@@ -297,7 +302,10 @@ async function applyKeys(
   session.print(`restored the keys${listen}`);
 }
 
-type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
+type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & {
+  readonly cluster: string;
+  readonly isEmbedded?: true;
+};
 
 /** Undefined if the target is the private server of the directory. */
 async function externalServer(

@@ -34,6 +34,7 @@ Examples:
 const usage = (message: string) => new UsageError(message, 'volume');
 
 export const command: CommandDefinition<VolumeFlags> = {
+  takesDirectory: true,
   declare: (on) =>
     on
       .argument('<action>', 'snapshots or restore')

@@ -24,6 +24,7 @@ interface WhyOptions {
 }
 
 export const command: CommandDefinition<WhyOptions> = {
+  takesDirectory: true,
   declare(command) {
     command
       .argument('<object...>', 'KIND/NAME, or the name of a pod')

@@ -35,18 +35,20 @@ export interface OfferFlags {
   readonly canRevoke?: boolean;
   /** True if the backup has the keys with which the old machines are admitted. */
   readonly hasKeys?: boolean;
+  /** True if a program runs all nodes of the cluster itself. */
+  readonly isEmbedded?: boolean;
 }
 
 export async function offerToRemoveNodes(
   session: Session,
   backup: Backup,
-  { directory, yes, canRevoke, hasKeys }: OfferFlags,
+  { directory, yes, canRevoke, hasKeys, isEmbedded }: OfferFlags,
 ): Promise<LostNodes> {
   const { cluster, records } = backup;
   const own = computerName();
   const others = records.flatMap((stored) => {
     const metadata = stored.key.startsWith(`${nodeKind.plural}.`) && recordOf(stored)?.object.metadata;
-    return metadata && metadata.name !== own ? [{ ...metadata, key: stored.key }] : [];
+    return metadata && !isEmbedded && metadata.name !== own ? [{ ...metadata, key: stored.key }] : [];
   });
   // Only the cluster can run a finalizer.
   const removable = others.filter(({ finalizers }) => !finalizers?.length);

@@ -11,6 +11,7 @@ import { directoryFlag } from '../printed-command.ts';
 import { logTails } from '../ready.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
+import { checkLocation } from '../state/relocation.ts';
 import {
   createStateDirectory,
   nodeResourceNames,
@@ -52,6 +53,7 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
   const { directory, role, name } = options;
   using lock = await lockDirectory(directory);
   const previous = readPlan(statePaths(directory));
+  checkLocation(statePaths(directory), previous);
   if (previous && (previous.joined?.role !== role || previous.joined.name !== name)) {
     const occupant = previous.joined ? `${previous.joined.role} "${previous.joined.name}"` : 'something else';
     throw new UsageError(`${directory} belongs to ${occupant}: choose another --directory`, role);

@@ -22,6 +22,7 @@ import {
 } from '../../messaging/nats-server/configuration.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import {
+  fetchServerInfo,
   freePort,
   hasExited,
   polling,
@@ -191,6 +192,14 @@ class PrivateServer implements NatsServer {
     if (await this.#adopt()) return;
     const wanted = this.#options.port ?? 'free';
     const fixed = wanted !== 'free' ? wanted : saved?.port;
+    // The server of a copy of the directory has the same port and credentials, and would be taken for this one.
+    if (fixed !== undefined && fixed === saved?.port && (await fetchServerInfo(this.#host, fixed)))
+      throw new TroupeError(
+        'SETUP',
+        `nats-server failed to start: ${hostPort(this.#host, fixed)}: address already in use by another nats-server, ` +
+          'such as that of a copy of this directory or of its original: stop it first',
+        { details: { isPortTaken: true } },
+      );
     // Another process can take a free port first.
     const retryIf = (error: unknown) =>
       fixed === undefined && hasCode(error, 'SETUP') && error.details.isPortTaken === true;

@@ -23,6 +23,7 @@ import {
   tryLock,
   type Unlock,
 } from '../state/directory-lock.ts';
+import { checkLocation } from '../state/relocation.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -36,6 +37,13 @@ import { checkNamesAreFree, stateFiles } from '../state/state-files.ts';
 
 const READY_MS = 60_000;
 const REPORT_MS = 20_000;
+const FIXED_SETTINGS = {
+  runtime: 'containerd',
+  embedded: true,
+  privateServer: true,
+  syncAlways: false,
+} as const;
+const NEEDS_STORE = 'keepContainers requires a durable store, such as nats: "embedded"';
 
 export interface ComputerOptions extends Pick<ClusterPlan, 'services'> {
   readonly config: NodeConfig;
@@ -58,27 +66,21 @@ export interface EmbeddedComputer {
   withReadyTimeout(ready: Promise<void>): Promise<void>;
   /** Call when the cluster has started. Until then, `close` leaves the containers of an earlier process running. */
   takeOver(): void;
+  /** Makes `close` only release the directory. Errors: `BAD_REQUEST` if the store is in memory. */
+  keepContainers(): void;
   /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
   close(): Promise<void>;
 }
 
 /** Locks and prepares the directory. Errors: `SETUP`. */
 export async function openComputer(options: ComputerOptions): Promise<EmbeddedComputer> {
-  if (process.platform !== 'linux' || process.getuid?.() !== 0) {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0)
     throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
-  }
   const { cluster, clock, trace, services, config } = options;
   const { version } = JSON.parse(await readFile(packageFile('package.json'), 'utf8')) as { version: string };
   const paths = statePaths(options.directory);
   const shared = { ...config, ...nodeResourceNames(paths.directory), cluster, node: 'n1' };
-  const plan: ClusterPlan = {
-    ...shared,
-    services,
-    runtime: 'containerd',
-    embedded: true,
-    privateServer: true,
-    syncAlways: false,
-  };
+  const plan: ClusterPlan = { ...shared, services, ...FIXED_SETTINGS };
   const node = { ...shared, directory: paths.node };
   const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
   const unlock = await lockNode(paths, plan);
@@ -86,15 +88,12 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   try {
     previous = readPlan(paths);
     checkOwner(paths, plan, previous);
+    checkLocation(paths, previous, options);
     if (previous && options.isEphemeral) {
       await removeNode();
       await removeAgentFiles(paths, previous);
     }
-    for (const warning of await preflight(paths.directory, plan, clock)) {
-      if (trace === silentTrace)
-        process.emitWarning(warning, { type: 'TroupeWarning', code: 'TROUPE_MACHINE' });
-      else trace.log('warn', warning);
-    }
+    for (const warning of await preflight(paths.directory, plan, clock)) warn(trace, warning);
     // Another program may have taken the directory during the checks.
     checkOwner(paths, plan, readPlan(paths));
     writePlan(createStateDirectory(paths.directory), plan);
@@ -104,6 +103,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
   }
   const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
   let ownsNode = false;
+  let keepsContainers = false;
   return {
     natsDirectory: paths.nats,
     apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
@@ -120,8 +120,13 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     takeOver() {
       ownsNode = true;
     },
+    keepContainers() {
+      if (options.isEphemeral) throw new TroupeError('BAD_REQUEST', NEEDS_STORE);
+      keepsContainers = true;
+    },
     async close() {
       try {
+        if (keepsContainers) return;
         if (ownsNode) await removeNode();
         else if (previous) writePlan(paths, previous);
       } finally {
@@ -129,6 +134,11 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
       }
     },
   };
+}
+
+function warn(trace: Trace, warning: string): void {
+  if (trace === silentTrace) process.emitWarning(warning, { type: 'TroupeWarning', code: 'TROUPE_MACHINE' });
+  else trace.log('warn', warning);
 }
 
 async function removeAgentFiles({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {

@@ -31,6 +31,7 @@ import { keepCredentialRenewed } from '../join/renewal.ts';
 import { storeDirectoryId } from '../state/directory-id.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
 import { clearReadyMarker, writeReadyMarker } from '../state/ready-marker.ts';
+import { checkLocation } from '../state/relocation.ts';
 import {
   type ClusterPlan,
   createStateDirectory,
@@ -86,6 +87,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { name, clock, trace } = options;
   const paths = createStateDirectory(options.directory);
   using _lock = await lockDirectory(paths.directory);
+  checkLocation(paths, readPlan(paths));
   storeDirectoryId(paths.directory);
   clearReadyMarker(paths);
   const { cluster } = await nodeConnection({ ...options, paths });

@@ -95,11 +95,13 @@ export interface ClusterPlan extends NodeConfig {
     readonly maxPods?: number;
     readonly terminatedPodThreshold?: number;
   };
-  /** Set if a program runs this cluster with `startCluster`. Only `troupe down` then uses the plan. */
+  /** Set if a program runs this cluster with `startCluster`. */
   readonly embedded?: true;
   // COMPAT(0.1.0): optional because stored plans can lack it.
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
+  /** The path of the directory when its real node last started. {@link writePlan} sets it. */
+  readonly location?: string;
   /** The names of the pod network's bridge and of the pods' root control group. */
   readonly bridge: string;
   readonly cgroupRoot: string;
@@ -167,7 +169,9 @@ function restrictAccess(paths: StateDirectory): void {
 
 export function writePlan(paths: StateDirectory, plan: ClusterPlan): void {
   if (plan.runtime === 'containerd') storeDirectoryId(paths.directory);
-  writeDurablySync(paths.plan, `${JSON.stringify(plan, null, 2)}\n`);
+  const runsHere = plan.runtime === 'containerd' && plan.bridge === nodeResourceNames(paths.directory).bridge;
+  const located = runsHere ? { ...plan, location: paths.directory } : plan;
+  writeDurablySync(paths.plan, `${JSON.stringify(located, null, 2)}\n`);
 }
 
 /** Returns undefined if nothing was started from this directory. Errors: `SETUP` if Troupe did not write the file. */

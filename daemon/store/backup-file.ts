@@ -36,6 +36,8 @@ export interface Backup extends Snapshot {
   readonly streams?: readonly SavedStream[];
   /** The names of the imported images that the cluster kept. */
   readonly images?: readonly string[];
+  /** The runtime of an embedded cluster, which decides where a new directory gets its store. */
+  readonly embedded?: 'containerd' | 'simulated';
 }
 
 export type Append = FrameWriter['append'];
@@ -169,7 +171,7 @@ const jsonLine = (value: object): Buffer => Buffer.from(`${JSON.stringify(value)
 const checksumOf = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
 
 function encodeBackup(
-  { cluster, revision, records, keys, images }: Backup,
+  { cluster, revision, records, keys, images, embedded }: Backup,
   key: EncryptionKey | undefined,
 ): Buffer {
   checkComplete(cluster, records);
@@ -183,7 +185,7 @@ function encodeBackup(
       revision: record.revision,
       value: Buffer.from(record.value).toString('base64'),
       // The header is not encrypted, and earlier releases ignore a further field, but not a further line.
-      images: at === 0 ? images : undefined,
+      ...(at === 0 && { images, embedded }),
     }),
   );
   let body = gzipSync(Buffer.concat(keys ? [jsonLine(keys), ...lines] : lines));
@@ -220,8 +222,15 @@ function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Backup {
   if (records.length !== count || !Number.isSafeInteger(revision))
     throw new Error('its header does not match its contents');
   checkComplete(cluster, records);
-  const { images } = JSON.parse(lines.toString('utf8', keysEnd, lines.indexOf('\n', keysEnd)));
-  return { cluster, revision, records, keys, ...(Array.isArray(images) && { images: images.map(String) }) };
+  const { images, embedded } = JSON.parse(lines.toString('utf8', keysEnd, lines.indexOf('\n', keysEnd)));
+  return {
+    cluster,
+    revision,
+    records,
+    keys,
+    ...(Array.isArray(images) && { images: images.map(String) }),
+    ...(['containerd', 'simulated'].includes(embedded) && { embedded }),
+  };
 }
 
 /** A restore writes these paths, so only known ones are accepted. */

@@ -31,6 +31,8 @@ export function readBackupKeys(paths: StateDirectory, cluster: string): BackupKe
       `${paths.directory} does not have the keys of cluster "${cluster}": ` +
         'run this on a machine that has them, with its --directory',
     );
+  // The port and password of an embedded cluster's server belong to its directory.
+  if (readPlan(paths)?.embedded) return { 'api.key': readFileSync(paths.apiKey, 'utf8') };
   const serverKeys = Object.keys(readKeyFiles(paths.nats)).map((name) => `nats/${name}`);
   const found = [...serverKeys, ...ROOT_KEY_FILES, ...PORT_FILES].filter(
     (path) => isBackupKeyFile(path) && existsSync(at(path)),

@@ -9,7 +9,7 @@ import { type NatsServer, serverPaths } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
 import { BackupAccounts, type ListedStream } from './backup-accounts.ts';
 import { BackupCommits } from './backup-commits.ts';
-import { type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
+import { type Backup, type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
 import type { BackupKeys } from './backup-keys.ts';
 import { leavingRoom } from './backup-room.ts';
 import { saveStreams, streamsToSave } from './backup-streams.ts';
@@ -28,6 +28,7 @@ export interface BackupOptions extends Transfer {
   /** Saves the readable records of a damaged store, with a warning. */
   readonly acceptsDamage?: boolean;
   readonly signer?: ClusterPlan['natsSigner'];
+  readonly embedded?: Backup['embedded'];
   readonly keys?: BackupKeys;
   readonly encryptionKey?: EncryptionKey;
   /** Called when the complete file has replaced an earlier backup. */
@@ -50,7 +51,7 @@ export async function takeBackup(path: string, options: BackupOptions): Promise<
       },
     );
     for (const warning of warnings) warn(warning);
-    return { ...snapshot, keys, images };
+    return { ...snapshot, keys, images, embedded: options.embedded };
   };
   await using accounts = new BackupAccounts(options, servers, options.signer);
   // This fails at once if no server responds.

@@ -1,5 +1,5 @@
-// Runs the preview service on real containers, as root. Ctrl-C stops the previews until the next start. After any other
-// exit they keep running, and the next start adopts them.
+// Runs the preview service on real containers, as root. When it exits, the previews
+// keep running, and the next start adopts them.
 import { startPreviews } from './previews.ts';
 
 const { DIRECTORY: directory = '/var/lib/previews', PORT = '3000', MIRROR } = process.env;
@@ -8,5 +8,5 @@ const previews = await startPreviews(
   { runtime: 'containerd', nats: 'embedded', directory, registryMirrors },
   Number(PORT),
 );
-process.once('SIGINT', previews.close);
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, previews.close);
 console.log(previews.url);

@@ -90,7 +90,7 @@ export async function startPreviews(options: ClusterOptions, port = 0) {
   await once(server.listen(port, '127.0.0.1'), 'listening');
   const close = (): Promise<void> => {
     server.close().closeAllConnections();
-    return cluster.close();
+    return cluster.close({ keepContainers: true });
   };
   return { cluster, close, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/previews` };
 }

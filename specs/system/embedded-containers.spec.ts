@@ -1,11 +1,12 @@
 // `startCluster({ runtime: 'containerd' })` with real containers, from a registry on loopback.
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
-import { busybox, containerPids, leftovers, startMirror, troupe } from '../support/real-cluster.ts';
+import { busybox, containerPids, leftovers, startMirror, troupe, until } from '../support/real-cluster.ts';
 
 let mirror: Awaited<ReturnType<typeof startMirror>>;
 let directory: string;
@@ -20,7 +21,7 @@ beforeEach(async () => {
   options = { runtime: 'containerd', directory, registryMirrors: { _default: mirror.url } };
 });
 afterEach(async () => {
-  const { code } = await troupe(['down', '--directory', directory]);
+  const { code } = await troupe(['down', '--volumes', '--yes', '--directory', directory]);
   expect({ code, left: await leftovers(directory) }).toEqual({ code: 0, left: [] });
 });
 
@@ -58,6 +59,7 @@ test('close leaves only the state directory, which can be reused by one cluster 
     expect((await troupe([...command, '--directory', directory])).stderr).toContain(
       'stop that program first',
     );
+  await expect(cluster.close({ keepContainers: true })).rejects.toThrow('requires a durable store');
   expect(await compute(cluster)).toBe('42\n');
 }, 180_000);
 
@@ -81,6 +83,62 @@ test('with an in-memory store, the next start or troupe down removes the contain
   expect(await containerPids(directory, first)).toEqual([]);
   expect(await containerPids(directory, second)).not.toEqual([]);
 }, 180_000);
+
+test('keepContainers keeps pods, DNS and logs, and a copy or move of the directory cannot use them', async () => {
+  const durable = { ...options, nats: 'embedded', defaultStorageClass: true } as const;
+  await using first = await startCluster(durable);
+  await first.resource('services').apply({ metadata: { name: 'db' }, spec: { ports: [{ port: 80 }] } });
+  await first.resource('persistentvolumeclaims').apply({
+    metadata: { name: 'data' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
+  });
+  const lookUp = 'nslookup -type=a db.default.svc.cluster.local >/dev/null && echo resolved';
+  const command = ['sh', '-c', `exec >>/data/log; echo ran; while sleep 1; do ${lookUp}; done`];
+  await first.resource('pods').apply({
+    metadata: { name: 'user' },
+    spec: {
+      restartPolicy: 'Never',
+      terminationGracePeriodSeconds: 1,
+      containers: [
+        { name: 'main', image: 'busybox', command, volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+      ],
+      volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
+    },
+  });
+  await first.pod('user').until((pod) => pod.status?.phase === 'Running');
+  await compute(first);
+  await first.close({ keepContainers: true });
+  const log = join(persistentVolumes(join(directory, 'node'))[0]!, 'log');
+  const count = async (word: string) => (await readFile(log, 'utf8')).split(word).length - 1;
+
+  const copy = `${directory}-copy`;
+  await promisify(execFile)('cp', ['-ax', directory, copy]);
+  await expect(startCluster({ ...durable, directory: copy })).rejects.toThrow(`is a copy of ${directory}`);
+  expect(await troupe(['down', '--volumes', '--yes', '--directory', copy])).toMatchObject({ code: 0 });
+  const before = await count('resolved');
+  await until('the pod resolves a name', async () => (await count('resolved')) > before + 1 || undefined);
+
+  await using second = await startCluster(durable);
+  expect(await troupe(['logs', 'sum', '--directory', directory])).toMatchObject({ stdout: '42\n' });
+  expect((await second.pod('user').get()).status?.phase).toBe('Running');
+  expect(await count('ran')).toBe(1);
+  const backup = `${directory}.backup`;
+  expect(await troupe(['backup', backup, '--directory', directory])).toMatchObject({ code: 0 });
+  expect((await troupe(['restore', backup, '--directory', copy])).stderr).toContain('would use the volumes');
+  await second.close();
+
+  await rename(directory, copy);
+  await expect(startCluster({ ...durable, directory: copy })).rejects.toThrow(`was moved from ${directory}`);
+  await rm(copy, { recursive: true });
+  // Under another path, the node has another identity, as on another machine.
+  directory = copy;
+  expect(await troupe(['restore', backup, '--directory', directory])).toMatchObject({ code: 0 });
+  await rm(backup);
+  await using restored = await startCluster({ ...durable, directory });
+  expect((await restored.resource('services').get('db')).spec?.ports).toMatchObject([{ port: 80 }]);
+  await restored.apply(busybox('new', ['true'], { restartPolicy: 'Never' }));
+  await restored.pod('new').until((pod) => pod.status?.phase === 'Succeeded');
+}, 400_000);
 
 test('the directory of troupe up is refused and left unchanged', async () => {
   await writeFile(join(directory, 'up.json'), JSON.stringify({ cluster: 'dev', bridge: 'unused' }));

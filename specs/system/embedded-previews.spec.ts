@@ -70,5 +70,5 @@ test('previews keep their URLs and volumes through SIGKILL and Ctrl-C', async ()
   // A terminal signals the whole process group, which includes nats-server.
   process.kill(-service.pid!, 'SIGINT');
   expect(await once(service, 'exit')).toEqual([0, null]);
-  expect(await leftovers(directory)).toEqual([`directory ${directory}`]);
+  await untilPage(fix, 'aaaaaaa', 'bbbbbbb', 'bbbbbbb');
 }, 300_000);

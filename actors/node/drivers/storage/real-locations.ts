@@ -141,6 +141,11 @@ export async function checkCanErase(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['local-path'])) await checkUnmounted(entry);
 }
 
+/** Removes the entries of the volumes that are outside the directory, and keeps their data. */
+export async function unlinkVolumes(directory: string): Promise<void> {
+  for (const entry of entriesIn(directory)) if (dataOf(entry) !== entry) await rm(entry);
+}
+
 /** Deletes the volumes that are outside the directory, and then their folders and `folder` if these are empty. */
 export async function eraseLinkedVolumes(directory: string, folder: string | undefined): Promise<void> {
   const folders = new Set(folder === undefined ? [] : [folder]);
