@@ -82,7 +82,7 @@ async function run(line: string | readonly string[], extraEnv: object = {}, inpu
     [...globalFlags(), ...(typeof line === 'string' ? line.split(' ') : line)],
     extraEnv,
   );
-  running.child.stdin!.end(input);
+  running.child.stdin!.on('error', () => {}).end(input);
   const code = await running.code;
   return { code, out: running.out, err: running.err };
 }
@@ -151,6 +151,17 @@ describe.each(TRANSPORTS)('over %s', (transport, extraEnv) => {
     });
     attached.child.kill('SIGINT');
     await attached.code;
+  });
+
+  test('exec delivers all input to a command without stdout, and ends if input is left unread', async () => {
+    const exec = (script: string, input: string) =>
+      run(['exec', '-i', 'web', '--', 'sh', '-c', script], extraEnv, input);
+    const input = 'x'.repeat(20_000_000);
+    expect(await exec('exec cat >/tmp/whole', input)).toMatchObject({ code: 0 });
+    expect(await exec('wc -c </tmp/whole; sleep 1; exit 3', input)).toMatchObject({
+      code: 3,
+      out: '20000000\n',
+    });
   });
 
   test('cp copies 5 MB to a pod and back unchanged', async () => {

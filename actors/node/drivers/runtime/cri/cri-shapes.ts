@@ -294,6 +294,11 @@ export function sandboxImageFromWire(info: Wire): string | undefined {
   return typeof sandboxImage === 'string' ? sandboxImage : undefined;
 }
 
+/** The `process` of a container's OCI runtime spec, from its verbose status. */
+export function processSpecFromWire(info: Wire): Wire | undefined {
+  return parsed(info.info).runtimeSpec?.process;
+}
+
 export function filesystemFromWire(wire: Wire): FilesystemUsage {
   return {
     mountpoint: wire.fsId?.mountpoint ?? '',

@@ -6,7 +6,7 @@ import {
   type Client,
   credentials,
   loadPackageDefinition,
-  type Metadata,
+  Metadata,
   type ServiceClientConstructor,
 } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
@@ -18,9 +18,12 @@ import type { Runtime } from '../../../ports/runtime.ts';
 import { isCgroupV2 } from '../cgroups/cgroups.ts';
 import { containerdImport } from '../containerd/containerd-import.ts';
 import type { ContentCalls } from '../containerd/containerd-progress.ts';
+import { attachToTask } from '../containerd/task-attach.ts';
+import { execInTask } from '../containerd/task-exec.ts';
+import { pipesOf } from '../containerd/task-pipes.ts';
 import { type Call, DEADLINE_MS, ignoreRuntimeNotFound } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
-import { type EventCalls, runtimeEvents } from './cri-events.ts';
+import { CONTAINERD_NAMESPACE, type EventCalls, runtimeEvents } from './cri-events.ts';
 import { imageCalls } from './cri-images.ts';
 import * as shapes from './cri-shapes.ts';
 import { openConnection, openProcess } from './cri-streams.ts';
@@ -55,7 +58,7 @@ export function connectCri(options: CriOptions): Runtime {
     ...general,
     ...sandboxCalls(call),
     ...containerCalls(call),
-    ...streamCalls(call, options.clock),
+    ...streamCalls(call, callOn(stubs, options.clock, 'tasks'), options.clock),
     ...statsCalls(call),
     ...images,
     importImages: containerdImport(options.socket, { ...general, ...images }),
@@ -87,16 +90,19 @@ export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'sy
   }
 }
 
-function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
+function callOn(stubs: Stubs, clock: Clock, service: 'runtime' | 'tasks' = 'runtime'): Call {
+  const metadata = new Metadata();
+  if (service === 'tasks') metadata.set('containerd-namespace', CONTAINERD_NAMESPACE);
   return (name, request, callOptions = {}) => {
     const deadline = clock.now() + (callOptions.deadlineMs ?? DEADLINE_MS.work);
-    const stub = name in stubs.image ? stubs.image : stubs.runtime;
+    const stub = name in stubs.image ? stubs.image : stubs[service];
     return new Promise((resolve, reject) => {
       const { secrets, signal } = callOptions;
       signal?.throwIfAborted();
       const cancel = () => sent.cancel();
       const sent = stub[name]!(
         request,
+        metadata,
         { deadline },
         (failure: GrpcFailure | null, response: shapes.Wire) => {
           signal?.removeEventListener('abort', cancel);
@@ -203,6 +209,7 @@ function containerCalls(call: Call): Pick<Runtime, ContainerCalls> {
 
 function streamCalls(
   call: Call,
+  tasks: Call,
   clock: Clock,
 ): Pick<Runtime, 'execSync' | 'exec' | 'attach' | 'portForward'> {
   const execs = new ExecProcesses(clock);
@@ -222,6 +229,9 @@ function streamCalls(
         { deadlineMs: DEADLINE_MS.read },
       );
       const { pid: initPid = 0 } = shapes.containerStatusFromWire(response.status, response.info ?? {});
+      const spec = shapes.processSpecFromWire(response.info ?? {});
+      const pipes = spec && initPid > 0 ? await pipesOf(tasks, containerId) : undefined;
+      if (spec && pipes) return execInTask(tasks, clock, { initPid, spec, pipes }, { ...request, command });
       const start = async () => {
         const { url } = await call('Exec', { ...request, cmd: command });
         return openProcess('Exec', url, request);
@@ -230,7 +240,8 @@ function streamCalls(
     },
     async attach(request) {
       const { url } = await call('Attach', request);
-      return openProcess('Attach', url, request);
+      const attach = () => openProcess('Attach', url, request);
+      return request.stdin ? attachToTask(tasks, clock, request.containerId, attach) : attach();
     },
     async portForward(sandboxId, port) {
       const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });
@@ -261,6 +272,7 @@ interface Services {
   readonly containerd: {
     readonly services: {
       readonly events: { readonly v1: { readonly Events: ServiceClientConstructor } };
+      readonly tasks: { readonly v1: { readonly Tasks: ServiceClientConstructor } };
       readonly content: { readonly v1: { readonly Content: ServiceClientConstructor } };
     };
   };
@@ -269,12 +281,13 @@ interface Services {
 interface Stubs {
   readonly runtime: Stub;
   readonly image: Stub;
+  readonly tasks: Stub;
   readonly events: EventCalls;
   readonly content: ContentCalls;
   readonly all: readonly Client[];
 }
 
-const PROTOS = ['cri', 'containerd-events', 'containerd-content'];
+const PROTOS = ['cri', 'containerd-events', 'containerd-content', 'containerd-tasks'];
 let loaded: PackageDefinition | undefined;
 
 function openStubs(socket: string): Stubs {
@@ -297,10 +310,12 @@ function openStubs(socket: string): Stubs {
   const image = open(services.runtime.v1.ImageService);
   const events = open(services.containerd.services.events.v1.Events);
   const content = open(services.containerd.services.content.v1.Content);
+  const tasks = open(services.containerd.services.tasks.v1.Tasks);
   return {
     runtime,
     image,
-    all: [runtime, image, events, content],
+    tasks,
+    all: [runtime, image, events, content, tasks],
     content: {
       list: content.list!.bind(content),
       read: content.read!.bind(content),

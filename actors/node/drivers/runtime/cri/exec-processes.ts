@@ -20,7 +20,7 @@ const CANDIDATE_SETTLE_MS = 200;
 /** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */
 const SIGHUP_GRACE_MS = 500;
 
-interface ProcessIdentity {
+export interface ProcessIdentity {
   readonly pid: number;
   /** Distinguishes the process from a later one with the same PID. */
   readonly startedAt: string;
@@ -61,7 +61,7 @@ export class ExecProcesses {
       if (closing.signal.aborted) return;
       closing.abort();
       process.close();
-      found.then((root) => this.terminate(root)).catch(() => {});
+      found.then((root) => terminateTree(root, this.clock)).catch(() => {});
     };
     return { ...process, close };
   }
@@ -112,14 +112,20 @@ export class ExecProcesses {
   private isUntracked(id: string, line: readonly string[]): boolean {
     return [...(this.untrackedCommands.get(id) ?? [])].some((command) => matchesCommand(line, command));
   }
+}
 
-  private async terminate(root: ProcessIdentity | undefined): Promise<void> {
-    if (!root || !isAlive(root)) return;
-    const all = withDescendants([root.pid]).flatMap((pid) => identityOf(pid) ?? []);
-    for (const { pid } of all) signalProcess(pid, 'SIGHUP');
-    await poll(processPolling(this.clock, SIGHUP_GRACE_MS), undefined, () => !all.some(isAlive));
-    for (const one of all) if (isAlive(one)) signalProcess(one.pid, 'SIGKILL');
-  }
+/** The process with this PID, if it is a command in the container of `initPid`. */
+export function commandProcess(initPid: number, pid: number): ProcessIdentity | undefined {
+  return pid === initPid ? undefined : shimChildren(initPid).find((child) => child.pid === pid);
+}
+
+/** Terminates a command that still runs, and its descendants. */
+export async function terminateTree(root: ProcessIdentity | undefined, clock: Clock): Promise<void> {
+  if (!root || !isAlive(root)) return;
+  const all = withDescendants([root.pid]).flatMap((pid) => identityOf(pid) ?? []);
+  for (const { pid } of all) signalProcess(pid, 'SIGHUP');
+  await poll(processPolling(clock, SIGHUP_GRACE_MS), undefined, () => !all.some(isAlive));
+  for (const one of all) if (isAlive(one)) signalProcess(one.pid, 'SIGKILL');
 }
 
 /** Whether the process is the OCI runtime, before it executes the command. */
