@@ -65,6 +65,7 @@ export {
 export type * from './client/kind-types.ts';
 export type { ObjectRef } from './client/object-ref.ts';
 export type { RefOf, Resource, ResourceOptions } from './client/resource.ts';
+export { CommandTimeoutError } from './client/run.ts';
 export type * from './client/types.ts';
 export type { AuditOptions } from './daemon/audit/options.ts';
 export {

@@ -1,5 +1,6 @@
 // Formats errors as kubectl does. They are printed on stderr, with exit code 1.
 
+import { LocalError } from '../client/local-error.ts';
 import { UsageError } from '../daemon/usage-error.ts';
 import { isStoreFull } from '../messaging/buckets.ts';
 import { parseServerUrl } from '../messaging/nats/settings.ts';
@@ -15,7 +16,8 @@ export class AlreadyReportedError extends Error {
 
 /** Formats `Error from server (NotFound): pods "x" not found`. `prefix` names the failed operation, as in kubectl. */
 export function serverErrorText(error: TroupeError, prefix?: string): string {
-  if (error.code === 'UNSUPPORTED') return `error: ${prefixed(prefix, error.message)}`;
+  if (error.code === 'UNSUPPORTED' || error instanceof LocalError)
+    return `error: ${prefixed(prefix, error.message)}`;
   if (error.code === 'UNAVAILABLE' && error.details.cluster) return error.message;
   if (error.code === 'SETUP' || error.code === 'STREAM_BROKEN')
     return `error: ${prefixed(prefix, error.message)}`;
@@ -39,6 +41,7 @@ export function causesText(causes: readonly string[]): string {
 /** For the error of a request, which can quote users' text. A `SETUP` error is local, and can list a log's lines. */
 export function withOneLine<Thrown>(error: Thrown): Thrown | TroupeError {
   if (!(error instanceof TroupeError) || error.code === 'SETUP') return error;
+  if (error instanceof LocalError) return new LocalError(printableLine(error.message), error.code);
   return new TroupeError(error.code, printableLine(error.message), { details: error.details, cause: error });
 }
 

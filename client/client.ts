@@ -11,10 +11,11 @@ import { checkedOptions } from '../messaging/verb-options.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, UntypedObject } from '../schemas/object.ts';
-import { checkArgument } from '../schemas/options.ts';
+import { checkArgument, ofType } from '../schemas/options.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
 import type { MetricsList } from '../schemas/usage.ts';
 import { type ActorSelector, ActorSet } from './actor-set.ts';
+import { untilStarted } from './container-start.ts';
 import { DirectRoutes } from './direct-routes.ts';
 import { Discovery } from './discovery.ts';
 import { FactStream } from './facts.ts';
@@ -232,7 +233,10 @@ export class Client implements AsyncDisposable {
 
   /** Streams a container's log as bytes. `name` is as in {@link Client.get}. */
   logs(name: string, options: LogOptions = {}): AsyncIterable<Uint8Array> {
-    return this.#streams.logs(parseObjectId(kindNamed('pods'), name), options);
+    const { waitForStart = false, ...rest } = options;
+    checkArgument(ofType('boolean'), waitForStart, 'logs: options.waitForStart');
+    const wait = waitForStart ? () => untilStarted(this, name, rest) : undefined;
+    return this.#streams.logs(parseObjectId(kindNamed('pods'), name), rest, wait);
   }
 
   /**

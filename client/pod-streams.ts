@@ -18,8 +18,9 @@ export class PodStreams {
     this.#requester = requester;
   }
 
-  async *logs(id: ActorId, { signal, onOpen, ...body }: LogOptions) {
+  async *logs(id: ActorId, { signal, onOpen, ...body }: LogOptions, wait?: () => Promise<void>) {
     const container = body.container ?? (await this.#defaultContainer(id));
+    if (wait) await wait();
     if (this.#requester.signal.aborted || signal?.aborted) return;
     const stream = await this.open('logs', id, { ...body, container }, signal);
     try {

@@ -177,6 +177,8 @@ export interface LogOptions {
   readonly container?: string;
   /** If true, keeps streaming new output. */
   readonly follow?: boolean;
+  /** If true, waits until the container has started, instead of failing with `BAD_REQUEST`. The pod must exist. */
+  readonly waitForStart?: boolean;
   /** If true, reads the log of the previous container instance. */
   readonly previous?: boolean;
   /** If true, prefixes each line with a timestamp. */
@@ -203,6 +205,56 @@ export interface ExecOptions extends StreamOptions {
   readonly stdin?: boolean;
   /** If true, allocates a terminal; all output then goes to `stdout`. */
   readonly tty?: boolean;
+}
+
+export interface RunOptions {
+  /** Default: the pod's default container, else its first. */
+  readonly container?: string;
+  /** The command's standard input. Default: empty. */
+  readonly input?: string | Uint8Array | AsyncIterable<string | Uint8Array>;
+  /** The working directory. The image needs `sh` for it. Default: that of the container. */
+  readonly cwd?: string;
+  /** Variables that are added to those of the container. The image needs `sh` for them. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** The command is killed after this time. It can be `Infinity`. Default: 60 seconds. */
+  readonly timeoutMs?: number;
+  /** The result keeps this much of the start of each output. Default: 1 MiB. */
+  readonly maxOutputBytes?: number;
+  /** Kills the command. The call then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+export interface RunResult {
+  readonly exitCode: number;
+  /** Decoded as UTF-8, as is `stderr`. */
+  readonly stdout: string;
+  readonly stderr: string;
+  /** True if either output was longer than `maxOutputBytes`. */
+  readonly truncated: boolean;
+}
+
+export interface CopyOptions {
+  /** Default: the pod's default container, else its first. */
+  readonly container?: string;
+  /** Stops the copy. The call then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+export interface WriteFileOptions extends CopyOptions {
+  /** The file's permissions. Default: `0o644`. */
+  readonly mode?: number;
+}
+
+export interface CopyOutOptions extends CopyOptions {
+  /** More content fails with `TOO_LARGE`. Default: 64 MiB for `readFile`, and 4 GiB for `copyOut`. */
+  readonly maxBytes?: number;
+}
+
+export interface ImportImageOptions {
+  /** The name for the only image of the archive, such as `app:v1`. Default: its own. */
+  readonly tag?: string;
+  /** Stops the import. The call then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
 }
 
 /** The result of a list request. */

@@ -1,6 +1,8 @@
-// A client that can open the dashboard. The dashboard's code loads on first use.
+// A client that can open the dashboard and import images. The code of each loads on first use.
 
 import { Client } from '../client/index.ts';
+import { isStream, startReading } from '../client/started-stream.ts';
+import type { ImportImageOptions } from '../client/types.ts';
 import type { DashboardOptions } from '../dashboard/server/cluster-source.ts';
 import type { Dashboard } from '../dashboard/server/server.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -39,6 +41,27 @@ export class DashboardClient extends Client {
     }
     await dashboard?.close();
     throw new TroupeError('UNAVAILABLE', 'the client is closed');
+  }
+
+  /**
+   * Imports an OCI or Docker archive, given as a path or as its content, on every node. Resolves to the full names of
+   * its images. Errors: `BAD_REQUEST` for a damaged archive; that of a node, which does not stop the others.
+   *
+   * @example
+   * await cluster.importImage('app.tar'); // ['docker.io/library/app:v1']
+   */
+  async importImage(
+    archive: string | Uint8Array | AsyncIterable<Uint8Array>,
+    options: ImportImageOptions = {},
+  ): Promise<string[]> {
+    const stream = isStream(archive) ? startReading(archive as AsyncIterable<Uint8Array>) : undefined;
+    try {
+      const { importImage } = await import('../client/images/import.ts');
+      // Only the hosts of `troupe up` deliver a kept archive to later nodes, and a Cluster has hosts of its own.
+      return await importImage(this, stream ?? archive, options, 'hosts' in this ? undefined : {});
+    } finally {
+      stream?.close();
+    }
   }
 
   /** The client that dashboards read with. */

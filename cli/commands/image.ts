@@ -1,21 +1,12 @@
 // `troupe image import`: sends an image archive to nodes over NATS, so that their pods need no registry.
 // The cluster keeps it for the nodes that join later. `troupe image remove` removes such images.
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-import type { Client } from '../../client/index.ts';
-import { openApiStream } from '../../client/streams.ts';
-import { architectureMismatch } from '../../messaging/image-store.ts';
-import { inParallel } from '../../messaging/parallel.ts';
+import { importArchive } from '../../client/images/import.ts';
+import type { LaterNodes } from '../../client/images/keep.ts';
+import { tagProblem } from '../../client/images/names.ts';
 import type { Node } from '../../schemas/node.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { CopyProgress } from '../copy/progress.ts';
 import { UsageError } from '../errors.ts';
-import { type ImageArchive, openImageArchive } from '../images/archive.ts';
-import { keepArchive, type LaterNodes } from '../images/keep.ts';
-import { fullImageName } from '../images/names.ts';
 import { parseImageNames, removeFromNodes } from '../images/remove.ts';
 import { selectNodes } from '../nodes.ts';
 import type { Session } from '../session.ts';
@@ -25,9 +16,6 @@ interface ImageFlags {
   readonly selector?: string;
   readonly tag?: string;
 }
-
-/** Each transfer has up to 1 MiB in flight. */
-const NODES_AT_ONCE = 4;
 
 const EXAMPLES = `
 Examples:
@@ -65,20 +53,9 @@ export const command: CommandDefinition<ImageFlags> = {
     const [file] = operands;
     if (file === undefined) throw new UsageError('import needs a file, or - for standard input', 'image');
     if (operands.length > 1) throw new UsageError('import takes one file', 'image');
-    if (tag !== undefined) checkTag(tag);
-    const nodes = await chosenNodes(session, action, flags);
-    const client = await session.client();
-    return withRegularFile(session, file, async (path) => {
-      const archive = await openImageArchive({ path, source: file === '-' ? 'standard input' : file, tag });
-      for (const image of [...archive.images.keys()].filter((name) => name.endsWith(':latest')))
-        session.warn(
-          `Warning: pods pull "${image}" anyway, unless their imagePullPolicy is IfNotPresent or Never`,
-        );
-      const importers = await importOnNodes(session, client, archive, nodes);
-      const later = laterNodes(flags);
-      if (later && importers.length > 0) await keepArchive(session, archive, later.selector, importers);
-      return importers.length === nodes.length ? 0 : 1;
-    });
+    const problem = tagProblem(tag);
+    if (problem) throw new UsageError(`invalid --tag: ${problem}`, 'image');
+    return importFile(session, file, await chosenNodes(session, action, flags), flags);
   },
 };
 
@@ -99,86 +76,44 @@ async function chosenNodes(session: Session, action: string, { node = [], select
   return nodes;
 }
 
-function checkTag(tag: string): void {
-  try {
-    if (fullImageName(tag).includes('@')) throw new Error('it cannot have a digest');
-  } catch (error) {
-    throw new UsageError(`invalid --tag: ${(error as Error).message}`, 'image');
-  }
-}
-
-/** The archive is read once for each node, so that from a pipe is copied to a temporary file. */
-async function withRegularFile<T>(
-  { io }: Session,
-  file: string,
-  use: (path: string) => Promise<T>,
-): Promise<T> {
-  const isPipe =
-    file === '-' ||
-    (await stat(file).then(
-      (found) => found.isFIFO(),
-      () => false,
-    ));
-  if (!isPipe) return use(file);
-  if (file === '-' && io.stdin.isTty) throw new UsageError('standard input is a terminal', 'image');
-  const directory = await mkdtemp(join(tmpdir(), 'troupe-image-'));
-  try {
-    const path = join(directory, 'archive');
-    const input = file === '-' ? io.stdin.read(io.signal) : createReadStream(file);
-    await pipeline(input, createWriteStream(path), { signal: io.signal });
-    return await use(path);
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-  }
-}
-
-/** A node that fails does not stop the others. Resolves to the nodes that have imported it. */
-async function importOnNodes(
+/** Resolves to the exit code. */
+async function importFile(
   session: Session,
-  client: Client,
-  archive: ImageArchive,
+  file: string,
   nodes: readonly Node[],
-): Promise<Node[]> {
-  const { signal } = session.io;
+  flags: ImageFlags,
+): Promise<number> {
+  const { signal, stdin } = session.io;
+  if (file === '-' && stdin.isTty) throw new UsageError('standard input is a terminal', 'image');
   const progress = new CopyProgress(session);
-  const importers: Node[] = [];
-  await inParallel(nodes, NODES_AT_ONCE, async (node) => {
-    const failure = await sendArchive(client, node, archive, progress, signal).catch((error: Error) => error);
-    progress.end();
-    if (signal.aborted) throw session.interrupted();
-    if (failure) return session.warn(`error: node/${node.metadata.name}: ${failure.message}`);
-    importers.push(node);
-    for (const image of archive.images.keys()) session.print(`node/${node.metadata.name} imported ${image}`);
-  });
-  return importers;
-}
-
-async function sendArchive(
-  client: Client,
-  node: Node,
-  archive: ImageArchive,
-  progress: CopyProgress,
-  signal: AbortSignal,
-): Promise<undefined> {
-  const mismatch = architectureMismatch(archive.images, node);
-  if (mismatch) throw new Error(mismatch);
-  const id = { plural: 'nodes', namespace: '', name: node.metadata.name };
-  const stream = await openApiStream(
-    client.raw.requester,
-    'import',
-    id,
-    { images: [...archive.images.keys()] },
-    signal,
-  );
+  let exitCode = 0;
   try {
-    for await (const bytes of archive.read()) {
-      if (stream.signal.aborted) break;
-      await stream.write('archive', bytes);
-      progress.add(bytes.length);
-    }
-    await stream.closeChannel('archive');
-    await stream.done;
+    await importArchive(file === '-' ? stdin.read(signal) : file, {
+      client: await session.client(),
+      signal,
+      source: file === '-' ? 'standard input' : file,
+      tag: flags.tag,
+      nodes,
+      later: laterNodes(flags),
+      onBytes: (count) => progress.add(count),
+      warn(message) {
+        progress.end();
+        session.warn(`Warning: ${message}`);
+      },
+      onImported(node, images) {
+        progress.end();
+        for (const image of images) session.print(`node/${node} imported ${image}`);
+      },
+      onFailed(node, { message }) {
+        progress.end();
+        exitCode = 1;
+        session.warn(`error: node/${node}: ${message}`);
+      },
+    });
+  } catch (error) {
+    throw signal.aborted ? session.interrupted() : error;
   } finally {
-    stream.cancel();
+    progress.end();
   }
+  return exitCode;
 }

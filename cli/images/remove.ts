@@ -1,12 +1,13 @@
 // `troupe image remove`: removes imported images from nodes.
+
+import { type LaterNodes, stopKeeping } from '../../client/images/keep.ts';
+import { fullImageName } from '../../client/images/names.ts';
 import { openApiStream } from '../../client/streams.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { type LaterNodes, stopKeeping } from './keep.ts';
-import { fullImageName } from './names.ts';
 
 const NODES_AT_ONCE = 16;
 
@@ -42,8 +43,9 @@ export async function removeFromNodes(
       session.warn(`error: node/${name}: ${(error as Error).message}`);
     }
   });
+  const caller = { client: await session.client(), warn: (text: string) => session.warn(`Warning: ${text}`) };
   if (later && !isInUse)
-    for (const image of await stopKeeping(session, images, later.selector)) missing.delete(image);
+    for (const image of await stopKeeping(caller, images, later.selector)) missing.delete(image);
   if (hasFailed) return 1;
   for (const image of missing) session.warn(`error: no selected node has an imported image "${image}"`);
   return missing.size === 0 ? 0 : 1;

@@ -1,9 +1,10 @@
 // Names the imported images that a restored cluster lacks. A backup has only their names. Pure.
+
+import { fullImageName } from '../../client/images/names.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import { orElse } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { fullImageName } from '../images/names.ts';
 
 /** `replaced` is undefined for a new store. `location` has the flags with which a client reaches the cluster. */
 export function missingImageAdvice(backup: Backup, replaced: Backup | undefined, location: string): string[] {

@@ -103,6 +103,8 @@ const ADAPTERS = [
   'messaging/system/',
   'messaging/nats/',
   'messaging/nats-server/',
+  'client/copy/',
+  'client/images/',
   'actors/node/drivers/runtime/',
   'actors/node/drivers/network/',
   'actors/node/drivers/files/real',
@@ -153,11 +155,11 @@ const MESSAGE_READERS = [
   'daemon/members/replica-guard.ts',
   // Container runtimes and system tools
   'actors/node/drivers/',
-  'cli/commands/cp.ts',
+  'client/command-output.ts',
   'cli/docker/engine.ts',
   // The packages commander, tar-stream and yaml, and Helm
   'cli/run.ts',
-  'cli/images/archive.ts',
+  'client/images/archive.ts',
   'schemas/yaml/syntax.ts',
   'cli/sim/render.ts',
   // Kubernetes' wording in Events, conditions and responses

@@ -16,8 +16,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Headers as _Headers, pack as newPack } from 'tar-stream';
 import { parseFileSpec } from '../../../cli/copy/file-spec.ts';
-import { packTree } from '../../../cli/copy/pack.ts';
-import { unpackTree } from '../../../cli/copy/unpack.ts';
+import { packTree } from '../../../client/copy/pack.ts';
+import { unpackTree } from '../../../client/copy/unpack.ts';
 
 let tempDirectory: string;
 let skipped: string[];

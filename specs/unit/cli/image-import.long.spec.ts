@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
-import { openImageArchive } from '../../../cli/images/archive.ts';
+import { openImageArchive } from '../../../client/images/archive.ts';
 import { digestOf, imageOf } from '../../../lab/registry/image.ts';
 import { tarOfFiles } from '../../../lab/registry/tar.ts';
 import { encode } from '../../../messaging/envelope.ts';

@@ -3,6 +3,7 @@
 
 import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { withoutSetup } from '../../../../schemas/protocols/command-setup.ts';
 import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
 import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';
@@ -10,10 +11,23 @@ import type { SimulatedExec } from './runtime-images.ts';
 import type { SimulatedProgram } from './runtime-program.ts';
 
 const PIPE_BYTES = 64 * 1024;
+const NEWLINE = 0x0a;
 
 export function execIn(container: SimulatedContainer, { command, tty }: ExecRequest, clock: Clock): Process {
-  const script = container.definition.run.exec?.(command) ?? { exitCode: 0 };
-  return runProgram(programOf(script, clock), { tty, container, isAttached: false });
+  // A test describes the command that its program runs, and not the shell that sets the directory and variables.
+  const wrapped = withoutSetup(command);
+  const program = programOf(container.definition.run.exec?.(wrapped ?? command) ?? { exitCode: 0 }, clock);
+  const afterSetup: SimulatedProgram = (io) => program({ ...io, input: afterFirstLine(io.input) });
+  return runProgram(wrapped ? afterSetup : program, { tty, container, isAttached: false });
+}
+
+async function* afterFirstLine(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let isPast = false;
+  for await (const bytes of input) {
+    const start: number = isPast ? 0 : bytes.indexOf(NEWLINE) + 1;
+    isPast ||= start > 0;
+    if (isPast && start < bytes.length) yield bytes.subarray(start);
+  }
 }
 
 export function attachTo(container: SimulatedContainer, tty: boolean): Process {

@@ -1,8 +1,7 @@
 // Keeps an imported archive in the cluster for the nodes that join or return later, and drops the removed images.
 import { ImageStore, type KeptArchive } from '../../messaging/image-store.ts';
 import type { Node } from '../../schemas/node.ts';
-import { CopyProgress } from '../copy/progress.ts';
-import type { Session } from '../session.ts';
+import type { Client } from '../client.ts';
 import type { ImageArchive } from './archive.ts';
 
 /** An archive that is incomplete for this long belongs to a command that was killed. */
@@ -14,38 +13,45 @@ export interface LaterNodes {
   readonly selector?: string;
 }
 
-async function storeOf(session: Session): Promise<ImageStore> {
-  const { raw, cluster } = await session.client();
+/** The caller of an import or a removal. */
+export interface ImageCaller {
+  readonly client: Client;
+  readonly signal: AbortSignal;
+  warn(message: string): void;
+  onBytes(count: number): void;
+}
+
+function storeOf({ raw, cluster }: Client): ImageStore {
   return new ImageStore(raw.requester, cluster);
 }
 
 /** `nodes` have imported it. A failure is a warning, because they can use it anyway. */
 export async function keepArchive(
-  session: Session,
+  caller: ImageCaller,
   archive: ImageArchive,
   selector: string | undefined,
   nodes: readonly Node[],
 ): Promise<void> {
   try {
-    await keep(session, archive, selector, nodes);
+    await keep(caller, archive, selector, nodes);
   } catch (error) {
-    if (session.io.signal.aborted) throw session.interrupted();
-    session.warn(
-      `Warning: the archive is not kept for nodes that join later: ${(error as Error).message}. ` +
+    caller.signal.throwIfAborted();
+    caller.warn(
+      `the archive is not kept for nodes that join later: ${(error as Error).message}. ` +
         'Import it again when they have joined',
     );
   }
 }
 
 async function keep(
-  session: Session,
+  caller: ImageCaller,
   archive: ImageArchive,
   selector: string | undefined,
   nodes: readonly Node[],
 ): Promise<void> {
-  const store = await storeOf(session);
-  const { random } = (await session.client()).raw.requester;
-  const at = session.clock.now();
+  const store = storeOf(caller.client);
+  const { clock, random } = caller.client.raw.requester;
+  const at = clock.now();
   const { state } = await store.ensure();
   for (const earlier of await store.list()) {
     const isAbandoned = earlier.bytes === undefined && !earlier.problem && at - earlier.at > ABANDONED_MS;
@@ -65,35 +71,32 @@ async function keep(
   };
   await store.describe(kept);
   for (const node of nodes) await store.addReceipt(kept, node);
-  const progress = new CopyProgress(session);
   const onBytes = (bytes: number) => {
-    session.io.signal.throwIfAborted();
-    progress.add(bytes);
+    caller.signal.throwIfAborted();
+    caller.onBytes(bytes);
   };
   try {
     await store.describe({ ...kept, bytes: await store.write(kept.id, archive.read(), onBytes) });
   } catch (error) {
     await store.describe({ ...kept, problem: (error as Error).message }).catch(() => {});
     throw error;
-  } finally {
-    progress.end();
   }
 }
 
 /** Resolves to the images that were kept for the nodes of this selector. */
 export async function stopKeeping(
-  session: Session,
+  caller: Pick<ImageCaller, 'client' | 'warn'>,
   images: readonly string[],
   selector: string | undefined,
 ): Promise<string[]> {
   const dropped: string[] = [];
   try {
-    const store = await storeOf(session);
+    const store = storeOf(caller.client);
     for (const archive of await store.list())
       if (reaches(selector, archive))
         dropped.push(...(await dropImages(store, archive, (name) => images.includes(name))));
   } catch (error) {
-    session.warn(`Warning: nodes that join later may still get the images: ${(error as Error).message}`);
+    caller.warn(`nodes that join later may still get the images: ${(error as Error).message}`);
   }
   return dropped;
 }

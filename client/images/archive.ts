@@ -9,7 +9,7 @@ import { buffer } from 'node:stream/consumers';
 import { createGunzip } from 'node:zlib';
 import { type Entry, extract, pack } from 'tar-stream';
 import { isPlainObject } from '../../schemas/json.ts';
-import { UsageError } from '../errors.ts';
+import { LocalError } from '../local-error.ts';
 import { type ArchiveFile, type ArchiveFiles, dockerArchitectures, ociArchitectures } from './contents.ts';
 import { nameDockerImages, nameOciImages } from './names.ts';
 
@@ -44,7 +44,7 @@ export interface ArchiveOptions {
   readonly tag: string | undefined;
 }
 
-/** Reads the whole archive once, so that a damaged one is not sent. Errors: a UsageError. */
+/** Reads the whole archive once, so that a damaged one is not sent. Errors: a LocalError. */
 export async function openImageArchive({ path, source, tag }: ArchiveOptions): Promise<ImageArchive> {
   try {
     const isGzip = await checkFormat(path);
@@ -60,7 +60,7 @@ export async function openImageArchive({ path, source, tag }: ArchiveOptions): P
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const reason = REASONS[code ?? message] ?? (/^Invalid tar header/.test(message) ? NOT_TAR : message);
-    throw new UsageError(`cannot import ${source}: ${reason}`);
+    throw new LocalError(`cannot import ${source}: ${reason}`);
   }
 }
 

@@ -3,7 +3,7 @@
 import { type FileHandle, lstat, open, readdir, readlink } from 'node:fs/promises';
 import path from 'node:path';
 import { pack as newPack, type Pack } from 'tar-stream';
-import { UsageError } from '../errors.ts';
+import { LocalError } from '../local-error.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 
@@ -22,6 +22,16 @@ export function packTree(source: string, options: PackOptions): AsyncIterable<Ui
     (error: Error) => pack.destroy(error),
   );
   return pack as AsyncIterable<Uint8Array>;
+}
+
+/** Returns an archive of one file. */
+export async function* packBytes(name: string, bytes: Uint8Array, mode: number): AsyncGenerator<Uint8Array> {
+  const pack = newPack();
+  pack
+    .entry({ name, mode }, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), () => {})
+    .on('error', () => {});
+  pack.finalize();
+  yield* pack as AsyncIterable<Uint8Array>;
 }
 
 async function addTree(pack: Pack, source: string, name: string, options: PackOptions): Promise<void> {
@@ -52,7 +62,7 @@ type Header = Parameters<Pack['entry']>[0];
 
 function addEntry(pack: Pack, header: Header): Promise<void> {
   return new Promise((resolve, reject) => {
-    pack.entry(header, '', (error) => (error ? reject(error) : resolve()));
+    pack.entry(header, '', (error) => (error ? reject(error) : resolve())).on('error', reject);
   });
 }
 
@@ -67,12 +77,14 @@ async function addFile(
   let entry: Sink;
   const added = new Promise<void>((resolve, reject) => {
     entry = pack.entry(header, (error) => (error ? reject(error) : resolve()));
+    entry.on('error', reject);
   });
+  added.catch(() => {});
   // The header fixes the size before the file is read, so a file that grows is truncated to that size.
   for (let at = 0; at < header.size; ) {
     const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, header.size - at));
     const { bytesRead } = await file.read(chunk, 0, chunk.length, at);
-    if (bytesRead === 0) throw new UsageError(`${source} became shorter while it was read`);
+    if (bytesRead === 0) throw new LocalError(`${source} became shorter while it was read`);
     at += bytesRead;
     onBytes(bytesRead);
     await writeChunk(pack, entry!, chunk.subarray(0, bytesRead));
@@ -92,7 +104,7 @@ function writeChunk(pack: Pack, entry: Sink, chunk: Uint8Array): Promise<void> {
       settle();
     };
     const onDrain = end(resolve);
-    const onClose = end(() => reject(new UsageError('the reader of the archive has closed')));
+    const onClose = end(() => reject(new LocalError('the reader of the archive has closed')));
     if (pack.destroyed) return onClose();
     if (entry.write(chunk)) return resolve();
     entry.on('drain', onDrain);

@@ -5,7 +5,8 @@ import { parseImageName } from '../../schemas/pod/image-name.ts';
 const CONTAINERD_NAME = 'io.containerd.image.name';
 /** Either a whole name or only a tag. */
 const OCI_NAME = 'org.opencontainers.image.ref.name';
-const UNNAMED = 'its image has no name: give it one with --tag NAME:TAG';
+const UNNAMED =
+  'its image has no name: give it one with --tag NAME:TAG, or with the option tag of importImage';
 
 type Item = Readonly<Record<string, unknown>>;
 
@@ -58,6 +59,15 @@ export function fullImageName(image: string): string {
   if ('problem' in name) throw new Error(`invalid image name "${image}": ${name.problem}`);
   const { repository, tag = 'latest', digest } = name;
   return digest === undefined ? `${repository}:${tag}` : `${repository}@${digest}`;
+}
+
+/** Says why an imported image cannot get this name. */
+export function tagProblem(tag: string | undefined): string | undefined {
+  try {
+    return tag !== undefined && fullImageName(tag).includes('@') ? 'it cannot have a digest' : undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
 }
 
 function checkOneImage(ids: readonly unknown[]): void {

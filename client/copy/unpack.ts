@@ -6,6 +6,9 @@ import path from 'node:path';
 import { type Extract, extract as newExtract } from 'tar-stream';
 import { TroupeError } from '../../schemas/errors.ts';
 
+/** The most that is held in memory: of the headers of one entry, and of all symlinks. */
+const MAX_HELD_BYTES = 16 * 2 ** 20;
+
 export interface UnpackOptions {
   /** Name of the requested top-level entry in the archive. */
   readonly from: string;
@@ -13,12 +16,14 @@ export interface UnpackOptions {
   readonly to: string;
   readonly onBytes: (count: number) => void;
   readonly onSkipped: (name: string, reason: string) => void;
+  readonly onEntry?: () => void;
 }
 
 interface Header {
   readonly name: string;
   readonly type?: string | null;
   readonly mode?: number;
+  readonly size?: number;
   readonly linkname?: string | null;
 }
 
@@ -28,12 +33,16 @@ export async function unpackTree(
   options: UnpackOptions,
 ): Promise<number> {
   const extract = newExtract();
-  const reading = feed(archive, extract);
+  const allowed = { bytes: MAX_HELD_BYTES };
+  let linkBytes = 0;
+  const reading = feed(archive, extract, allowed);
   reading.catch((error: Error) => extract.destroy(error));
   const links: { readonly at: string; readonly target: string; readonly name: string }[] = [];
   let count = 0;
   for await (const entry of extract) {
     const header = entry.header as Header;
+    allowed.bytes = MAX_HELD_BYTES + (header.type?.endsWith('file') ? (header.size ?? 0) : 0);
+    options.onEntry?.();
     const at = localPathOf(options, header.name);
     switch (header.type) {
       case 'directory':
@@ -46,6 +55,8 @@ export async function unpackTree(
         count += 1;
         break;
       case 'symlink':
+        linkBytes += at.length + header.name.length + (header.linkname?.length ?? 0);
+        if (linkBytes > MAX_HELD_BYTES) throw rejected('it has too many symlinks');
         links.push({ at, target: header.linkname ?? '', name: header.name });
         break;
       case 'link':
@@ -67,7 +78,7 @@ function localPathOf({ from, to }: UnpackOptions, name: string): string {
   const parts = name.split('/').filter((part) => part !== '' && part !== '.');
   const isUnsafe = name.startsWith('/') || parts.includes('..') || parts[0] !== from || name.includes('\0');
   if (isUnsafe) {
-    throw new TroupeError('BAD_REQUEST', `rejected the archive from the container: it contains "${name}"`);
+    throw rejected(`it contains "${name}"`);
   }
   return path.join(to, ...parts.slice(1));
 }
@@ -89,9 +100,20 @@ async function ensureDirectory(to: string, at: string): Promise<void> {
   }
 }
 
-async function feed(archive: AsyncIterable<Uint8Array>, extract: Extract): Promise<void> {
+function rejected(reason: string): TroupeError {
+  return new TroupeError('BAD_REQUEST', `rejected the archive from the container: ${reason}`);
+}
+
+/** `allowed` counts the bytes that may come before the next entry, because tar-stream holds a whole header in memory. */
+async function feed(
+  archive: AsyncIterable<Uint8Array>,
+  extract: Extract,
+  allowed: { bytes: number },
+): Promise<void> {
   for await (const chunk of archive) {
     if (extract.destroyed) return;
+    if (allowed.bytes < 0) throw rejected('a header is too long');
+    allowed.bytes -= chunk.length;
     if (extract.write(chunk)) continue;
     await new Promise<void>((resolve) => {
       const done = () => {
@@ -130,11 +152,11 @@ async function copyHardLink(options: UnpackOptions, at: string, { name, linkname
   const first = localPathOf(options, linkname ?? '');
   const found = await lstat(first).catch(() => undefined);
   if (!found?.isFile()) {
-    throw new TroupeError(
-      'BAD_REQUEST',
-      `rejected the archive from the container: hard link "${name}" has no target file`,
-    );
+    throw rejected(`hard link "${name}" has no target file`);
   }
+  // The target must not be read through a symlink either.
+  if (first !== options.to) await ensureDirectory(options.to, path.dirname(first));
+  options.onBytes(found.size);
   await preparePath(options, at);
   await copyFile(first, at);
 }

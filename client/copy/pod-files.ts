@@ -1,0 +1,157 @@
+// The methods of a pod's handle that copy bytes, files and directories.
+import { posix } from 'node:path';
+import { TroupeError } from '../../schemas/errors.ts';
+import { checkArgument, fields, limit, must, type Rule } from '../../schemas/options.ts';
+import { asOperand } from '../../schemas/protocols/command-setup.ts';
+import type { Client } from '../client.ts';
+import { BoundedOutput, needing } from '../command-output.ts';
+import { IN_CONTAINER, isContent, PATH } from '../run.ts';
+import type { CopyOptions, CopyOutOptions, WriteFileOptions } from '../types.ts';
+import { packBytes } from './pack.ts';
+import {
+  download,
+  exitCodeOf,
+  extractAt,
+  forwardStderr,
+  mustExist,
+  type Remote,
+  targetOf,
+  upload,
+} from './transfer.ts';
+
+const LIMITS = { readBytes: 64 * 2 ** 20, copyBytes: 4 * 2 ** 30, entries: 1_000_000, stderrBytes: 2_048 };
+/** How the C library describes ENOENT. */
+const NO_FILE = /No such file or directory/;
+
+const COPY_OPTIONS = fields<CopyOptions>(IN_CONTAINER);
+const COPY_OUT_OPTIONS = fields<CopyOutOptions>({ maxBytes: limit, ...IN_CONTAINER });
+const WRITE_OPTIONS = fields<WriteFileOptions>({
+  mode: must('an integer from 0o1 to 0o777', (mode) => mode !== 0 && (Number(mode) & 0o777) === mode),
+  ...IN_CONTAINER,
+});
+
+export class PodFiles {
+  readonly #client: Client;
+  readonly #pod: string;
+
+  constructor(client: Client, pod: string) {
+    this.#client = client;
+    this.#pod = pod;
+  }
+
+  async writeFile(path: string, content: string | Uint8Array, options: WriteFileOptions): Promise<void> {
+    checkArgument(must('a string or a Uint8Array', isContent), content, 'writeFile: content');
+    if (/(^|\/)\.{0,2}$/.test(path))
+      throw new TroupeError('BAD_REQUEST', 'writeFile: path: must name a file');
+    const bytes = typeof content === 'string' ? Buffer.from(content) : content;
+    const pack = (name: string) => packBytes(name, bytes, options.mode ?? 0o644);
+    await this.#withParents(path, options, () =>
+      this.#attempt('writeFile', path, options, WRITE_OPTIONS, (remote) => extractAt(path, pack, remote)),
+    );
+  }
+
+  async copyIn(localPath: string, path: string, options: CopyOptions): Promise<void> {
+    checkArgument(PATH, localPath, 'copyIn: localPath');
+    await mustExist(localPath);
+    await this.#withParents(path, options, () =>
+      this.#attempt('copyIn', path, options, COPY_OPTIONS, async (remote) =>
+        upload(localPath, await targetOf(localPath, remote), remote),
+      ),
+    );
+  }
+
+  async readFile(path: string, options: CopyOutOptions): Promise<Buffer> {
+    const maxBytes = options?.maxBytes ?? LIMITS.readBytes;
+    const content = new BoundedOutput(maxBytes);
+    await this.#attempt('readFile', path, options, COPY_OUT_OPTIONS, async (remote) => {
+      await using cat = await remote.run(['cat', '--', asOperand(path)]);
+      const read = async (): Promise<void> => {
+        for await (const bytes of cat.stdout) {
+          content.add(bytes);
+          if (content.isTruncated) throw this.#tooLarge(path, `${maxBytes} bytes: raise maxBytes`);
+        }
+      };
+      const ended = Promise.all([read(), forwardStderr(remote, cat)]);
+      return await ended.then(() => cat.exit).catch(needing('cat', 'readFile'));
+    });
+    return content.bytes;
+  }
+
+  async copyOut(path: string, localPath: string, options: CopyOutOptions): Promise<void> {
+    checkArgument(PATH, localPath, 'copyOut: localPath');
+    const maxBytes = options?.maxBytes ?? LIMITS.copyBytes;
+    let bytes = 0;
+    let entries = 0;
+    const onBytes = (count: number): void => {
+      bytes += count;
+      if (bytes > maxBytes) throw this.#tooLarge(path, `${maxBytes} bytes: raise maxBytes`);
+    };
+    const onEntry = (): void => {
+      entries += 1;
+      if (entries > LIMITS.entries) throw this.#tooLarge(path, `${LIMITS.entries} files`);
+    };
+    await this.#attempt('copyOut', path, options, COPY_OUT_OPTIONS, (remote) =>
+      download({ ...remote, onBytes, onEntry }, localPath),
+    );
+    if (entries > 0) return;
+    throw new TroupeError(
+      'NOT_FOUND',
+      `copyOut: tar sent nothing for ${this.#describe(path)}. A simulated container has no files: ` +
+        'return an archive from images[NAME].run.exec of startCluster',
+    );
+  }
+
+  /** The parent directories usually exist, so they are only created after a failure. */
+  async #withParents(path: string, options: CopyOptions, copy: () => Promise<void>): Promise<void> {
+    try {
+      await copy();
+    } catch (error) {
+      if (!(error instanceof TroupeError && error.code === 'NOT_FOUND' && error.details.exitCode))
+        throw error;
+      const parent = posix.dirname(path);
+      const { container, signal } = options;
+      await this.#attempt('mkdir', parent, { container, signal }, COPY_OPTIONS, async (remote) => {
+        const mkdir = await remote.run(['mkdir', '-p', '--', parent]);
+        return exitCodeOf(remote, mkdir).catch(needing('mkdir', 'a copy into a new directory'));
+      });
+      await copy();
+    }
+  }
+
+  /** `work` resolves to the exit code of the container's program. If that failed, its stderr becomes the error. */
+  async #attempt(
+    operation: string,
+    path: string,
+    options: CopyOptions,
+    rule: Rule,
+    work: (remote: Remote) => Promise<number>,
+  ): Promise<void> {
+    checkArgument(PATH, path, `${operation}: path`);
+    checkArgument(rule, options, `${operation}: options`);
+    const { container, signal } = options;
+    const stderr = new BoundedOutput(LIMITS.stderrBytes);
+    const { onWarning } = this.#client.raw.requester;
+    const exitCode = await work({
+      path,
+      operation,
+      run: (command, stdin) => this.#client.exec(this.#pod, command, { container, stdin, signal }),
+      onBytes: () => {},
+      onSkipped: (name, reason) => onWarning(`${operation}: skipping ${JSON.stringify(name)}: ${reason}`),
+      onStderr: (bytes) => stderr.add(bytes),
+    }).finally(() => signal?.throwIfAborted());
+    if (exitCode === 0) return;
+    throw new TroupeError(
+      NO_FILE.test(stderr.text) ? 'NOT_FOUND' : 'BAD_REQUEST',
+      `${operation}: ${this.#describe(path)}: exit code ${exitCode}: ${JSON.stringify(stderr.text.trim())}`,
+      { details: { path, exitCode } },
+    );
+  }
+
+  #tooLarge(path: string, allowed: string): TroupeError {
+    return new TroupeError('TOO_LARGE', `${this.#describe(path)} has more than ${allowed}`);
+  }
+
+  #describe(path: string): string {
+    return `${JSON.stringify(path)} in pod ${this.#pod}`;
+  }
+}

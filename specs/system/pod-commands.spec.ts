@@ -1,0 +1,190 @@
+// Commands, copies, image imports and early logs on real containers, through `startCluster` and a client of `troupe up`.
+import { execFileSync } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import {
+  createReadStream,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { text } from 'node:stream/consumers';
+import { type Cluster, CommandTimeoutError, connect } from '../../index.ts';
+import { buildBusybox } from '../../lab/registry/images.ts';
+import { dockerArchive } from '../support/image-archives.ts';
+import { waitLimit } from '../support/load.ts';
+import { MAIN, startRealCluster, until } from '../support/real-cluster.ts';
+import { startWithLibrary } from '../support/whole-cluster.ts';
+
+jest.setTimeout(180_000);
+
+const input = randomBytes(5_000_000);
+const sum = `${createHash('sha256').update(input).digest('hex')}  -\n`;
+const sh = (script: string) => ['sh', '-c', script];
+
+async function startWithConnect() {
+  const cluster = await startRealCluster({ runtime: 'containerd' });
+  const client = await connect({ contextFile: `${cluster.directory}/context.json` });
+  return { client, directory: cluster.directory, remove: () => client.close().then(() => cluster.remove()) };
+}
+
+describe.each(['startCluster', 'connect'])('%s', (way) => {
+  let started: { client: unknown; directory?: string; remove(): Promise<string[]> };
+  let client: Cluster;
+  let pod: ReturnType<Cluster['pod']>;
+  let local: string;
+
+  async function create(name: string, container: object = {}) {
+    const containers = [{ name: 'main', image: 'own:v1', command: ['sleep', '999'], ...container }];
+    const spec = { restartPolicy: 'Never', terminationGracePeriodSeconds: 1, containers };
+    await client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+    return client.pod(name);
+  }
+
+  async function running(name: string, container?: object) {
+    const created = await create(name, container);
+    await created.until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
+    return created;
+  }
+
+  beforeAll(async () => {
+    local = mkdtempSync('/tmp/troupe-files-');
+    started = await (way === 'connect' ? startWithConnect() : startWithLibrary('containerd'));
+    client = started.client as Cluster;
+    writeFileSync(`${local}/image.tar`, await dockerArchive(await buildBusybox(local), null));
+    const images = await client.importImage(createReadStream(`${local}/image.tar`), { tag: 'own:v1' });
+    expect(images).toEqual(['docker.io/library/own:v1']);
+    pod = await running('box');
+  });
+  afterAll(async () => {
+    rmSync(local, { recursive: true });
+    expect(await started.remove()).toEqual([]);
+  });
+
+  test.each(['exec cat >/f', 'exec dd of=/f 2>&-', 'sleep 1; exec cat >/f 2>&1'])(
+    'input arrives whole: %s',
+    async (script) => {
+      expect(await pod.run(sh(script), { input })).toMatchObject({ exitCode: 0 });
+      expect((await pod.run(sh('sha256sum </f; rm /f'))).stdout).toBe(sum);
+    },
+  );
+
+  test.each([
+    ['', false],
+    ['sleep 1;', false],
+    ['exec <&-; sleep 1;', false],
+    ['stty -echo; sleep 1;', true],
+  ])('a command that leaves input unread ends with its exit code: "%s", terminal %s', async (script, tty) => {
+    await using command = await client.exec('box', sh(`${script} echo bye; exit 3`), { stdin: true, tty });
+    const writing = command.stdin.write('line\n'.repeat(1_000_000));
+    expect(await Promise.all([text(command.stdout), command.exit])).toEqual([
+      expect.stringContaining('bye'),
+      3,
+    ]);
+    await writing;
+  });
+
+  test.each([
+    ['closed', 'exec >/f; cat; sha256sum </f >&2', sum],
+    ['closing', 'dd bs=1 count=1 of=/f 2>/dev/null; exec >>/f; cat; sha256sum </f >&2', sum],
+    ['unread', 'read line; sleep 1; echo bye >&2', 'bye\n'],
+  ])('attach delivers the input that a container reads, and ends: %s', async (name, script, log) => {
+    const reader = await running(name, { command: sh(script), stdin: true, stdinOnce: true });
+    await using attached = await client.attach(name, { stdin: true });
+    await attached.stdin.write(input).then(attached.stdin.end);
+    expect(await attached.exit).toBe(0);
+    expect(await text(reader.logs({ follow: true }))).toBe(log);
+  });
+
+  test('run bounds each output, and says so', async () => {
+    const result = await pod.run(sh('yes | head -c 3000000 >&2; echo out; exit 7'), { maxOutputBytes: 6 });
+    expect(result).toEqual({ exitCode: 7, stdout: 'out\n', stderr: 'y\ny\ny\n', truncated: true });
+  });
+
+  test('arguments, variables and paths stay text', async () => {
+    const odd = `-a 'b' "$(id)"\n*é;`;
+    await pod.writeFile(`/tmp/${odd}/${odd}`, 'cat; printf "%s|" "$1" "$ODD" "$PWD"', { mode: 0o755 });
+    const result = await pod.run([`./${odd}`, odd], { cwd: `/tmp/${odd}`, env: { ODD: odd }, input: 'in|' });
+    expect(result).toEqual({
+      exitCode: 0,
+      stdout: `in|${odd}|${odd}|/tmp/${odd}|`,
+      stderr: '',
+      truncated: false,
+    });
+  });
+
+  test("a command has its container's user and restrictions", async () => {
+    const securityContext = {
+      runAsUser: 1234,
+      allowPrivilegeEscalation: false,
+      capabilities: { drop: ['ALL'] },
+      seccompProfile: { type: 'RuntimeDefault' },
+    };
+    const limited = await running('limited', { securityContext });
+    const statusOf = async (pid: string) =>
+      (await limited.run(['grep', '-E', '^(Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp:)', `/proc/${pid}/status`]))
+        .stdout;
+    expect(await statusOf('self')).toBe(await statusOf('1'));
+    expect(await statusOf('self')).toContain('Uid:\t1234');
+    await expect(limited.writeFile('/bin/f', input)).rejects.toThrow('Permission denied');
+    await expect(limited.copyIn(`${local}/image.tar`, '/bin')).rejects.toThrow('Permission denied');
+  });
+
+  test('a timeout kills the command and its children', async () => {
+    const error = await pod
+      .run(sh('trap "" HUP; echo begun; sleep 4321; true'), { timeoutMs: 5_000 })
+      .catch((one) => one);
+    expect(error).toBeInstanceOf(CommandTimeoutError);
+    expect(error.stdout).toBe('begun\n');
+    await until(
+      'the command is gone',
+      async () => !(await pod.run(['ps'])).stdout.includes('sleep 4321') || undefined,
+    );
+  });
+
+  test('copies a directory in and out, without a link that leads outside', async () => {
+    mkdirSync(`${local}/tree/sub`, { recursive: true });
+    writeFileSync(`${local}/tree/sub/data`, input);
+    await pod.copyIn(`${local}/tree`, '/new/parent/tree');
+    await pod.run(['ln', '-s', local, '/new/parent/tree/link']);
+    await pod.copyOut('/new/parent/tree', `${local}/back`);
+    expect(readFileSync(`${local}/back/sub/data`).equals(input)).toBe(true);
+    expect(existsSync(`${local}/back/link`)).toBe(false);
+    expect((await pod.readFile('/new/parent/tree/sub/data')).equals(input)).toBe(true);
+    await expect(pod.copyOut('/new', local, { maxBytes: 9 })).rejects.toMatchObject({ code: 'TOO_LARGE' });
+    await expect(pod.readFile('/dev/zero', { maxBytes: 9 })).rejects.toMatchObject({ code: 'TOO_LARGE' });
+    await expect(pod.copyOut('/nosuch', local)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(pod.readFile('/nosuch')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  test('names a program that the image lacks', async () => {
+    const bare = await running('bare');
+    for (const options of [{}, { cwd: '/' }])
+      expect(await bare.run(['nosuch'], options)).toMatchObject({
+        exitCode: 127,
+        stderr: expect.stringContaining('nosuch'),
+      });
+    await bare.run(['rm', '/bin/tar', '/bin/cat', '/bin/sh', '/bin/test']);
+    await expect(bare.writeFile('/f', input)).rejects.toThrow("no 'tar'");
+    await expect(bare.copyIn(`${local}/image.tar`, '/f')).rejects.toThrow("no 'tar'");
+    await expect(bare.copyOut('/etc', local)).rejects.toThrow("no 'tar'");
+    await expect(bare.readFile('/etc/hosts')).rejects.toThrow("no 'cat'");
+    await expect(bare.run(['id'], { cwd: '/' })).rejects.toThrow("no 'sh'");
+  });
+
+  test('follows a log from before the start', async () => {
+    const early = await create('early', { command: sh('echo one; sleep 1; echo two') });
+    expect(await text(early.logs({ follow: true, waitForStart: true }))).toBe('one\ntwo\n');
+  });
+
+  if (way === 'connect')
+    test('troupe exec and troupe cp carry whole files, and end if input is left unread', () => {
+      const troupe = `'${process.execPath}' '${MAIN}' --directory ${started.directory}`;
+      const script = `${troupe} exec -i box -- sh -c 'exec cat >/cli'; ${troupe} cp box:/cli cli; sha256sum <cli
+        ${troupe} exec -i box -- sh -c 'sleep 1; exit 3' <cli; echo $?; ${troupe} cp cli box:/nosuch/f; echo $?`;
+      const options = { input, cwd: local, timeout: 150_000, stdio: 'pipe' } as const;
+      expect(String(execFileSync('sh', ['-c', script], options))).toBe(`${sum}3\n1\n`);
+    });
+});

@@ -1,0 +1,143 @@
+// Commands, copies, image imports and early logs on simulated containers, and the shell line for `cwd` and `env`.
+import { execFileSync } from 'node:child_process';
+import { createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { text } from 'node:stream/consumers';
+import fc from 'fast-check';
+import type { SimulatedExec } from '../../../actors/node/drivers/simulated/runtime-images.ts';
+import { packBytes } from '../../../client/copy/pack.ts';
+import { type Cluster, CommandTimeoutError, startCluster } from '../../../index.ts';
+import { buildPause } from '../../../lab/registry/images.ts';
+import { withSetup } from '../../../schemas/protocols/command-setup.ts';
+import { dockerArchive } from '../../support/image-archives.ts';
+import { EXEC_PROGRAMS } from '../../support/simulated-programs.ts';
+
+const archive = (name: string): SimulatedExec => ({
+  exitCode: 0,
+  async program({ write }) {
+    for await (const bytes of packBytes(name, Buffer.from('content'), 0o644)) await write(bytes);
+    return 0;
+  },
+});
+const COMMANDS: Record<string, SimulatedExec> = {
+  cat: { exitCode: 0, program: EXEC_PROGRAMS.cat },
+  brief: { exitCode: 2, stdout: 'éé', takesMs: 10 },
+  slow: { exitCode: 0, stdout: 'begun', takesMs: 3_600_000 },
+  'cat -- /report': { exitCode: 0, stdout: 'content' },
+  'tar -C / -cf - ./report': archive('report'),
+  'tar -C / -cf - ./escape': archive('escape/../../outside'),
+  'tar -C / -cf - ./header': archive(`header/${'x'.repeat(17 * 2 ** 20)}`),
+};
+
+describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
+  let cluster: Cluster;
+  let pod: ReturnType<Cluster['pod']>;
+  let local: string;
+  const create = async (name: string, image: string, more: object = {}) => {
+    await cluster
+      .resource('pods')
+      .create({
+        metadata: { name },
+        spec: {
+          containers: [
+            { name: 'main', image, imagePullPolicy: image === 'absent' ? 'Never' : 'IfNotPresent' },
+          ],
+          ...more,
+        },
+      });
+    return cluster.pod(name);
+  };
+
+  beforeAll(async () => {
+    local = mkdtempSync(`${tmpdir()}/troupe-files-`);
+    const exec = (command: readonly string[]) => COMMANDS[command.join(' ')] ?? { exitCode: 0 };
+    const job = { pullMs: 100, run: { log: ['one'], exitAfterMs: 0 } };
+    cluster = await startCluster({ time, images: { app: { run: { exec } }, job } });
+    pod = await create('box', 'app');
+    await pod.until(({ status }) => status?.phase === 'Running');
+  }, 60_000);
+  afterAll(async () => {
+    rmSync(local, { recursive: true });
+    await cluster.close();
+  });
+
+  test('run returns what the test supplies for the plain command', async () => {
+    const { stdout } = await pod.run(['cat'], {
+      input: createReadStream('LICENSE'),
+      cwd: '/',
+      env: { A: '\n' },
+    });
+    expect(stdout).toBe(readFileSync('LICENSE', 'utf8'));
+    const cut = await pod.run(['brief'], { maxOutputBytes: 3, timeoutMs: Infinity });
+    expect(cut).toEqual({ exitCode: 2, stdout: 'é', stderr: '', truncated: true });
+  });
+
+  test('run rejects after its timeout, with the reason of its signal, and with the error of its input', async () => {
+    await expect(pod.run(['slow'], { timeoutMs: 50 })).rejects.toBeInstanceOf(CommandTimeoutError);
+    await expect(pod.run(['slow'], { signal: AbortSignal.abort('why') })).rejects.toBe('why');
+    await expect(pod.run(['cat'], { input: createReadStream(`${local}/nosuch`) })).rejects.toMatchObject({
+      code: 'ENOENT',
+    });
+  });
+
+  test.each([
+    ['ls -l', {}, 'run: command'],
+    [[], {}, 'run: command[0]'],
+    [['ls'], { timeout: 1 }, 'unknown option'],
+    [['ls'], { env: { 'A;B': '' } }, 'named with letters'],
+  ])('run refuses %j with %j', async (command, options, message) => {
+    await expect(pod.run(command as string[], options as object)).rejects.toThrow(message);
+  });
+
+  test('a copy out returns what the test supplies, or says how to supply it', async () => {
+    await pod.writeFile('/in', Buffer.alloc(3_000_000));
+    await pod.copyIn('client', '/in');
+    await pod.copyOut('/report', local);
+    expect([readFileSync(`${local}/report`, 'utf8'), String(await pod.readFile('/report'))]).toEqual([
+      'content',
+      'content',
+    ]);
+    await expect(pod.copyOut('/in', local)).rejects.toThrow('images[NAME].run.exec');
+    await expect(pod.copyOut('/escape', local)).rejects.toThrow('rejected the archive');
+    await expect(pod.copyOut('/header', local)).rejects.toThrow('a header is too long');
+  });
+
+  test('a pod runs an imported image that no registry has', async () => {
+    const image = await dockerArchive(await buildPause(local), ['nosuch:v1']);
+    expect(await cluster.importImage(image)).toEqual(['docker.io/library/nosuch:v1']);
+    await (await create('own', 'nosuch:v1')).until(({ status }) => status?.phase === 'Running');
+    await expect(cluster.importImage(image.subarray(0, 700))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+    await expect(cluster.importImage(createReadStream(`${local}/nosuch`))).rejects.toMatchObject({
+      code: 'ENOENT',
+    });
+  });
+
+  test('logs wait for the start, unless it cannot come', async () => {
+    const options = { follow: true, waitForStart: true };
+    expect(await text((await create('early', 'job', { restartPolicy: 'Never' })).logs(options))).toBe(
+      'one\n',
+    );
+    await expect(text((await create('stuck', 'absent')).logs(options))).rejects.toThrow('ErrImageNeverPull');
+    const pending = await create('pending', 'job', { nodeSelector: { no: 'node' } });
+    await Promise.all([
+      expect(text(pending.logs(options))).rejects.toMatchObject({ code: 'NOT_FOUND' }),
+      pending.delete(),
+    ]);
+  });
+});
+
+test.each(['sh', 'bash'])('%s passes any variable and the rest of its input unchanged', (shell) => {
+  const value = fc.string({ unit: fc.constantFrom(...'\'"\\\n\r\t $`1();*-aéā\x01😀') });
+  const property = fc.property(fc.array(value, { minLength: 20, maxLength: 20 }), (values) => {
+    const env = Object.fromEntries(values.map((one, at) => [`V${at}`, one]));
+    const { command, line } = withSetup(
+      ['sh', '-c', `printenv ${Object.keys(env).join(' ')}; cat`],
+      '/',
+      env,
+    );
+    expect(String(execFileSync(shell, command.slice(1), { input: `${line}rest` }))).toBe(
+      [...values, 'rest'].join('\n'),
+    );
+  });
+  fc.assert(property, { seed: 1, numRuns: 5 });
+});
