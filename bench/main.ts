@@ -30,6 +30,7 @@ import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { probeLoad } from './probe-load.ts';
 import { replicaScaling } from './replica-scaling.ts';
 import { versusRestate } from './restate/index.ts';
+import { copyMemory, versusDockerode } from './sandbox.ts';
 import { growth, hostScaling } from './scaling.ts';
 import { serveCost } from './serve.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
@@ -78,6 +79,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'service-rules': serviceRules,
   'service-requests': serviceRequests,
   'docker-first-pod': dockerFirstPod,
+  'versus-dockerode': versusDockerode,
+  'copy-memory': copyMemory,
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   'idle-actors': idleActors,
