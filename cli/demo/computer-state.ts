@@ -71,7 +71,7 @@ export function parseRuleset(ruleset: string): string[] {
     if (line.endsWith('{')) path.push(line.slice(0, -1).trim());
     else if (line === '}') path.pop();
     else if (!/^type \S+ hook /.test(line)) {
-      rules.push(`${path.join(' ')}: ${line.replace(/ counter packets \d+ bytes \d+/, '')}`);
+      rules.push(`${path.join(' ')}: ${line.replace(/ ?counter packets \d+ bytes \d+/, '')}`);
     }
   }
   return rules;

@@ -76,6 +76,7 @@ test('the demo runs real containers beside Docker, and leaves the machine unchan
   expect(output).toContain("images are built from Debian's packages");
   expect(output).toContain('the file is still there');
   expect(output).toContain('the machine is unchanged');
+  expect(output).not.toMatch(/rule (left|gone)/);
   expect(await machine.run('iptables -S')).toBe(rules);
 });
 
