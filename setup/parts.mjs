@@ -26,7 +26,7 @@ const PARTS = {
   ),
   api: named(
     'system',
-    'kubectl charts helm differential embedded access audit api gateway certificates custom extensions flow policy',
+    'kubectl charts helm differential embedded sandbox access audit api gateway certificates custom extensions flow policy',
   ),
   nats: named(
     'system',

@@ -43,6 +43,8 @@ const FIRST = [
   'lifecycle',
   'lab-run-temporary',
   'machines',
+  'sandbox-guide',
+  'embedded-containers',
   'embedded-api',
   'embedded-parity',
   'lab-start',

@@ -1,15 +1,13 @@
-// Starts the sandboxes of two tenants and lets them expire, in memory and in virtual time.
-import { startCluster } from 'troupe';
-import { Sandbox } from './sandbox.ts';
+// Uses the sandboxes of two tenants and lets them expire, on simulated containers and in virtual time.
+import { startSandboxes, useSandbox } from './sandbox.ts';
 
-const cluster = await startCluster({ definitions: [Sandbox], time: 'virtual' });
+const exec = () => ({ exitCode: 0, stdout: '42' });
+const cluster = await startSandboxes({ time: 'virtual', images: { 'sandbox:1': { run: { exec } } } });
 
 async function use(tenant: string): Promise<void> {
-  const sandbox = cluster.actor(Sandbox, { id: tenant });
-  const { ip } = await sandbox.ask({ type: 'use' });
-  if (ip) return console.log(`${tenant} reuses ${ip}`);
-  const { status } = await sandbox.until((now) => now.status.phase === 'ready');
-  console.log(`${tenant} gets ${status.context.ip}`);
+  const pod = await useSandbox(cluster, tenant);
+  const { stdout } = await pod.run(['sh', 'answer.sh']);
+  console.log(`${tenant} gets ${stdout}`);
 }
 
 async function wait(duration: string): Promise<void> {
@@ -23,5 +21,4 @@ await wait('6m');
 await use('Ada@example.com');
 await wait('6m');
 await wait('6m');
-await use('cus_AbC');
 await cluster.close();

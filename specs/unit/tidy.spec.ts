@@ -220,6 +220,7 @@ const ENTRY_POINTS = [
   'examples/kinds/saga-demo.ts',
   'examples/kinds/saga-seeds.ts',
   'examples/kinds/sandbox-demo.ts',
+  'examples/kinds/sandbox-service.ts',
   'examples/kinds/service.ts',
   'examples/nats-volumes.ts',
   'examples/previews/main.ts',

@@ -6,9 +6,9 @@ import { audit } from '../../../examples/kinds/saga-audit.ts';
 import { Sandbox } from '../../../examples/kinds/sandbox.ts';
 import { defineKind, deleteSelf, startCluster } from '../../../index.ts';
 
-test('the guide shows the sandbox example', () => {
+test.each(['sandbox', 'sandbox-service'])('the guide shows the example %s', (name) => {
   expect(readFileSync('docs/guides/sandbox.md', 'utf8')).toContain(
-    readFileSync('examples/kinds/sandbox.ts', 'utf8'),
+    readFileSync(`examples/kinds/${name}.ts`, 'utf8'),
   );
 });
 
@@ -36,9 +36,9 @@ test('a sandbox replaces a deleted or failed pod, and takes no pod from a client
   const first = await currentPod();
   const report = (status: object) =>
     cluster.patch('pods', first.name!, { status }, { subresource: 'status' });
-  await report({ podIP: '10.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] });
+  await report({ phase: 'Running' });
   await currentPod();
-  expect(await sandbox.ask({ type: 'use' })).toEqual({ ip: '10.0.0.1' });
+  expect(await sandbox.ask({ type: 'use' })).toEqual({ pod: first.name });
   await expect(sandbox.send({ type: 'related.changed', children: [], watched: [] })).rejects.toThrow();
 
   await report({ phase: 'Failed' });
