@@ -1,4 +1,5 @@
 // The image under a real dockerd and Podman. Its containers get neither --init nor --cgroupns.
+import { totalmem } from 'node:os';
 import {
   CHECKOUT,
   DOCKER_TIMEOUT_MS,
@@ -112,6 +113,15 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
     await start('worker', 'renamed', 21, 'troupe troupe node --drain');
     await machine.eventually(servedBy(8080, ['first', 'second']));
     expect(await nodes()).toEqual({ first: expect.any(String), second: '172.30.0.21' });
+  });
+
+  test("a node of 0.8, which stored no defaults, keeps the machine's memory as its capacity", async () => {
+    await machine.run(
+      `${engine} exec server rm /var/lib/troupe/dev/node/defaults.json; ${engine} rm -f server`,
+    );
+    await startServer('first', 13);
+    const memory = await machine.run(`${troupe} get node first -o 'jsonpath={.status.capacity.memory}'`);
+    expect(memory).toBe(`${totalmem() / 1024}Ki`);
   });
 
   test('a volume image can be mounted on a loop device that the container did not start with', async () => {

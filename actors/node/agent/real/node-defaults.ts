@@ -21,6 +21,8 @@ export interface NodeDefaults extends RuntimeDefaults {
   readonly proxyMode: ProxyMode;
   /** Pods are evicted when less of the disk is free. If it is absent, kubelet's thresholds apply. */
   readonly freeDiskPercent?: number;
+  /** If true, a node in a container has that container's limits of memory and tasks as its capacity. */
+  readonly containerLimits?: boolean;
   /** If true, the node adds a chain to a firewall that drops forwarded packets. */
   readonly forwardChain?: boolean;
 }
@@ -36,6 +38,7 @@ export function newNodeDefaults(hasAppArmor = isAppArmorEnabled()): NodeDefaults
     ociRuntime: hasAppArmor ? 'runc' : 'crun',
     snapshotter: 'overlayfs',
     freeDiskPercent: 5,
+    containerLimits: true,
     forwardChain: true,
     unprivilegedPorts: true,
     openFiles: 1_048_576,

@@ -22,11 +22,12 @@ export interface ComputerInfo {
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm' };
 
 /** `nodeIp` selects one of the computer's addresses. Errors: `SETUP` if the computer does not have it. */
-export async function readComputerInfo(nodeIp?: string): Promise<ComputerInfo> {
+export async function readComputerInfo(nodeIp?: string, containerLimits = false): Promise<ComputerInfo> {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
   const machineID = await readText('/etc/machine-id');
-  const memoryBytes = Math.min(totalmem(), (await containerMemory())?.capacity ?? Number.POSITIVE_INFINITY);
+  const container = containerLimits ? await containerMemory() : undefined;
+  const memoryBytes = Math.min(totalmem(), container?.capacity ?? Number.POSITIVE_INFINITY);
   return {
     hostname: hostname(),
     info: {
@@ -46,11 +47,11 @@ export async function readComputerInfo(nodeIp?: string): Promise<ComputerInfo> {
 const TICKS = 100;
 
 /** The computer's CPU and memory usage, or undefined if /proc does not report it. */
-export async function machineUse(): Promise<ComputerUse | undefined> {
+export async function machineUse(containerLimits = false): Promise<ComputerUse | undefined> {
   const [stat, memory] = await Promise.all([readText('/proc/stat'), readText('/proc/meminfo')]);
   const use = parseComputerUse(stat, memory);
   // The usage must be that of the container whose limit is the node's capacity.
-  const own = await containerMemory();
+  const own = containerLimits && (await containerMemory());
   return use && own ? { cpuNanos: use.cpuNanos, memoryBytes: own.capacity - own.available } : use;
 }
 

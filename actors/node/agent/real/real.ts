@@ -130,7 +130,8 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
   const computerInfo = await computerInfoFor(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
-  const levels = realLevels({ nodePath: paths.files, imagePath });
+  const { containerLimits } = options.defaults;
+  const levels = realLevels({ nodePath: paths.files, imagePath, containerLimits });
   const capacity = await applyCapacity({ ...options, computerInfo, levels, cgroups });
   const network = networkOf(options, computerInfo, signal);
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
@@ -154,7 +155,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     resolver: { machine: computerDns },
     cgroupRoot,
     cgroups,
-    machineUse,
+    machineUse: () => machineUse(containerLimits),
     capacity,
     levels,
     evictionHard: options.evictionHard,
@@ -307,8 +308,9 @@ async function computerInfoFor({
   maxPods,
   nodeIp,
   newAddress,
-}: RealNodeOptions): Promise<ComputerInfo> {
-  const computerInfo = await readComputerInfo(nodeIp);
+  defaults,
+}: SettledOptions): Promise<ComputerInfo> {
+  const computerInfo = await readComputerInfo(nodeIp, defaults.containerLimits);
   return {
     ...computerInfo,
     address: newAddress ?? computerInfo.address,

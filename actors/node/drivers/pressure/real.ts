@@ -1,5 +1,5 @@
 // The real ComputerLevels adapter: reads the available memory, disk space, inodes and PIDs from the kernel. Omits
-// signals that it cannot read. In a container, its limits apply too.
+// signals that it cannot read.
 import { readFile, statfs } from 'node:fs/promises';
 import type { ComputerLevels, Level, Levels } from '../../ports/computer.ts';
 import { containerMemory, containerTasks } from '../runtime/cgroups/container-cgroup.ts';
@@ -9,15 +9,20 @@ export interface RealLevelsOptions {
   readonly nodePath: string;
   /** Returns a path on the image file system (imagefs), or undefined while it is unknown. */
   readonly imagePath: () => Promise<string | undefined>;
+  /** If true, the limits of the container that the node runs in apply too. */
+  readonly containerLimits?: boolean;
 }
 
-export function realLevels({ nodePath, imagePath }: RealLevelsOptions): ComputerLevels {
+export function realLevels({ nodePath, imagePath, containerLimits }: RealLevelsOptions): ComputerLevels {
   return {
     async read(): Promise<Levels> {
       const images = await imagePath().catch(() => undefined);
       const [memory, pids, nodefs, imagefs] = await Promise.all([
-        lowerOf(readOrEmpty('/proc/meminfo').then(memoryLevel), containerMemory()),
-        lowerOf(pidLevel(), containerTasks()),
+        lowerOf(
+          readOrEmpty('/proc/meminfo').then(memoryLevel),
+          containerLimits ? containerMemory() : undefined,
+        ),
+        lowerOf(pidLevel(), containerLimits ? containerTasks() : undefined),
         diskLevels(nodePath),
         images === undefined ? NO_DISK_LEVELS : diskLevels(images),
       ]);
@@ -51,7 +56,7 @@ export async function diskLevels(path: string): Promise<DiskLevels> {
   };
 }
 
-async function lowerOf(...readings: Promise<Level | undefined>[]): Promise<Level | undefined> {
+async function lowerOf(...readings: (Promise<Level | undefined> | undefined)[]): Promise<Level | undefined> {
   const levels = (await Promise.all(readings)).filter((level) => level !== undefined);
   if (levels.length === 0) return undefined;
   const lowest = (field: keyof Level) => Math.min(...levels.map((level) => level[field]));
