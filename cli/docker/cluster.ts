@@ -220,7 +220,7 @@ function directoryLabel(directory: string): string {
   return `${DIRECTORY_LABEL}=${encodeURI(directory).replaceAll(',', '%2C')}`;
 }
 
-/** Such a cluster is neither adopted nor removed: its directory may have moved, or be on another client of the engine. */
+/** Such a cluster is neither adopted nor removed: its directory may have moved, or be on another computer. */
 async function earlierClusterWarnings(engine: Engine, directory: string): Promise<string[]> {
   const { program } = engine;
   const names = await engine.call(['volume', 'ls', '--quiet', `--filter=label=${directoryLabel(directory)}`]);

@@ -85,7 +85,7 @@ export function hasJoined(paths: StateDirectory, role: JoinRole, now: number): b
   return expiresAt > now;
 }
 
-/** The name that the saved credential is valid for, whatever the hostname is now, if the context uses that credential. */
+/** The name that the saved credential is valid for, whatever the hostname is now, if the context uses it. */
 export async function joinedName(
   paths: StateDirectory,
   role: JoinRole,

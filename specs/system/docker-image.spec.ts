@@ -120,8 +120,8 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
       `${engine} exec server rm /var/lib/troupe/dev/node/defaults.json; ${engine} rm -f server`,
     );
     await startServer('first', 13);
-    const memory = await machine.run(`${troupe} get node first -o 'jsonpath={.status.capacity.memory}'`);
-    expect(memory).toBe(`${totalmem() / 1024}Ki`);
+    const { status } = JSON.parse(await machine.run(`${troupe} get node first -o json`));
+    expect(status.capacity.memory).toBe(`${totalmem() / 1024}Ki`);
   });
 
   test('a volume image can be mounted on a loop device that the container did not start with', async () => {

@@ -211,7 +211,7 @@ describe('with Docker', () => {
     );
   });
 
-  test('after the loss of the state directory, a start names the cluster and its port, and the docs recover it', async () => {
+  test('without its state directory, a cluster is named at the next start, and can be recovered', async () => {
     const error = await failure(`rm -r ${STATE}; troupe ${UP} --docker --publish 808 --publish 8080:30080`);
     expect(error).toContain(`an earlier one of ${STATE} is in the volume ${name}`);
     expect(error).toContain('error: port 8080 is in use');

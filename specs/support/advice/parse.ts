@@ -57,11 +57,13 @@ export async function usageErrorOf(words: readonly string[], home: string): Prom
     stdout: output,
     stderr: output,
     stdin: { isTty: false, read: () => [] },
-    env: { XDG_STATE_HOME: home },
+    // With an empty PATH, a valid command with --docker ends at the search for an engine.
+    env: { XDG_STATE_HOME: home, PATH: home },
     signal: new AbortController().signal,
     sources: absent,
     files: absent,
   };
   const world = { io, clock: systemClock(), version: '0', connect: absent } as unknown as CliWorld;
-  return (await run(words, world, rows)) === 0 && !printed.includes('It is ignored') ? undefined : printed;
+  const isAccepted = (await run(words, world, rows)) === 0 || printed.includes('no docker or podman command');
+  return isAccepted && !printed.includes('It is ignored') ? undefined : printed;
 }

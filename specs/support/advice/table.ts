@@ -103,7 +103,10 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/volumes/plan.ts',
   ],
   '`specs/unit/volume/namespace-restore.long.spec.ts` runs it.': ['cli/namespace-restore/'],
-  'It needs a container engine, as in `specs/system/docker-up.spec.ts`.': ['cli/docker/'],
+  'It needs a container engine, as in `specs/system/docker-up.spec.ts`.': [
+    'cli/docker/',
+    'cli/up/settings.ts: up --docker',
+  ],
   'It needs real containers.': [
     'actors/node/agent/images/collector.ts: image remove',
     'cli/demo/real.ts',

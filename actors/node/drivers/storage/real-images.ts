@@ -71,7 +71,7 @@ export async function detachLoopDevicesBelow(directory: string): Promise<void> {
   const { stdout } = await runProgram('losetup', ['--noheadings', '--raw', '--output', 'NAME,BACK-FILE']);
   for (const [, device, file] of stdout.matchAll(/^(\S+) (.*)$/gm)) {
     if (!file!.startsWith(`${directory}/`)) continue;
-    // Containers share loop devices, and another one can have the same path. For a present file, losetup compares inodes.
+    // Containers share loop devices, and can have the same paths. For a present file, losetup compares inodes.
     const path = unescapeBytes(file!.replaceAll('%', '%25').replaceAll('\\x', '%'));
     if (
       path.endsWith(' (deleted)') ||
