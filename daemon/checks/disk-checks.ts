@@ -17,7 +17,7 @@ const MOUNT_REFUSED = 32;
 
 /**
  * Mounts an overlay in the nearest existing ancestor of $1, in a temporary mount namespace. The paths are relative,
- * because mount options cannot hold a comma. Without `volatile`, which needs Linux 5.10, unmounting syncs the whole disk.
+ * because mount options cannot hold a comma. Without `volatile`, which needs Linux 5.10, unmounting syncs the disk.
  */
 const OVERLAY_SCRIPT = `at=$1
 while [ ! -d "$at" ]; do at=$(dirname "$at"); done
@@ -109,5 +109,6 @@ export async function evictionProblem(
   const { resource, signal, available, threshold } = worst;
   const amount = (count: number) =>
     resource === 'inodes' ? `${count} inodes` : `${(count / GIB).toFixed(2)} GiB`;
-  return `the disk of ${directory} has ${amount(available)} free, and the threshold of ${signal} is ${amount(threshold)}`;
+  const free = `the disk of ${directory} has ${amount(available)} free`;
+  return `${free}, and the threshold of ${signal} is ${amount(threshold)}`;
 }

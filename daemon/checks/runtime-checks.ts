@@ -61,7 +61,7 @@ export async function existingRuntimeCheck(
   }
 }
 
-/** Reports a private containerd that runs but does not answer. An error counts as an answer: a starting one sends it. */
+/** Reports a private containerd that runs but does not answer. An error is an answer: a starting one sends it. */
 export async function hungRuntimeChecks(directory: string, clock: Clock): Promise<Check[]> {
   const paths = containerdPaths(realNodePaths(statePaths(directory).node).containerd);
   const pid = existsSync(paths.socket) ? await runningContainerd(paths) : undefined;

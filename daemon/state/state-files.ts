@@ -184,7 +184,7 @@ async function removeWithLocks(directory: string): Promise<void> {
   await rmdir(directory);
 }
 
-/** Removes a directory that has at most locks. Skips mount points, symlinks and directories whose parent is not writable. */
+/** Removes a directory that has at most locks. Skips mount points, symlinks and one whose parent is not writable. */
 export async function removeIfEmpty(directory: string): Promise<void> {
   if (!isFolder(directory) || lstatSync(directory).isSymbolicLink()) return;
   await removeWithLocks(directory).catch((error: NodeJS.ErrnoException) => {

@@ -1,4 +1,4 @@
-// Lets one nats-server write a store. The server itself holds the lock, since it can outlive the process that started it.
+// Lets one nats-server write a store. The server itself holds the lock, since it can outlive its parent.
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { closeSync, existsSync } from 'node:fs';
@@ -100,8 +100,8 @@ export function checkNoHiddenServer(paths: ServerPaths): Promise<void> {
 const LEASE_TRIAL = `sub lease { my $file; open($file, '<', shift) && fcntl($file, 1024, 0) ? 0 : $! + 0 }
 print lease($ARGV[0]) == 0 && lease($ARGV[1]) == 11`;
 
-// COMPAT(0.8.0): its servers hold no lock, but keep their log open. Linux grants no read lease on a file that any process
-// has open for writing. Node.js cannot request a lease, so without Perl such a server is not found.
+// COMPAT(0.8.0): its servers hold no lock, but keep their log open. Linux grants no read lease on a file that any
+// process has open for writing. Node.js cannot request a lease, so without Perl such a server is not found.
 function hasLogWriter({ configuration, log }: ServerPaths): boolean {
   if (process.platform !== 'linux' || !existsSync(log)) return false;
   const options = { env: { PATH: toolPath() }, encoding: 'utf8', timeout: WAIT_MS } as const;

@@ -1,5 +1,5 @@
-// flock(2), for which Node.js has no call. A lock belongs to the open file, so it outlasts the `flock` program that takes
-// it on an inherited descriptor. The kernel releases it when the last process closes that file.
+// flock(2), for which Node.js has no call. A lock belongs to the open file, so it outlasts the `flock` program that
+// takes it on an inherited descriptor. The kernel releases it when the last process closes that file.
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { toolPath, unless } from './named-pipe.ts';

@@ -1,6 +1,6 @@
 // A lock in a directory: a named pipe, `ID.lock`, which is open for as long as any process has its read end. A process
-// opens its own lock first, and goes on only if it then finds no conflicting one open. The pipe belongs to the file, not
-// to a path or a namespace, so this excludes all processes on one kernel. See docs/decisions/0098-local-store.md.
+// opens its own lock first, and goes on only if it then finds no conflicting one open. The pipe belongs to the file,
+// not to a path or a namespace, so this excludes all processes on one kernel. See docs/decisions/0098-local-store.md.
 // An empty file with a lock of flock(2) can take the place of the pipe.
 import { randomBytes } from 'node:crypto';
 import { closeSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs';

@@ -155,6 +155,7 @@ const MESSAGE_READERS = [
   'daemon/members/replica-guard.ts',
   // Container runtimes and system tools
   'actors/node/drivers/',
+  'cli/docker/start.ts',
   'client/command-output.ts',
   'cli/docker/engine.ts',
   // The packages commander, tar-stream and yaml, and Helm

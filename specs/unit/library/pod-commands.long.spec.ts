@@ -34,17 +34,13 @@ describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
   let pod: ReturnType<Cluster['pod']>;
   let local: string;
   const create = async (name: string, image: string, more: object = {}) => {
-    await cluster
-      .resource('pods')
-      .create({
-        metadata: { name },
-        spec: {
-          containers: [
-            { name: 'main', image, imagePullPolicy: image === 'absent' ? 'Never' : 'IfNotPresent' },
-          ],
-          ...more,
-        },
-      });
+    await cluster.resource('pods').create({
+      metadata: { name },
+      spec: {
+        containers: [{ name: 'main', image, imagePullPolicy: image === 'absent' ? 'Never' : 'IfNotPresent' }],
+        ...more,
+      },
+    });
     return cluster.pod(name);
   };
 

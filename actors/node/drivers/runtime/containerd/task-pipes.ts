@@ -18,9 +18,9 @@ export interface TaskPipes {
  */
 export async function pipesOf(tasks: Call, containerId: string): Promise<TaskPipes | undefined> {
   try {
-    const { process } = await tasks('Get', { containerId }, { deadlineMs: DEADLINE_MS.read });
-    const found = await stat(process.stdout).catch(() => undefined);
-    return found?.isFIFO() ? process : undefined;
+    const { process: task } = await tasks('Get', { containerId }, { deadlineMs: DEADLINE_MS.read });
+    const found = await stat(task.stdout).catch(() => undefined);
+    return found?.isFIFO() ? task : undefined;
   } catch (error) {
     const code = hasCode(error, 'RUNTIME') && error.details.grpcCode;
     if (code === GRPC.unimplemented || code === GRPC.notFound) return undefined;
