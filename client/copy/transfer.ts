@@ -53,8 +53,9 @@ export async function extractAt(
   remote: Remote,
   flags: readonly string[] = [],
 ): Promise<number> {
-  await using tar = await remote.run([...tarInParentOf(target), ...flags, '-xmf', '-'], true);
-  const exit = exitCodeOf(remote, tar).catch(needing('tar', remote.operation));
+  const command = [...tarInParentOf(target), ...flags, '-xmf', '-'];
+  await using tar = await remote.run(command, true);
+  const exit = exitCodeOf(remote, tar).catch(needing(command[0]!, remote.operation));
   let hasEnded = false;
   const onEnd = (): void => {
     hasEnded = true;
@@ -78,10 +79,11 @@ export async function download(remote: Remote, target: string): Promise<number> 
   const given = path.resolve(target);
   const to = (await isDirectory(given)) ? path.join(given, name) : given;
   if (!(await isDirectory(path.dirname(to)))) throw new LocalError(`${path.dirname(to)} is not a directory`);
-  await using tar = await remote.run([...tarInParentOf(from), '-cf', '-', `./${name}`]);
+  const command = [...tarInParentOf(from), '-cf', '-', `./${name}`];
+  await using tar = await remote.run(command);
   const exit = forwardStderr(remote, tar)
     .then(() => tar.exit)
-    .catch(needing('tar', remote.operation));
+    .catch(needing(command[0]!, remote.operation));
   exit.catch(() => {});
   let isRead = false;
   async function* archive(): AsyncGenerator<Uint8Array> {
@@ -109,7 +111,9 @@ export async function forwardStderr(remote: Remote, command: RemoteProcess): Pro
 }
 
 function tarInParentOf(location: string): string[] {
-  return ['tar', '-C', path.posix.dirname(location)];
+  // GNU tar reads a backslash in a name as an escape, and BusyBox refuses the option against that.
+  const literal = location.includes('\\') ? ['env', 'TAR_OPTIONS=--no-unquote'] : [];
+  return [...literal, 'tar', '-C', path.posix.dirname(location)];
 }
 
 async function isDirectory(local: string): Promise<boolean> {

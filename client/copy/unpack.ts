@@ -104,7 +104,7 @@ function rejected(reason: string): TroupeError {
   return new TroupeError('BAD_REQUEST', `rejected the archive from the container: ${reason}`);
 }
 
-/** `allowed` counts the bytes that may come before the next entry, because tar-stream holds a whole header in memory. */
+/** `allowed` counts the bytes that may come before the next entry, because tar-stream buffers a whole header. */
 async function feed(
   archive: AsyncIterable<Uint8Array>,
   extract: Extract,

@@ -181,9 +181,12 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
 
   if (way === 'connect')
     test('troupe exec and troupe cp carry whole files, and end if input is left unread', () => {
-      const troupe = `'${process.execPath}' '${MAIN}' --directory ${started.directory}`;
-      const script = `${troupe} exec -i box -- sh -c 'exec cat >/cli'; ${troupe} cp box:/cli cli; sha256sum <cli
-        ${troupe} exec -i box -- sh -c 'sleep 1; exit 3' <cli; echo $?; ${troupe} cp cli box:/nosuch/f; echo $?`;
+      const troupe = (verb: string) =>
+        `'${process.execPath}' '${MAIN}' ${verb} --context-file ${started.directory}/context.json`;
+      const script = `${troupe('exec')} -i box -- sh -c 'exec cat >/cli'; ${troupe('cp')} box:/cli cli
+        sha256sum <cli
+        ${troupe('exec')} -i box -- sh -c 'sleep 1; exit 3' <cli; echo $?
+        ${troupe('cp')} cli box:/nosuch/f; echo $?`;
       const options = { input, cwd: local, timeout: 150_000, stdio: 'pipe' } as const;
       expect(String(execFileSync('sh', ['-c', script], options))).toBe(`${sum}3\n1\n`);
     });

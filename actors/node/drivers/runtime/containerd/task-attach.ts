@@ -1,5 +1,5 @@
 // Writes the input of an attached client directly to the container's pipe, for the reasons in task-exec.ts. The CRI
-// still carries the output, which containerd also writes to the log, and the end of input, on which `stdinOnce` depends.
+// still carries the output, which containerd also writes to the log, and the end of input, which `stdinOnce` needs.
 import type { Clock } from '../../../../../messaging/ports.ts';
 import type { Process } from '../../../ports/runtime.ts';
 import { type Call, ignoreRuntimeNotFound } from '../cri/cri-call.ts';

@@ -3,7 +3,7 @@
 // (containerd/containerd#13934), and it reports no exit code while input is left unread.
 //
 // The command gets the process spec of its container, as it does through the CRI, and so the same user, capabilities
-// and environment. Its pipes are beside the container's own, where the shim sees them, and where containerd removes them
+// and environment. Its pipes are beside the container's own, where the shim sees them. containerd removes them
 // with the container if the agent is killed.
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
