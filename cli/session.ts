@@ -129,6 +129,8 @@ export class Session {
         const embedded = (await import('./embedded-cluster.ts')).embeddedContext(contextFile, globals);
         this.#embedded = embedded;
         if (embedded) return embedded.context;
+        if (!globals.contextFile && orElse(false, () => !statSync(contextFile, { throwIfNoEntry: false })))
+          throw new TroupeError('SETUP', `no cluster runs in ${resolve(directory!)}: check --directory`);
       }
       return chooseContext({ ...globals, contextFile }, env);
     }

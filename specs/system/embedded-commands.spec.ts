@@ -23,6 +23,7 @@ test('commands reach the cluster, and its backup restores in place and into a ne
   await using cluster = await start('a');
   await write(cluster, 'saved');
   await cluster.apply(busybox('web', ['sleep', '600']));
+  expect((await command('typo', 'get', 'pods')).stderr).toContain(`no cluster runs in ${home}/typo`);
   await symlink('a', `${home}/link`);
   expect(await command('link', 'get', 'pods', '-o', 'name')).toMatchObject({ stdout: 'pod/web\n' });
   expect((await troupe(['describe', 'cm/settings', '--context-file', `${home}/a`])).stdout).toContain(
