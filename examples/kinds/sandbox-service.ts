@@ -32,14 +32,16 @@ async function handle(request: IncomingMessage): Promise<Buffer | string> {
   const path = `/work/${names.join('/')}`;
   const body = await bodyOf(request);
   const pod = await useSandbox(cluster, tenant!);
+  // A copy can wait for ever, for example if the path is a named pipe.
+  const signal = AbortSignal.timeout(30_000);
   switch (request.method) {
     case 'POST':
       return JSON.stringify(await pod.run(['sh', '-c', body.toString()], { timeoutMs: 60_000 }));
     case 'PUT':
-      await pod.writeFile(path, body);
+      await pod.writeFile(path, body, { signal });
       return '';
     case 'GET':
-      return pod.readFile(path, { maxBytes: MAX_BYTES });
+      return pod.readFile(path, { maxBytes: MAX_BYTES, signal });
     default:
       throw new TroupeError('BAD_REQUEST', 'use POST, PUT or GET');
   }

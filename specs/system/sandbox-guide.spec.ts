@@ -102,6 +102,11 @@ test('the requests print what their comments say', async () => {
   expect(await shell(block('curl'))).toBe(`${comments.join('')}\n`);
 }, 180_000);
 
+test('the download of a named pipe ends', async () => {
+  await run('ada', 'mkfifo pipe');
+  await expect(call('GET', 'ada/pipe')).rejects.toThrow('timeout');
+}, 180_000);
+
 test('the troupe command imports a further image', async () => {
   const command = 'npx troupe image import sandbox.tar --tag tools:2 --directory /var/lib/sandboxes';
   expect(await shell(command)).toContain('node/n1 imported docker.io/library/tools:2');
