@@ -46,6 +46,15 @@ export function isMissingProgram(error: unknown): boolean {
   return hasCode(error, 'RUNTIME') && NO_PROGRAM.test(error.message);
 }
 
+/** The wordings of runc and crun. */
+const NOT_EXECUTABLE =
+  /(?:exec: ".*"|open executable): (permission denied|operation not permitted|is a directory)/is;
+
+/** Why a command did not start, if its program exists but cannot be executed. */
+export function whyNotExecutable(error: unknown): string | undefined {
+  return hasCode(error, 'RUNTIME') ? NOT_EXECUTABLE.exec(error.message)?.[1] : undefined;
+}
+
 /** Returns a handler that throws `UNSUPPORTED` if `program` is missing, and otherwise its error. */
 export function needing(program: string, neededBy: string): (error: unknown) => never {
   return (error) => {

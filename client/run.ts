@@ -3,7 +3,7 @@ import { TroupeError } from '../schemas/errors.ts';
 import { arrayOf, checkArgument, fields, limit, mapOf, must, text } from '../schemas/options.ts';
 import { VARIABLE_NAME, withSetup } from '../schemas/protocols/command-setup.ts';
 import type { Client } from './client.ts';
-import { BoundedOutput, isMissingProgram, needing } from './command-output.ts';
+import { BoundedOutput, isMissingProgram, needing, whyNotExecutable } from './command-output.ts';
 import type { RemoteProcess } from './remote.ts';
 import { combineSignals, unlessAborted } from './signals.ts';
 import { isStream, startReading } from './started-stream.ts';
@@ -13,6 +13,7 @@ const TIMEOUT_MS = 60_000;
 const MAX_OUTPUT_BYTES = 2 ** 20;
 /** As in a shell. */
 const NO_PROGRAM_EXIT_CODE = 127;
+const NOT_EXECUTABLE_EXIT_CODE = 126;
 
 const isWord = (value: unknown): boolean => typeof value === 'string' && !value.includes('\0');
 export const isContent = (value: unknown): boolean => typeof value === 'string' || ArrayBuffer.isView(value);
@@ -111,6 +112,9 @@ export async function runCommand(
   } catch (error) {
     options.signal?.throwIfAborted();
     ended.signal.throwIfAborted();
+    const reason = whyNotExecutable(error);
+    if (reason)
+      return { ...output(), exitCode: NOT_EXECUTABLE_EXIT_CODE, stderr: `${command[0]}: ${reason}\n` };
     if (line !== undefined || !isMissingProgram(error))
       return needing('sh', 'a command with cwd or env')(error);
     return { ...output(), exitCode: NO_PROGRAM_EXIT_CODE, stderr: `${words[0]}: not found\n` };

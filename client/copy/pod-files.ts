@@ -1,5 +1,6 @@
 // The methods of a pod's handle that copy bytes, files and directories.
-import { posix } from 'node:path';
+import { lstat, mkdir } from 'node:fs/promises';
+import { basename, join, posix, resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkArgument, fields, limit, must, type Rule } from '../../schemas/options.ts';
 import { asOperand } from '../../schemas/protocols/command-setup.ts';
@@ -20,8 +21,8 @@ import {
 } from './transfer.ts';
 
 const LIMITS = { readBytes: 64 * 2 ** 20, copyBytes: 4 * 2 ** 30, entries: 1_000_000, stderrBytes: 2_048 };
-/** How the C library describes ENOENT. */
-const NO_FILE = /No such file or directory/;
+/** How the C library describes ENOENT. Only the first line counts, because another error can cause it later. */
+const NO_FILE = /^.*No such file or directory/;
 
 const COPY_OPTIONS = fields<CopyOptions>(IN_CONTAINER);
 const COPY_OUT_OPTIONS = fields<CopyOutOptions>({ maxBytes: limit, ...IN_CONTAINER });
@@ -52,10 +53,12 @@ export class PodFiles {
 
   async copyIn(localPath: string, path: string, options: CopyOptions): Promise<void> {
     checkArgument(PATH, localPath, 'copyIn: localPath');
+    checkArgument(PATH, path, 'copyIn: path');
     await mustExist(localPath);
-    await this.#withParents(path, options, () =>
+    const inside = path.endsWith('/') ? posix.join(path, basename(resolve(localPath))) : undefined;
+    await this.#withParents(inside ?? path, options, () =>
       this.#attempt('copyIn', path, options, COPY_OPTIONS, async (remote) =>
-        upload(localPath, await targetOf(localPath, remote), remote),
+        upload(localPath, inside ?? (await targetOf(localPath, remote)), remote),
       ),
     );
   }
@@ -82,6 +85,7 @@ export class PodFiles {
     const maxBytes = options?.maxBytes ?? LIMITS.copyBytes;
     let bytes = 0;
     let entries = 0;
+    let skipReason: string | undefined;
     const onBytes = (count: number): void => {
       bytes += count;
       if (bytes > maxBytes) throw this.#tooLarge(path, `${maxBytes} bytes: raise maxBytes`);
@@ -90,9 +94,16 @@ export class PodFiles {
       entries += 1;
       if (entries > LIMITS.entries) throw this.#tooLarge(path, `${LIMITS.entries} files`);
     };
-    await this.#attempt('copyOut', path, options, COPY_OUT_OPTIONS, (remote) =>
-      download({ ...remote, onBytes, onEntry }, localPath),
-    );
+    await this.#attempt('copyOut', path, options, COPY_OUT_OPTIONS, async (remote) => {
+      const onSkipped = (name: string, reason: string): void => {
+        skipReason = reason;
+        remote.onSkipped(name, reason);
+      };
+      await prepareDestination(path, localPath);
+      return download({ ...remote, onBytes, onEntry, onSkipped }, localPath);
+    });
+    if (entries === 1 && skipReason)
+      throw new TroupeError('BAD_REQUEST', `copyOut: cannot copy ${this.#describe(path)}: ${skipReason}`);
     if (entries > 0) return;
     throw new TroupeError(
       'NOT_FOUND',
@@ -111,8 +122,8 @@ export class PodFiles {
       const parent = posix.dirname(path);
       const { container, signal } = options;
       await this.#attempt('mkdir', parent, { container, signal }, COPY_OPTIONS, async (remote) => {
-        const mkdir = await remote.run(['mkdir', '-p', '--', parent]);
-        return exitCodeOf(remote, mkdir).catch(needing('mkdir', 'a copy into a new directory'));
+        const command = await remote.run(['mkdir', '-p', '--', parent]);
+        return exitCodeOf(remote, command).catch(needing('mkdir', 'a copy into a new directory'));
       });
       await copy();
     }
@@ -154,4 +165,12 @@ export class PodFiles {
   #describe(path: string): string {
     return `${JSON.stringify(path)} in pod ${this.#pod}`;
   }
+}
+
+async function prepareDestination(path: string, localPath: string): Promise<void> {
+  if (localPath.endsWith('/')) await mkdir(localPath, { recursive: true });
+  // An earlier copy may have left this link, and the caller did not name it.
+  const inside = join(localPath, posix.basename(posix.normalize(path)));
+  if ((await lstat(inside).catch(() => undefined))?.isSymbolicLink())
+    throw new TroupeError('BAD_REQUEST', `${inside} is a symlink: refusing to write through it`);
 }

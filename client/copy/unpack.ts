@@ -8,6 +8,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 
 /** The most that is held in memory: of the headers of one entry, and of all symlinks. */
 const MAX_HELD_BYTES = 16 * 2 ** 20;
+/** PATH_MAX of Linux. It also bounds the errors and warnings that quote a name. */
+const MAX_NAME_LENGTH = 4_096;
 
 export interface UnpackOptions {
   /** Name of the requested top-level entry in the archive. */
@@ -43,6 +45,8 @@ export async function unpackTree(
     const header = entry.header as Header;
     allowed.bytes = MAX_HELD_BYTES + (header.type?.endsWith('file') ? (header.size ?? 0) : 0);
     options.onEntry?.();
+    if (Math.max(header.name.length, header.linkname?.length ?? 0) > MAX_NAME_LENGTH)
+      throw rejected('a name is too long');
     const at = localPathOf(options, header.name);
     switch (header.type) {
       case 'directory':
@@ -78,7 +82,7 @@ function localPathOf({ from, to }: UnpackOptions, name: string): string {
   const parts = name.split('/').filter((part) => part !== '' && part !== '.');
   const isUnsafe = name.startsWith('/') || parts.includes('..') || parts[0] !== from || name.includes('\0');
   if (isUnsafe) {
-    throw rejected(`it contains "${name}"`);
+    throw rejected(`it contains ${JSON.stringify(name)}`);
   }
   return path.join(to, ...parts.slice(1));
 }
@@ -152,7 +156,7 @@ async function copyHardLink(options: UnpackOptions, at: string, { name, linkname
   const first = localPathOf(options, linkname ?? '');
   const found = await lstat(first).catch(() => undefined);
   if (!found?.isFile()) {
-    throw rejected(`hard link "${name}" has no target file`);
+    throw rejected(`hard link ${JSON.stringify(name)} has no target file`);
   }
   // The target must not be read through a symlink either.
   if (first !== options.to) await ensureDirectory(options.to, path.dirname(first));

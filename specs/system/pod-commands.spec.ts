@@ -130,11 +130,19 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
     expect(await statusOf('self')).toContain('Uid:\t1234');
     await expect(limited.writeFile('/bin/f', input)).rejects.toThrow('Permission denied');
     await expect(limited.copyIn(`${local}/image.tar`, '/bin')).rejects.toThrow('Permission denied');
+    mkdirSync(`${local}/denied/sub`, { recursive: true });
+    writeFileSync(`${local}/denied/sub/f`, '');
+    await expect(limited.copyIn(`${local}/denied`, '/bin')).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
-  test('a timeout kills the command and its children', async () => {
+  test.each(['/etc/hosts', '/etc'])('%s is not executable, and gives the exit code 126', async (path) => {
+    for (const options of [{}, { cwd: '/' }])
+      expect(await pod.run([path], options)).toMatchObject({ exitCode: 126 });
+  });
+
+  test.each(['""', ':'])('a timeout kills the command and its children, with the trap %s', async (trap) => {
     const error = await pod
-      .run(sh('trap "" HUP; echo begun; sleep 4321; true'), { timeoutMs: 5_000 })
+      .run(sh(`trap ${trap} HUP; echo begun; sleep 4321; sleep 4321; true`), { timeoutMs: 5_000 })
       .catch((one) => one);
     expect(error).toBeInstanceOf(CommandTimeoutError);
     expect(error.stdout).toBe('begun\n');
@@ -157,6 +165,24 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
     await expect(pod.readFile('/dev/zero', { maxBytes: 9 })).rejects.toMatchObject({ code: 'TOO_LARGE' });
     await expect(pod.copyOut('/nosuch', local)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await expect(pod.readFile('/nosuch')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  test('a destination that ends with a slash is a directory', async () => {
+    for (const name of ['a', 'b']) {
+      writeFileSync(`${local}/${name}`, name);
+      await pod.copyIn(`${local}/${name}`, '/slash/in/');
+      await pod.copyOut(`/slash/in/${name}`, `${local}/slash/out/`);
+    }
+    for (const name of ['a', 'b']) expect(readFileSync(`${local}/slash/out/${name}`, 'utf8')).toBe(name);
+  });
+
+  test('copyOut fails if it skips its source, or would follow a link of an earlier copy', async () => {
+    await pod.run(sh('mkdir -p /t/a /t/b /x; touch /x/f; ln -s ../b /t/a/x; mkfifo /t/pipe'));
+    for (const path of ['/t/a/x', '/t/pipe'])
+      await expect(pod.copyOut(path, local)).rejects.toThrow('cannot copy');
+    await pod.copyOut('/t', local);
+    await expect(pod.copyOut('/x', `${local}/t/a`)).rejects.toThrow('is a symlink');
+    expect(existsSync(`${local}/t/b/f`)).toBe(false);
   });
 
   test('names a program that the image lacks', async () => {

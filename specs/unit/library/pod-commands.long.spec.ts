@@ -26,6 +26,8 @@ const COMMANDS: Record<string, SimulatedExec> = {
   'cat -- /report': { exitCode: 0, stdout: 'content' },
   'tar -C / -cf - ./report': archive('report'),
   'tar -C / -cf - ./escape': archive('escape/../../outside'),
+  'tar -C / -cf - ./long': archive('x'.repeat(2 ** 20)),
+  'tar -C / -cf - ./lines': archive('two\nlines'),
   'tar -C / -cf - ./header': archive(`header/${'x'.repeat(17 * 2 ** 20)}`),
 };
 
@@ -95,6 +97,8 @@ describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
     ]);
     await expect(pod.copyOut('/in', local)).rejects.toThrow('images[NAME].run.exec');
     await expect(pod.copyOut('/escape', local)).rejects.toThrow('rejected the archive');
+    await expect(pod.copyOut('/long', local)).rejects.toThrow('a name is too long');
+    await expect(pod.copyOut('/lines', local)).rejects.toThrow('"two\\nlines"');
     await expect(pod.copyOut('/header', local)).rejects.toThrow('a header is too long');
   });
 

@@ -125,7 +125,9 @@ export async function terminateTree(root: ProcessIdentity | undefined, clock: Cl
   const all = withDescendants([root.pid]).flatMap((pid) => identityOf(pid) ?? []);
   for (const { pid } of all) signalProcess(pid, 'SIGHUP');
   await poll(processPolling(clock, SIGHUP_GRACE_MS), undefined, () => !all.some(isAlive));
-  for (const one of all) if (isAlive(one)) signalProcess(one.pid, 'SIGKILL');
+  // A process that has outlasted SIGHUP may have started others since.
+  const left = all.filter(isAlive).map(({ pid }) => pid);
+  if (left.length > 0) for (const pid of withDescendants(left)) signalProcess(pid, 'SIGKILL');
 }
 
 /** Whether the process is the OCI runtime, before it executes the command. */
