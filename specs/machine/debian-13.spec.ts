@@ -44,7 +44,7 @@ const fetchPage = (port: number) => repeated(`curl -fsS -m 5 127.0.0.1:${port}`)
 
 /** A script that starts a web server on NodePort 30080, and prints how the limited pod has run. */
 const runPods = (troupe: string) => `${troupe} apply -f - < /opt/pods.yaml
-  ${repeated(`${troupe} get pod limited -o 'jsonpath={.status.phase}' | grep -E 'Failed|Succeeded'`)}
+  ${repeated(`${troupe} get pod limited -o yaml | grep -E 'phase: (Failed|Succeeded)'`)}
   ${troupe} logs limited; ${troupe} get pod limited`;
 
 let machine: EmulatedMachine;
@@ -102,9 +102,8 @@ test.each([
     const troupe = `${engine} exec -i node troupe`;
     expect(await machine.run(runPods(troupe))).toMatch(LIMITED_RESULT);
     expect(await machine.run(fetchPage(8081))).toMatch(new RegExp(`^${engine}$`, 'm'));
-    expect(await machine.run(`${troupe} get node ${engine} -o 'jsonpath={.status.capacity.memory}'`)).toMatch(
-      /^(2Gi|2097152Ki)$/,
-    );
+    const node = JSON.parse(await machine.run(`${troupe} get node ${engine} -o json`));
+    expect(node.status.capacity.memory).toMatch(/^(2Gi|2097152Ki)$/);
   } finally {
     await machine.run(`${engine} rm --force --volumes node`);
   }
