@@ -21,7 +21,10 @@ export function legacyFlags(plan: ClusterPlan): NonNullable<ClusterPlan['flags']
     evictionPressureTransitionPeriod: withUnit(limits?.pressureTransitionMs, 'ms'),
     imageGcHighThreshold: imageThresholds?.highPercent,
     imageGcLowThreshold: imageThresholds?.lowPercent,
-    evictionHard: plan.evictionHard?.map((one) => `${one.signal}<${one.amount ?? `${one.percent}%`}`).join(),
+    evictionHard: plan.evictionHard
+      ?.filter((one) => !one.isDefault)
+      .map((one) => `${one.signal}<${one.amount ?? `${one.percent}%`}`)
+      .join(),
     // The plan has only the sum of --system-reserved and --kube-reserved.
     systemReserved: plan.reserved && reservedText(plan.reserved),
     proxyMode: proxy?.mode,
