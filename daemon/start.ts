@@ -228,7 +228,10 @@ export function buildClusterPlan(options: PlanOptions, previous: ClusterPlan | u
     privateServer: !external && !servers && !(previous && usesExternalServer(previous)),
     servers,
     syncAlways: options.syncAlways ?? false,
-    ...nodeResourceNames(options.directory),
+    // A simulated node uses neither name, and stores no ID from which to derive them again.
+    ...(previous?.runtime === 'simulated' && options.settings?.runtime === 'simulated'
+      ? { bridge: previous.bridge, cgroupRoot: previous.cgroupRoot }
+      : nodeResourceNames(options.directory)),
   };
 }
 
