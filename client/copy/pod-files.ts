@@ -21,8 +21,8 @@ import {
 } from './transfer.ts';
 
 const LIMITS = { readBytes: 64 * 2 ** 20, copyBytes: 4 * 2 ** 30, entries: 1_000_000, stderrBytes: 2_048 };
-/** How the C library describes ENOENT. Only the first line counts, because another error can cause it later. */
-const NO_FILE = /^.*No such file or directory/;
+/** How the C library describes ENOENT. Only tar's first message counts, because another error can cause it later. */
+const NO_FILE = /^(?:(?!\ntar: ).)*No such file or directory/s;
 
 const COPY_OPTIONS = fields<CopyOptions>(IN_CONTAINER);
 const COPY_OUT_OPTIONS = fields<CopyOutOptions>({ maxBytes: limit, ...IN_CONTAINER });

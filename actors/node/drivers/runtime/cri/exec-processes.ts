@@ -19,6 +19,8 @@ const FIND_TIMEOUT_MS = 10_000;
 const CANDIDATE_SETTLE_MS = 200;
 /** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */
 const SIGHUP_GRACE_MS = 500;
+/** Bounds the search for the processes of a command that keeps forking. */
+const MAX_STOP_ROUNDS = 5;
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -127,7 +129,21 @@ export async function terminateTree(root: ProcessIdentity | undefined, clock: Cl
   await poll(processPolling(clock, SIGHUP_GRACE_MS), undefined, () => !all.some(isAlive));
   // A process that has outlasted SIGHUP may have started others since.
   const left = all.filter(isAlive).map(({ pid }) => pid);
-  if (left.length > 0) for (const pid of withDescendants(left)) signalProcess(pid, 'SIGKILL');
+  if (left.length > 0) killTrees(left);
+}
+
+/** Stops every process first. Otherwise a shell whose child is killed could start its next command. */
+function killTrees(roots: number[]): void {
+  const stopped = new Set<number>();
+  let running = roots;
+  for (let round = 0; round < MAX_STOP_ROUNDS && running.length > 0; round += 1) {
+    for (const pid of running) {
+      signalProcess(pid, 'SIGSTOP');
+      stopped.add(pid);
+    }
+    running = withDescendants(roots).filter((pid) => !stopped.has(pid));
+  }
+  for (const pid of [...stopped, ...running]) signalProcess(pid, 'SIGKILL');
 }
 
 /** Whether the process is the OCI runtime, before it executes the command. */
