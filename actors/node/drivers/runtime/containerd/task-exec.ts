@@ -6,7 +6,7 @@
 // and environment. Its pipes are beside the container's own, where the shim sees them. containerd removes them
 // with the container if the agent is killed.
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { unlink } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import path from 'node:path';
@@ -18,7 +18,7 @@ import { runtimeError } from '../cri/cri-errors.ts';
 import type { Wire } from '../cri/cri-shapes.ts';
 import { commandProcess, type ProcessIdentity, terminateTree } from '../cri/exec-processes.ts';
 import { processPolling } from '../processes.ts';
-import { runProgram } from '../programs.ts';
+import type { PipeSupply } from './pipe-supply.ts';
 import { type InputPipe, openInput, openOutput, type TaskPipes } from './task-pipes.ts';
 
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
@@ -30,6 +30,7 @@ export interface TaskContainer {
   /** The `process` of its OCI runtime spec. */
   readonly spec: Wire;
   readonly pipes: TaskPipes;
+  readonly supply: PipeSupply;
 }
 
 type Output = 'stdout' | 'stderr';
@@ -63,11 +64,11 @@ class TaskCommand {
   /** Resolves when the command has started, or has failed to. */
   readonly #started: Promise<void>;
   readonly #outputs: Partial<Record<Output, Socket>> = {};
+  readonly #paths: Record<string, string> = {};
   readonly #waiting = new AbortController();
   #resolve!: (exitCode: number) => void;
   #reject!: (error: unknown) => void;
   #resized: Promise<unknown>;
-  #directory: string | undefined;
   #input: InputPipe | undefined;
   #process: ProcessIdentity | undefined;
   #hasStarted = false;
@@ -118,9 +119,9 @@ class TaskCommand {
     this.#started.then(() => this.#release()).catch(() => {});
   }
 
-  async #start({ initPid, spec, pipes }: TaskContainer): Promise<void> {
+  async #start({ initPid, spec, pipes, supply }: TaskContainer): Promise<void> {
     const { command: args, tty: terminal } = this.#request;
-    const paths = await this.#createPipes(path.dirname(path.dirname(pipes.stdout)));
+    const paths = await this.#createPipes(supply, path.dirname(path.dirname(pipes.stdout)));
     const env = terminal ? withTerm(spec.env) : spec.env;
     const json = JSON.stringify({ ...spec, args, terminal, env }).replace(UNLIMITED.rounded, UNLIMITED.exact);
     const process = { typeUrl: PROCESS_TYPE, value: Buffer.from(json) };
@@ -142,15 +143,12 @@ class TaskCommand {
     if (paths.stdin) await this.#openInput(paths.stdin);
   }
 
-  async #createPipes(parent: string): Promise<Record<string, string>> {
+  async #createPipes(supply: PipeSupply, directory: string): Promise<Record<string, string>> {
     const { stdin, tty } = this.#request;
-    const directory = await mkdtemp(path.join(parent, 'troupe-'));
-    this.#directory = directory;
+    const paths = this.#paths;
     const outputs: Output[] = tty ? ['stdout'] : ['stdout', 'stderr'];
     const names = stdin ? ['stdin', ...outputs] : outputs;
-    const paths = Object.fromEntries(names.map((name) => [name, path.join(directory, name)]));
-    const { exitCode, stderr } = await runProgram('mkfifo', Object.values(paths));
-    if (exitCode !== 0) throw new Error(`cannot create its pipes on the node: ${stderr.trim()}`);
+    for (const name of names) paths[name] = await supply.take(directory);
     for (const name of outputs) {
       const pipe = openOutput(paths[name]!).on('close', () => this.#closeIfDone());
       if (!this.#request[name]) pipe.resume();
@@ -184,7 +182,7 @@ class TaskCommand {
     if (this.#hasStarted && !this.#hasExited) await this.#terminate().catch(() => {});
     this.#input?.destroy();
     await this.#tasks('DeleteProcess', this.#id).catch(() => {});
-    if (this.#directory) await rm(this.#directory, { recursive: true, force: true });
+    await Promise.all(Object.values(this.#paths).map((pipe) => unlink(pipe)));
   }
 
   async #terminate(): Promise<void> {

@@ -18,6 +18,7 @@ import type { Runtime } from '../../../ports/runtime.ts';
 import { isCgroupV2 } from '../cgroups/cgroups.ts';
 import { containerdImport } from '../containerd/containerd-import.ts';
 import type { ContentCalls } from '../containerd/containerd-progress.ts';
+import { PipeSupply } from '../containerd/pipe-supply.ts';
 import { attachToTask } from '../containerd/task-attach.ts';
 import { execInTask } from '../containerd/task-exec.ts';
 import { pipesOf } from '../containerd/task-pipes.ts';
@@ -213,6 +214,7 @@ function streamCalls(
   clock: Clock,
 ): Pick<Runtime, 'execSync' | 'exec' | 'attach' | 'portForward'> {
   const execs = new ExecProcesses(clock);
+  const supply = new PipeSupply();
   return {
     async execSync(id, command, timeoutSeconds) {
       const request = { containerId: id, cmd: command, timeout: timeoutSeconds };
@@ -231,7 +233,8 @@ function streamCalls(
       const { pid: initPid = 0 } = shapes.containerStatusFromWire(response.status, response.info ?? {});
       const spec = shapes.processSpecFromWire(response.info ?? {});
       const pipes = spec && initPid > 0 ? await pipesOf(tasks, containerId) : undefined;
-      if (spec && pipes) return execInTask(tasks, clock, { initPid, spec, pipes }, { ...request, command });
+      if (spec && pipes)
+        return execInTask(tasks, clock, { initPid, spec, pipes, supply }, { ...request, command });
       const start = async () => {
         const { url } = await call('Exec', { ...request, cmd: command });
         return openProcess('Exec', url, request);
