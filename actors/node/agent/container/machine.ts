@@ -204,6 +204,8 @@ export const containerMachine = containerSetup.createMachine({
           { guard: 'isSpuriousExit', target: 'up', actions: 'clearWaiting' },
           { guard: 'isStillRunning', target: 'stopping', actions: 'clearWaiting' },
         ],
+        // containerd emits an exit before the status shows it, and returns from a stop call after that.
+        'container.exited': { guard: 'isStopRequested', target: 'inspecting', reenter: true },
         'container.stop': { target: 'stopping', actions: ['setStop', 'recordStopping'] },
         'probe.changed': [
           { guard: 'isReadiness', actions: 'setReady' },

@@ -160,3 +160,12 @@ test('does not restart a container that is stopped while a liveness failure is t
     now = stepper.step(now, EFFECT_RESULTS[type] as never);
   expect(now.value).toBe('terminated');
 });
+
+test('inspects again when the stop call returns, if the exit event came before the status had changed', () => {
+  const early = [
+    ...PATHS.stopping!,
+    { type: 'container.exited' },
+    { type: 'container.observed', ...run('running') },
+  ];
+  expect(typesOf(walk([...early, { type: 'container.exited' }]))).toEqual(['inspect']);
+});

@@ -15,8 +15,7 @@ export function isCgroupV2(root = CGROUP_ROOT): boolean {
 
 /** Removes the cgroup `group`, such as `/troupe/pod1`, and its descendants from every hierarchy. Idempotent. */
 export async function removeCgroup(group: string): Promise<void> {
-  // systemd mounts the root of cgroup v1 read-only, where removing a missing directory fails with EROFS.
-  for (const folder of await cgroupFolders(group)) await removeTree(folder);
+  for (const folder of await candidateFolders(group)) await removeTree(folder);
 }
 
 /** Returns the existing directories of the cgroup, or none if it was removed. */
@@ -34,7 +33,10 @@ async function candidateFolders(group: string): Promise<string[]> {
 }
 
 async function removeTree(folder: string): Promise<void> {
-  for (const child of (await foldersIn(folder)) ?? []) await removeTree(child);
+  const children = await foldersIn(folder);
+  // systemd mounts the root of cgroup v1 read-only, where removing a missing directory fails with EROFS.
+  if (!children) return;
+  for (const child of children) await removeTree(child);
   try {
     await rmdir(folder);
   } catch (error) {
