@@ -125,6 +125,36 @@ test('stop removes containers and keeps images', async () => {
   }
 });
 
+test('a copy of a directory with a volume is refused, and its removal leaves the original running', async () => {
+  const cluster = await startRealCluster({ runtime: 'containerd' });
+  try {
+    await cluster.client.resource('persistentvolumeclaims').create({
+      metadata: { name: 'data' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '16Mi' } } },
+    });
+    const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+    await cluster.client.resource('pods').create({
+      metadata: { name: 'user' },
+      spec: {
+        terminationGracePeriodSeconds: 1,
+        containers: [{ name: 'main', image: 'busybox', command: ['sleep', '3600'], volumeMounts }],
+        volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
+      },
+    });
+    const pod = cluster.client.pod('user');
+    await pod.until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
+    await pod.writeFile('/data/file', 'kept');
+    await runProgram('cp', ['-axT', cluster.directory, directory]);
+    expect(await run('up -d', 1)).toContain(
+      `is a copy of ${cluster.directory}, and would use the original's volumes`,
+    );
+    await run('down --volumes --yes');
+    expect(String(await pod.readFile('/data/file'))).toBe('kept');
+  } finally {
+    expect(await cluster.remove()).toEqual([]);
+  }
+});
+
 test('a lab refuses to overwrite existing files, and removes only its own files', async () => {
   const name = `--name life${process.pid}`;
   fs.writeFileSync(join(directory, 'n1'), 'mine');

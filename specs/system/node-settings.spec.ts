@@ -134,6 +134,8 @@ describe.each(CONTAINERD_VERSIONS)('startCluster on containerd %i', (major) => {
 
 test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and a new one gets the defaults', async () => {
   const released = (await run(process.execPath, ['setup/last-release.mjs', '0.8.0'])).stdout.trim();
+  const backup = join(scratch, 'backup');
+  const restore = () => run(process.execPath, [MAIN, 'restore', backup, '--yes', '--directory', directory]);
   const up = async (main: string, ...flags: string[]) => {
     const common = [
       '--directory',
@@ -164,6 +166,8 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
     ]);
     const { capacity, allocatable, nodeInfo } = JSON.parse(node.stdout).status;
     const config = await readFile(join(directory, 'node/containerd/config.toml'), 'utf8');
+    await rm(backup, { force: true });
+    await run(process.execPath, [main, 'backup', backup, '--directory', directory]);
     await run(process.execPath, [main, 'stop', '--directory', directory]);
     return {
       proxy: nodeInfo.kubeProxyVersion,
@@ -177,11 +181,15 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
   const former = await up(join(released, 'dist/bin/main.js'));
   expect(former).toMatchObject({ proxy: expect.stringMatching(/^(ip_vs|nftables) \(/), diskPercent: 90 });
   expect(await up(MAIN, '--containerd-config', containerdConfig)).toEqual({ ...former, hasAddition: true });
+  await restore();
   expect(await up(MAIN, '--forget', 'containerd-config')).toEqual(former);
   await troupe(['down', '--directory', directory]);
-  expect(await up(MAIN)).toMatchObject({
+  const chosen = await up(MAIN);
+  expect(chosen).toMatchObject({
     proxy: 'nftables',
     diskPercent: 95,
     containerd: expect.arrayContaining(['enable_unprivileged_ports = true']),
   });
+  await restore();
+  expect(await up(MAIN)).toEqual(chosen);
 });

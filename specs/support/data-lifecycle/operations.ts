@@ -11,7 +11,7 @@ import { writeFillers } from '../copies.ts';
 import type { Machine } from '../members/machine.ts';
 import { newStoreKey } from '../members/rotation.ts';
 import type { Run } from './run.ts';
-import { API_NAME, eventually, STORE, TODAY } from './site.ts';
+import { eventually, NEW_FLAGS, STORE, TODAY } from './site.ts';
 import { newerVolumes } from './volume-snapshots.ts';
 
 /** A tombstone waits for 150 s, and so does each MiB of originals if the cleaner cannot see every disk. */
@@ -67,7 +67,7 @@ export const OPERATIONS: Record<string, Operation> = {
       for (const machine of site.machines) {
         await site.stop([machine]);
         machine.main = join(TODAY, 'dist/bin/main.js');
-        await site.start([machine], ...(machine === site.machines[0] ? ['--tls-san', API_NAME] : []));
+        await site.start([machine], ...(machine === site.machines[0] ? NEW_FLAGS : []));
       }
       await site.endService();
     },

@@ -6,7 +6,7 @@ import type { Random } from '../../../messaging/ports.ts';
 import { isApiValidFor } from '../api-certificate.ts';
 import { DATA, type Data, emptyModel } from './data.ts';
 import { keptImages } from './kept-images.ts';
-import { API_NAME, eventually, type Site, STORE, TODAY } from './site.ts';
+import { API_NAME, eventually, MAX_PODS, type Site, STORE, TODAY } from './site.ts';
 import { volumeSnapshots } from './volume-snapshots.ts';
 
 /** History is kept for 30 s, and a tombstone for another 150 s. */
@@ -48,6 +48,11 @@ export class Run {
     for (const { directory } of site.checkout === TODAY ? site.machines : [])
       await eventually(async () =>
         expect(await isApiValidFor(statePaths(directory).kubeconfig, API_NAME)).toBe(true),
+      );
+    const first = site.machines.find((machine) => machine === site.firstMachine);
+    if (first && site.checkout === TODAY)
+      await eventually(async () =>
+        expect((await clients.troupe.get('nodes', first.name)).status?.capacity?.pods).toBe(MAX_PODS),
       );
     const differences: string[] = [];
     const compare = (name: string) =>

@@ -15,6 +15,9 @@ export const STORE = 'KV_troupe_dev';
 const RETENTION = ['--history-retention', '30s', '--fact-retention', '24h'];
 /** Only one machine is started with this name, and all must serve it. */
 export const API_NAME = 'api.example.com';
+/** The first machine gets it at its first start on this release, and must keep it. */
+export const MAX_PODS = '77';
+export const NEW_FLAGS = ['--tls-san', API_NAME, '--max-pods', MAX_PODS];
 const GRANTS = ['--publish', 'orders.>', '--stream', 'ORDERS', '--bucket', 'carts'];
 const REQUEST_MS = 30_000;
 const LOG_LINES = 15;
@@ -46,6 +49,7 @@ export class Site implements AsyncDisposable {
   readonly root = mkdtempSync('/tmp/troupe-data-');
   /** The machines of the cluster. There are none while the service runs alone on the user's own server. */
   machines: Machine[] = [];
+  firstMachine: Machine | undefined;
   /** The installed release. */
   checkout: string;
   isEncrypted = false;
@@ -83,6 +87,7 @@ export class Site implements AsyncDisposable {
   async startFirstMachine(): Promise<void> {
     const machine = this.newMachine();
     this.machines = [machine];
+    this.firstMachine = machine;
     await this.troupe(
       'up',
       '--detach',
@@ -91,7 +96,7 @@ export class Site implements AsyncDisposable {
       '--node',
       machine.name,
       ...RETENTION,
-      ...(this.checkout === TODAY ? ['--tls-san', API_NAME] : []),
+      ...(this.checkout === TODAY ? NEW_FLAGS : []),
       ...WAIT,
     );
   }
