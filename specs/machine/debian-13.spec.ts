@@ -126,3 +126,33 @@ test("the guide's recipe runs pods without root, and starts them again in a new 
   expect(await inShell('', 'troupe down --yes')).toMatch(/^emulated$/m);
   expect(await machine.run('find /home/user/.local/state/rootless -type f')).toBe('');
 });
+
+test("the sandbox guide's unit keeps a sandbox through a deploy and a crash", async () => {
+  const guide = readFileSync('docs/guides/sandbox.md', 'utf8');
+  const [unit] = guide.match(/(?<=```ini\n).*?(?=\n```)/s)!;
+  await write(
+    '/etc/systemd/system/sandboxes.service',
+    unit!
+      .replace('/usr/bin/node', await machine.run('command -v node'))
+      .replace('[Service]', `$&\nEnvironment=MIRROR=${GUEST_MIRROR}`),
+  );
+  const inSandbox = async (script: string) => {
+    const request = repeated(`curl -fs localhost:8080/ada -d '${script}'`);
+    return JSON.parse(await machine.run(`(${request}) || { journalctl -u sandboxes; false; }`)).stdout;
+  };
+  try {
+    await machine.run(`cd /opt/sandboxes; ${/^cp .*/m.exec(guide)![0]}; systemctl enable --now sandboxes`);
+    const pid = await inSandbox('echo kept >file; /bin/sleep 9999 >/dev/null 2>&1 & printf $!');
+    for (const command of ['restart', 'kill --kill-whom=main --signal=KILL']) {
+      await machine.run(`systemctl ${command} sandboxes`);
+      expect(await inSandbox(`cat file /proc/${pid}/comm /sys/fs/cgroup/memory.max`)).toBe(
+        `kept\nsleep\n${256 * 2 ** 20}\n`,
+      );
+    }
+    expect((await machine.run('journalctl -u sandboxes')).match(/(?<=Failed with result ')[\w-]+/g)).toEqual([
+      'signal',
+    ]);
+  } finally {
+    await machine.run('systemctl disable --now sandboxes; troupe down --directory /var/lib/sandboxes');
+  }
+});
