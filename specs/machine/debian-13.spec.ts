@@ -56,6 +56,8 @@ beforeAll(async () => {
   await write('/opt/pods.yaml', `${webManifest(1)}---${LIMITED_POD}`);
   await machine.run(`for chain in OUTPUT PREROUTING; do
     iptables -t nat -A $chain -d ${MIRROR} -j DNAT --to ${new URL(GUEST_MIRROR).hostname}; done`);
+  // Docker's policy also drops the packets of every container of Podman.
+  await machine.run('for side in -i -o; do iptables -I DOCKER-USER $side podman0 -j ACCEPT; done');
 });
 
 afterAll(() => machine?.remove());
@@ -91,9 +93,9 @@ test('under AppArmor, a pod without privilege escalation signals its own process
 });
 
 test.each([
-  ['docker', ''],
-  ['docker', '--cgroupns host'],
   ['podman', ''],
+  ['docker', '--cgroupns host'],
+  ['docker', ''],
 ])('the image serves a page and enforces a memory limit under %s %s', async (engine, options) => {
   try {
     await machine.run(`${engine} run -d --privileged --name node --hostname ${engine} -m 2g ${options} \
