@@ -1,9 +1,10 @@
 // A lab of three members and a node. A pod looks up a Service with glibc's resolver while its member is restarted,
 // goes back to the last release, and is upgraded.
 import { execFileSync } from 'node:child_process';
-import { readFileSync, truncateSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
+import { ID_FILE } from '../../daemon/state/directory-id.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -56,6 +57,12 @@ async function failedLookups(): Promise<string[]> {
 
 beforeAll(async () => {
   lab = await startLab('--members', '3', '--nodes', '4');
+  // COMPAT(0.8.0): its directories have no ID, which a new one gets when this spec runs in a container.
+  if (!existsSync(join(folder(), ID_FILE))) return;
+  await lab.onMember('n2', 'stop');
+  rmSync(join(folder(), ID_FILE));
+  await lab.onMember('n2', UP);
+  await untilHealthy();
 });
 
 afterAll(async () => {
