@@ -5,9 +5,10 @@ const childProcess = require('node:child_process');
 const { appendFileSync, existsSync, readdirSync, readFileSync } = require('node:fs');
 const files = require('node:fs/promises');
 const { syncBuiltinESMExports } = require('node:module');
+const { callbackify } = require('node:util');
 
 const STEPS = process.env.STEPS;
-const PROGRAMS = ['mkfs.ext4', 'losetup', 'e2fsck', 'mount', 'umount'];
+const PROGRAMS = ['mkfs.ext4', 'losetup', 'e2fsck', 'mount', 'umount', 'rm'];
 /** What a path is to a volume: its image, its mounts, the folder of its pod, and the agent's own note of it. */
 const PLACES = [
   [/\/loop\/\.gone-/, 'removed image'],
@@ -39,7 +40,7 @@ childProcess.execFile = (program, args, options, answer) =>
     answer(...result);
   });
 
-const { mkdir, rename, rm, rmdir } = files;
+const { mkdir, rename, rm, rmdir, unlink } = files;
 files.mkdir = async (path, options) => {
   await mkdir(path, options);
   done('mkdir', path);
@@ -58,13 +59,17 @@ files.rename = async (from, to) => {
   await rename(from, to);
   done(isNote ? `write ${word}` : 'rename', to);
 };
-files.rm = async (path, options) => {
+const removing = (remove) => async (path, options) => {
   const isThere = existsSync(path);
   if (isThere && placeOf(path) === 'note') taken('volume.detach');
-  await rm(path, options);
-  // What was half made goes before it is made anew.
+  await remove(path, options);
+  // An incomplete image is removed before the next attempt.
   if (isThere && !path.endsWith('.new')) done('rm', path);
 };
+files.rm = removing(rm);
+files.unlink = removing(unlink);
+// The agent uses the callback API for paths that a user can choose.
+require('node:fs').rename = callbackify(files.rename);
 syncBuiltinESMExports();
 
 /** The file behind a loop device, if it is one that is taken. */
