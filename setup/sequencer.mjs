@@ -37,6 +37,8 @@ const FIRST = [
   'lab-network-policy',
   'charts',
   'helm-releases',
+  // It must end before sim-nats-verdicts starts. Each runs up to 40 programs, whose timeouts are in real time.
+  'sim-nats',
   'lab-machines',
   'local-store',
   'store-recovery',
