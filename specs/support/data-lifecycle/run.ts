@@ -52,7 +52,10 @@ export class Run {
     const first = site.machines.find((machine) => machine === site.firstMachine);
     if (first && site.checkout === TODAY)
       await eventually(async () =>
-        expect((await clients.troupe.get('nodes', first.name)).status?.capacity?.pods).toBe(MAX_PODS),
+        expect(await clients.troupe.get('nodes', first.name)).toHaveProperty(
+          'status.capacity.pods',
+          MAX_PODS,
+        ),
       );
     const differences: string[] = [];
     const compare = (name: string) =>
