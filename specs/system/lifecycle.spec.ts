@@ -151,6 +151,7 @@ test('a copy of a directory with a volume is refused, and its removal leaves the
     await run('down --volumes --yes');
     expect(String(await pod.readFile('/data/file'))).toBe('kept');
   } finally {
+    await troupe(['down', '--volumes', '--yes', '--directory', cluster.directory]);
     expect(await cluster.remove()).toEqual([]);
   }
 });
