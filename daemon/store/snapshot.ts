@@ -3,7 +3,7 @@
 // One pass over a live bucket is not a snapshot: a value can be superseded and erased before the pass reaches it. The
 // write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
 // revision, it holds exactly the state at that round's last revision.
-import { belongsToCluster, isStandaloneRunning } from '../../actors/cluster/adoption.ts';
+
 import {
   decodeRecord,
   encodeRecord,
@@ -12,6 +12,7 @@ import {
   type RecordOf,
   withEpoch,
 } from '../../actors/runtime/index.ts';
+import { belongsToCluster, isStandaloneRunning } from '../../actors/user-kinds/adoption.ts';
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

@@ -1,7 +1,8 @@
 // The simulated world of one run: replicas as `serve` starts them, their store, and no cluster.
-import { type Standalone, startStandalone } from '../../actors/cluster/standalone.ts';
+
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { ActorRecord } from '../../actors/runtime/index.ts';
+import { type Standalone, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import { skippableMs } from '../../messaging/background-clock.ts';
 import type { Entry, World } from '../../messaging/ports.ts';
 import { SimCluster } from '../sim/cluster.ts';

@@ -1,5 +1,5 @@
 // Connects an app to its store: in memory, in a directory, or on NATS.
-import { subscriptionsNeeded } from '../../actors/cluster/subscription-count.ts';
+import { subscriptionsNeeded } from '../../actors/user-kinds/subscription-count.ts';
 import { diskFull, MIN_DISK_BYTES } from '../../messaging/buckets.ts';
 import { memoryNetwork } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';

@@ -1,11 +1,12 @@
 // Runs the kinds of one replica of `serve` or `hostKinds`. If the store belongs to a cluster, the replica is one of its
 // services. Otherwise it is standalone, until a cluster adopts the store.
-import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
-import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts';
+
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
-import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
 import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
 import { succeedsWithin, WriteFailures } from '../../actors/runtime/index.ts';
+import { type KindHosts, startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
+import { whileHosting } from '../../actors/user-kinds/kind-lifecycle.ts';
+import { type StandaloneOptions, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import type { Family } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';

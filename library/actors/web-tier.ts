@@ -1,10 +1,11 @@
 // A process that reaches actors and runs none. It holds no lease and creates no bucket. Only the HTTP handler reads
 // the store, so that is opened at the handler's first request.
-import { connectService } from '../../actors/cluster/hosting/service-connection.ts';
+
 import { findObjects } from '../../actors/cluster/same-store.ts';
 import { digestIfIdle } from '../../actors/machines/index.ts';
 import { KERNEL_LIMITS } from '../../actors/resources/index.ts';
 import { allowsSelection, hostView, objectBucket } from '../../actors/runtime/index.ts';
+import { connectService } from '../../actors/user-kinds/hosting/service-connection.ts';
 import { type Family, processFamilies } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { RecordSource } from '../http/records.ts';

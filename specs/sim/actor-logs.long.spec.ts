@@ -1,9 +1,10 @@
 // Callers append to logs and trim them, while replicas crash, and messages and writes are lost or arrive late. Readers
 // and followers get each entry once and in the same order, and a deletion leaves no page. Other logs also drop
 // entries, and their followers end with the entries of a model.
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+
 import { LogWriter } from '../../actors/machines/log/log-writer.ts';
 import { isLogKey } from '../../actors/runtime/index.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { KernelWorld } from '../support/kernel-world.ts';
 import { Journal, Room } from '../support/log-kinds.ts';

@@ -1,7 +1,7 @@
 // Machine × edit × rolling deploy × rollback × crash, with events from clients, outboxes and a stream in flight. Each
 // accepted message is applied once, and each piece of outside work has one key. `SEED=7` replays one seed, and
 // `SEEDS=200` runs more of them.
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { requestRollback } from '../../client/actor-rollback.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';

@@ -1,9 +1,9 @@
 // Replicas without a cluster crash, stall and hand over, commits arrive late, and the store goes back. No view shows
 // the actors, and none gets a second message, so only the index can wake them. All must finish.
 import { assign, createMachine, fromPromise } from 'xstate';
-import { type Standalone, startStandalone } from '../../actors/cluster/standalone.ts';
 import { Waker } from '../../actors/runtime/index.ts';
 import { Compactor } from '../../actors/runtime/store/compactor.ts';
+import { type Standalone, startStandalone } from '../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../index.ts';
 import { SimCluster } from '../../lab/sim/cluster.ts';
 import type { SimProcess } from '../../lab/sim/process.ts';

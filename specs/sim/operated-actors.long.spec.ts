@@ -1,7 +1,7 @@
 // Callers repeat their requests with IDs and wait for a state, while an operator pauses and edits the actor, replicas
 // crash, and messages and writes are lost. Each request is applied once, and always gets the same reply.
 import { assign, createMachine } from 'xstate';
-import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { type KindHosts, startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { defineKind } from '../../index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { KernelWorld } from '../support/kernel-world.ts';

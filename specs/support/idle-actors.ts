@@ -1,7 +1,7 @@
 // Two hosts and a service whose views keep only a few idle actors, and a kind with more actors than that.
 import { assign, createMachine } from 'xstate';
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import type { View } from '../../actors/runtime/index.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { type ActorDefinition, defineKind } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
 import { BASE_KINDS } from './kind-sets.ts';

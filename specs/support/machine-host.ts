@@ -1,6 +1,6 @@
 // A test fixture for users' machines: a host, a service that can crash, and a client, on a manual clock.
 import type { AnyStateMachine } from 'xstate';
-import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { type KindHosts, startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { type ActorDefinition, defineKind } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
 import { POD_KINDS } from './kind-sets.ts';

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import { assign, createMachine } from 'xstate';
 import { parse } from 'yaml';
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { Order } from '../../bench/restate/order-machine.ts';
 import { serveOnLoopback } from '../../daemon/gateway/loopback.ts';
 import { defineKind } from '../../index.ts';

@@ -1,6 +1,7 @@
 // A host and services that run users' kinds, on a manual clock.
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+
 import { decodeRecord } from '../../actors/runtime/index.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import type { ActorDefinition } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
 import { POD_KINDS } from './kind-sets.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type App, connectApp, defineHandlers, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
-import { ClusterLink } from '../../actors/cluster/hosting/cluster-link.ts';
+import { ClusterLink } from '../../actors/user-kinds/hosting/cluster-link.ts';
 import { connect, connectNats, silentTrace, systemClock, systemRandom } from '../../index.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { grantOf, rule } from '../support/rbac.ts';

@@ -4,13 +4,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { credsAuthenticator, connect as dial, type NatsConnection } from '@nats-io/transport-node';
 import { assign, createMachine, sendTo } from 'xstate';
-import { ATTEMPT_MS, ClusterLink } from '../../actors/cluster/hosting/cluster-link.ts';
-import { encodeParts, type Operation } from '../../actors/cluster/hosting/protocol.ts';
-import { relayedConsumers } from '../../actors/cluster/hosting/stream-relay.ts';
 import { consumerOf } from '../../actors/machines/index.ts';
 import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { headId } from '../../actors/runtime/store/log-pages.ts';
 import { pageId } from '../../actors/runtime/store/request-pages.ts';
+import { ATTEMPT_MS, ClusterLink } from '../../actors/user-kinds/hosting/cluster-link.ts';
+import { encodeParts, type Operation } from '../../actors/user-kinds/hosting/protocol.ts';
+import { relayedConsumers } from '../../actors/user-kinds/hosting/stream-relay.ts';
 import { saveContext } from '../../daemon/context.ts';
 import {
   actorOf,

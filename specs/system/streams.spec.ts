@@ -1,6 +1,7 @@
 // Two replicas of a service consume a stream of a real nats-server.
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+
 import { consumerOf } from '../../actors/machines/index.ts';
+import { startKindHosts } from '../../actors/user-kinds/kind-hosts.ts';
 import { connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';

@@ -31,6 +31,7 @@ const LAYERS = [
   'actors/service',
   'actors/workload',
   'actors/cluster',
+  'actors/user-kinds',
   'actors',
   'gateway',
   'daemon',

@@ -3,7 +3,7 @@ import { assign, enqueueActions, setup } from 'xstate';
 import { actorOf, askActor, defineKind, effect } from '../../../index.ts';
 import { add, Ledger } from '../../support/ledger.ts';
 
-export { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+export { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 export { Ledger };
 
 interface Order {

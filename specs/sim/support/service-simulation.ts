@@ -1,6 +1,7 @@
 // Services that host users' kinds, and that crash and stall on a faulty network.
-import { type KindHosts, startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+
 import type { LimitOverrides } from '../../../actors/resources/index.ts';
+import { type KindHosts, startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import type { ActorDefinition } from '../../../index.ts';
 import { ProcessClock } from '../../../lab/sim/clock.ts';
 import { SimProcess } from '../../../lab/sim/process.ts';

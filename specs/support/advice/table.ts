@@ -3,7 +3,7 @@
 
 /** Printed and then run by `specs/unit/cli/advice.spec.ts`. */
 export const RUN_IN_MEMORY = [
-  'actors/cluster/bulk/apply.ts: actor resume',
+  'actors/user-kinds/bulk/apply.ts: actor resume',
   'actors/machines/decisions/decide-repair.ts: actor edit',
   'actors/machines/waits/stored-waits.ts: actor resume',
   'actors/resources/kinds/check-release.ts: actor rollback ‹name› --move ‹state›=STATE',
@@ -147,7 +147,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   ],
   'It is an error for a program with a limited credential, and the flags depend on that program.': [
     'actors/access/service-grant.ts: credential create',
-    'actors/cluster/hosting/hosting-service.ts: credential create',
+    'actors/user-kinds/hosting/hosting-service.ts: credential create',
     'cli/doctor/nats-checks.ts: doctor',
     'messaging/nats/link.ts: credential create',
     'messaging/nats/subscription-errors.ts: credential create',

@@ -1,7 +1,7 @@
 // `troupe actor failures`, and what `troupe why` says about failed work, against a host and one replica.
 import { defineHandlers } from 'troupe/actors';
 import { assign, createMachine, sendTo } from 'xstate';
-import { type KindHosts, startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { type KindHosts, startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { diagnoseActor } from '../../../client/diagnosis.ts';
 import { actorOf, defineKind } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';

@@ -1,6 +1,6 @@
 // `troupe actor`, against a host and one replica.
 import { assign, createMachine } from 'xstate';
-import { type KindHosts, startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { type KindHosts, startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { defineKind } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';

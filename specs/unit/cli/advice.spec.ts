@@ -2,7 +2,7 @@
 // or in `specs/system/advice.spec.ts`, unless `specs/support/advice/table.ts` says why not.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { assign, createMachine, fromPromise } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { ACTIONS } from '../../../cli/command-line.ts';
 import { COMMANDS } from '../../../cli/table.ts';
 import { clusterFlags } from '../../../daemon/printed-command.ts';
@@ -185,7 +185,7 @@ describe('advice on a cluster in memory [long]', () => {
     ['actors/resources/operations/repair.ts: actor resume', 'actor retry door/p'],
     ['actors/resources/operations/operated-record.ts: actor resume', 'describe door/p'],
     ['actors/machines/waits/stored-waits.ts: actor resume', 'why door/p'],
-    ['actors/cluster/bulk/apply.ts: actor resume', 'actor send doors --all jam'],
+    ['actors/user-kinds/bulk/apply.ts: actor resume', 'actor send doors --all jam'],
   ])('%s', async (id, line) => {
     await rig.client.actor(Door, 'p').apply({} as never);
     await printed('actor pause door/p');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { answerAsStandalone } from '../../../actors/cluster/adoption.ts';
+import { answerAsStandalone } from '../../../actors/user-kinds/adoption.ts';
 import { readInputs } from '../../../cli/sim/inputs.ts';
 import { Revisions } from '../../../cli/sim/revisions.ts';
 import { connect } from '../../../cli/world.ts';

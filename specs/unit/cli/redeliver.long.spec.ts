@@ -1,6 +1,6 @@
 // `troupe actor redeliver`.
 import { assign, createMachine } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { defineKind } from '../../../index.ts';
 import { defineHandlers } from '../../../library/actors/index.ts';
 import { Rig } from './rig.ts';

@@ -1,10 +1,10 @@
 // A BulkOperation in a cluster: crashes, outages, permissions and mixed releases.
 import { assign, createMachine, sendTo } from 'xstate';
 import { credentialGroup, credentialRecord } from '../../../actors/access/credentials.ts';
-import { WINDOW_LIMITS } from '../../../actors/cluster/bulk/select.ts';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { encodeRecord } from '../../../actors/runtime/index.ts';
 import { preferredHost } from '../../../actors/runtime/sharding/owners.ts';
+import { WINDOW_LIMITS } from '../../../actors/user-kinds/bulk/select.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { clientOf } from '../../../client/index.ts';
 import { actorOf, defineKind } from '../../../index.ts';
 import { shardOf } from '../../../messaging/identity.ts';

@@ -1,6 +1,6 @@
 // The details on which callers branch arrive from a host, and are recovered from the text of an earlier release.
 import { createMachine } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { defineKind } from '../../../index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { configMapOf } from '../../support/retention.ts';

@@ -1,7 +1,7 @@
 // A service's requests to the store, when the host that NATS has chosen for them does not answer.
-import { ClusterLink } from '../../../actors/cluster/hosting/cluster-link.ts';
-import { encodeParts } from '../../../actors/cluster/hosting/protocol.ts';
-import { RelayedBucket } from '../../../actors/cluster/hosting/relayed-bucket.ts';
+import { ClusterLink } from '../../../actors/user-kinds/hosting/cluster-link.ts';
+import { encodeParts } from '../../../actors/user-kinds/hosting/protocol.ts';
+import { RelayedBucket } from '../../../actors/user-kinds/hosting/relayed-bucket.ts';
 import { respondError } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';

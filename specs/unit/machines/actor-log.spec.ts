@@ -1,11 +1,11 @@
 // Each actor can have a log, whose entries are stored outside its record.
 
 import { createMachine } from 'xstate';
-import { objectsPage, scanPage } from '../../../actors/cluster/hosting/feed-handler.ts';
 import { LOG_LIMITS } from '../../../actors/machines/record/stored-log.ts';
 import { isLogKey } from '../../../actors/runtime/index.ts';
 import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
 import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
+import { objectsPage, scanPage } from '../../../actors/user-kinds/hosting/feed-handler.ts';
 import { defineLog } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';
 import { injectLimits } from '../../support/limits.ts';

@@ -1,8 +1,8 @@
 // Dead letters: what is stored, its bounds, and redelivery through the client and the command.
 import { assign, createMachine, fromCallback, sendTo } from 'xstate';
-import { excessOf, PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
-import { ownDeadLetter, ownStreamLetter } from '../../../actors/cluster/hosting/relayed-dead-letters.ts';
 import { encodeRecord } from '../../../actors/runtime/index.ts';
+import { excessOf, PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
+import { ownDeadLetter, ownStreamLetter } from '../../../actors/user-kinds/hosting/relayed-dead-letters.ts';
 import { actorOf, defineKind, publish } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { injectLimits } from '../../support/limits.ts';

@@ -1,9 +1,9 @@
 // The rules of `retry`, `cancel` and dead letters, on a cluster's host with a service. serve/repair.long.spec.ts
 // generates the bugs that `retry` must repair.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
 import { QUEUE_LIMITS } from '../../../actors/resources/operations/letter-queue.ts';
 import { advanceMark } from '../../../actors/runtime/store/compaction-mark.ts';
+import { PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
 import { actorOf, askActor, defineKind, invocationOf, refuse, withRetry } from '../../../index.ts';
 import { defineHandlers, defineLog, serve } from '../../../library/actors/index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';

@@ -1,7 +1,7 @@
 // A planned move of an actor waits for its running work, while its replica keeps serving.
 import { defineHandlers, defineKind } from 'troupe/actors';
 import { createMachine, fromCallback, fromPromise } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 

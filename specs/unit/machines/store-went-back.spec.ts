@@ -1,7 +1,8 @@
 // The object bucket goes back under a host, a service, an agent and a client on the memory network.
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+
 import { decodeRecord, objectBucket, readMark } from '../../../actors/runtime/index.ts';
 import { View } from '../../../actors/runtime/store/view.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { encode, respondError } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // A kind consumes a stream of the in-memory cluster.
 
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { findStreamOutcome, markChange, marksAfter } from '../../../actors/runtime/ledger/stream-marks.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { type ClusterOptions, startCluster } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';

@@ -1,8 +1,8 @@
 // Operations on a selection of actors, through `serve` in virtual time.
 import { defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
-import { WINDOW_LIMITS } from '../../../actors/cluster/bulk/select.ts';
-import { SELECTION_LIMITS } from '../../../actors/cluster/bulk/selections.ts';
+import { WINDOW_LIMITS } from '../../../actors/user-kinds/bulk/select.ts';
+import { SELECTION_LIMITS } from '../../../actors/user-kinds/bulk/selections.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));

@@ -1,7 +1,7 @@
 // Each sort of timer follows a step of the wall clock within seconds.
 import { defineHandlers } from 'troupe/actors';
 import { createMachine } from 'xstate';
-import { startStandalone } from '../../../actors/cluster/standalone.ts';
+import { startStandalone } from '../../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../../index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { SkewedClock } from '../../support/skewed-clock.ts';

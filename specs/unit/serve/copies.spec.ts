@@ -1,9 +1,9 @@
 // A copy of the cleaner is no change for any reader.
 
-import { changesAfter } from '../../../actors/cluster/hosting/feed-handler.ts';
-import { entryOfPart } from '../../../actors/cluster/hosting/protocol.ts';
 import { scan } from '../../../actors/resources/history/window.ts';
 import { objectBucket } from '../../../actors/runtime/index.ts';
+import { changesAfter } from '../../../actors/user-kinds/hosting/feed-handler.ts';
+import { entryOfPart } from '../../../actors/user-kinds/hosting/protocol.ts';
 import { Projections } from '../../../library/projection/projections.ts';
 import { EXPORT_LIMITS, storedActors } from '../../../library/projection/stored-actors.ts';
 import { copyAll } from '../../support/copies.ts';

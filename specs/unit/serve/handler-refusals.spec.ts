@@ -2,7 +2,7 @@
 import { askActor, defineHandlers, defineKind, refuse as refuseAction, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { assign, createMachine, setup } from 'xstate';
-import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
+import { PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
 import { injectLimits } from '../../support/limits.ts';
 
 const REFUSED = { code: 'CONFLICT', message: 'no funds', details: { refused: true } };

@@ -1,6 +1,6 @@
 // The event of a failed call is kept, however large it is and however badly it compresses.
 import { defineHandlers } from 'troupe/actors';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';

@@ -1,6 +1,6 @@
 // A replica that starts after the only other one was killed answers soon, and takes nothing from one that still runs.
 import { assign, createMachine } from 'xstate';
-import { startStandalone } from '../../../actors/cluster/standalone.ts';
+import { startStandalone } from '../../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../../index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 

@@ -1,9 +1,9 @@
 // A step or a handler that produces too much is refused at the limit. Each spec counts what was produced until then.
 import { actorOf, defineHandlers, defineKind, defineLog, publish, serve } from 'troupe/actors';
 import { assign, createMachine, enqueueActions, fromCallback, raise, sendTo } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { CALL_LIMITS } from '../../../actors/machines/record/stored-calls.ts';
 import { fits, SendBudget, withMessages } from '../../../actors/machines/record/stored-outbox.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';

@@ -1,6 +1,6 @@
 // When work ends, each applied call belongs to a run that returned or refused, or else `failures` names it.
 import { createMachine, sendTo } from 'xstate';
-import { PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
+import { PER_KIND } from '../../../actors/user-kinds/dead-letters/retention.ts';
 import {
   actorOf,
   askActor,

@@ -1,8 +1,8 @@
 // Standalone replicas do not follow users' kinds. These specs cover everything that needs those records all the same.
 import { assign, createMachine, fromCallback } from 'xstate';
-import { type Standalone, startStandalone } from '../../../actors/cluster/standalone.ts';
 import { hostFamilies } from '../../../actors/resources/index.ts';
 import { pageId, receiptPage } from '../../../actors/runtime/store/request-pages.ts';
+import { type Standalone, startStandalone } from '../../../actors/user-kinds/standalone.ts';
 import { defineKind } from '../../../index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';

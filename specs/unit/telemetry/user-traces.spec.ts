@@ -9,7 +9,7 @@ import {
 } from '@opentelemetry/sdk-trace-base';
 import { askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, createMachine, fromPromise } from 'xstate';
-import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { emptyResource } from '../../../messaging/system/detached.ts';
 import { tracerOf } from '../../../messaging/telemetry/opentelemetry.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';

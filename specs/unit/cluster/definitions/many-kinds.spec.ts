@@ -1,6 +1,6 @@
 // A replica starts and hands over all of its kinds together. Times are those of a manual clock.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { startKindHosts } from '../../../../actors/cluster/definitions/kind-hosts.ts';
+import { startKindHosts } from '../../../../actors/user-kinds/kind-hosts.ts';
 import { type ActorDefinition, actorOf, defineKind } from '../../../../index.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';
 import { POD_KINDS } from '../../../support/kind-sets.ts';

@@ -1,7 +1,7 @@
 // A service learns the oldest release among the cluster's hosts, and refuses hosts that are too old.
 import { createMachine } from 'xstate';
-import { startKindHosts } from '../../../../actors/cluster/definitions/kind-hosts.ts';
-import { encodeParts } from '../../../../actors/cluster/hosting/protocol.ts';
+import { encodeParts } from '../../../../actors/user-kinds/hosting/protocol.ts';
+import { startKindHosts } from '../../../../actors/user-kinds/kind-hosts.ts';
 import { defineKind } from '../../../../index.ts';
 import { encode } from '../../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

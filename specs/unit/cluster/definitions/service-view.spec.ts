@@ -1,6 +1,7 @@
 // A service follows only the kinds that it needs, and the cluster's hosts do the work that needs the others.
-import { startKindHosts } from '../../../../actors/cluster/definitions/kind-hosts.ts';
-import { decodeParts, encodeParts } from '../../../../actors/cluster/hosting/protocol.ts';
+
+import { decodeParts, encodeParts } from '../../../../actors/user-kinds/hosting/protocol.ts';
+import { startKindHosts } from '../../../../actors/user-kinds/kind-hosts.ts';
 import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
 import { denyPolicy, SECRET, shopKind } from '../../../support/shop-kinds.ts';

@@ -1,4 +1,4 @@
-import { withPacedLeases, withSharedLeases } from '../../../../actors/cluster/hosting/shared-leases.ts';
+import { withPacedLeases, withSharedLeases } from '../../../../actors/user-kinds/hosting/shared-leases.ts';
 import { memoryNetwork, seededRandom, silentTrace, systemClock, TroupeError } from '../../../../index.ts';
 import type { WatchOptions } from '../../../../messaging/ports.ts';
 

@@ -4,6 +4,9 @@
 import { isUnanswered, whileProgressing } from '../../messaging/start-up.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { kindOf } from '../../schemas/kind-table.ts';
+import { CustomResourceDefinition } from '../cluster/definitions/actor.ts';
+import { registerCustomKinds } from '../cluster/definitions/registration.ts';
+import { garbageCollection } from '../cluster/garbage-collector.ts';
 import {
   FactRelay,
   Host,
@@ -29,12 +32,9 @@ import {
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
 import { BulkOperation } from './bulk/actor.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
-import { CustomResourceDefinition } from './definitions/actor.ts';
-import { type KindHosts, startKindHosts } from './definitions/kind-hosts.ts';
-import { registerCustomKinds } from './definitions/registration.ts';
-import { garbageCollection } from './garbage-collector.ts';
 import { HostedCollector } from './hosting/hosted-collector.ts';
 import { withSharedLeases } from './hosting/shared-leases.ts';
+import { type KindHosts, startKindHosts } from './kind-hosts.ts';
 import { OwnerKinds } from './owner-kinds.ts';
 
 export type StandaloneOptions = Pick<

@@ -2,22 +2,23 @@
 // service can gain a kind during a rolling update. All kinds of one process share one view and one watch of the leases.
 // These hosts do not serve the NATS API (`serveApi: false`).
 
-import { idOfKey } from '../../../messaging/identity.ts';
-import { type Consumers, jetStreamOf } from '../../../messaging/jetstream.ts';
-import { exponential, retry } from '../../../messaging/retry.ts';
-import { isUnanswered } from '../../../messaging/start-up.ts';
-import { subjectsOf } from '../../../messaging/subjects.ts';
-import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { groupOf } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import { idOfKey } from '../../messaging/identity.ts';
+import { type Consumers, jetStreamOf } from '../../messaging/jetstream.ts';
+import { exponential, retry } from '../../messaging/retry.ts';
+import { isUnanswered } from '../../messaging/start-up.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
+import { definitionKind, HOSTED } from '../../schemas/custom/definition.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { groupOf } from '../../schemas/kind.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { registerCustomKinds } from '../cluster/definitions/registration.ts';
 import {
   asDurable,
   checkSubscriptions,
   followRollbacks,
   startPresence,
   startSubscriptions,
-} from '../../machines/index.ts';
+} from '../machines/index.ts';
 import {
   type ActorDefinition,
   checkRelease,
@@ -26,13 +27,12 @@ import {
   KERNEL_LIMITS,
   type OpenBuckets,
   openBuckets,
-} from '../../resources/index.ts';
-import { Router, WAKE } from '../../runtime/index.ts';
-import { serveRepublishing, withSubscriptionsIn } from '../hosting/pod-streams.ts';
-import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
-import { withPacedLeases, withSharedLeases } from '../hosting/shared-leases.ts';
+} from '../resources/index.ts';
+import { Router, WAKE } from '../runtime/index.ts';
+import { serveRepublishing, withSubscriptionsIn } from './hosting/pod-streams.ts';
+import { connectService, type ServiceOptions } from './hosting/service-connection.ts';
+import { withPacedLeases, withSharedLeases } from './hosting/shared-leases.ts';
 import { allFinished, drain, handOver, whileHosting } from './kind-lifecycle.ts';
-import { registerCustomKinds } from './registration.ts';
 
 export type KindHostOptions = Pick<
   HostOptions,

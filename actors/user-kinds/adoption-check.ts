@@ -3,12 +3,12 @@
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { onCodes } from '../../messaging/retry.ts';
 import { whileProgressing } from '../../messaging/start-up.ts';
+import { findObjects } from '../cluster/same-store.ts';
 import { checkSubscriptions, digestIfIdle } from '../machines/index.ts';
 import { checkRelease, openBuckets, resolveLimits } from '../resources/index.ts';
 import { clusterId, hostView, readPlainRecord } from '../runtime/index.ts';
 import { belongsToCluster } from './adoption.ts';
-import { checkDistinct, type KindHostOptions } from './definitions/kind-hosts.ts';
-import { findObjects } from './same-store.ts';
+import { checkDistinct, type KindHostOptions } from './kind-hosts.ts';
 
 interface CheckOptions extends KindHostOptions {
   readonly isStoreExternal?: boolean;

@@ -6,9 +6,9 @@
 import { exponential, keepRunning } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
+import { groupKindOf, policyOf } from '../cluster/garbage-collector.ts';
 import { type Host, isCollected, type Notify, type SharedRule } from '../resources/index.ts';
 import { GC_TERM, pluralOf, recordIn, type ViewEntry } from '../runtime/index.ts';
-import { groupKindOf, policyOf } from './garbage-collector.ts';
 
 const RETRY_DELAY = exponential(100, 5_000);
 

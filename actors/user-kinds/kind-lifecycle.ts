@@ -1,7 +1,7 @@
 // Starts and stops the hosts of a replica's kinds together, so that the waits of one kind overlap with the others'.
-import type { World } from '../../../messaging/ports.ts';
-import { subjectsOf } from '../../../messaging/subjects.ts';
-import type { ActorDefinition, Host } from '../../resources/index.ts';
+import type { World } from '../../messaging/ports.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
+import type { ActorDefinition, Host } from '../resources/index.ts';
 
 const IDLE_CHECK_MS = 20;
 
