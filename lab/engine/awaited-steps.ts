@@ -1,9 +1,11 @@
-// Runs the steps that wait for the cluster, `settle`, `deploy`, `release` and `node-upgrade`. A timeout fails the run.
+// Runs the steps that wait for a result: `settle`, `exec`, `deploy`, `release` and `node-upgrade`. A timeout fails the run.
 import { parseObjectId } from '../../client/target.ts';
-import type { AwaitedStep, ReleaseStep } from '../scenarios/scenario.ts';
+import type { Random } from '../../messaging/ports.ts';
+import type { AwaitedStep, ExecStep, ReleaseStep } from '../scenarios/scenario.ts';
 import type { ApiSteps } from './api-steps.ts';
 import type { Problem } from './check.ts';
 import { unfinishedDrain } from './drains.ts';
+import { runExec } from './exec-step.ts';
 import { formatMs } from './explanation.ts';
 import type { StepOutcome } from './no-effect.ts';
 import { labelOf } from './objects.ts';
@@ -34,11 +36,20 @@ export class AwaitedSteps {
     this.#options = options;
   }
 
-  run(step: AwaitedStep, outcome: StepOutcome): Promise<void> {
+  run(step: AwaitedStep, outcome: StepOutcome, random: Random): Promise<void> {
     const { hit } = outcome;
+    if (step.type === 'exec') return this.#exec(step, outcome, random);
     if (step.type === 'deploy') return this.#deploy(step, hit);
     if (step.type === 'release') return this.#release(step, outcome);
     return step.type === 'settle' ? this.#settle(step, hit) : this.#upgradeNodes(step, hit);
+  }
+
+  async #exec(step: ExecStep, outcome: StepOutcome, random: Random): Promise<void> {
+    const { world, signal, elapsedMs, onTimeout } = this.#options;
+    const { id, name: invariant = step.type } = step;
+    const sinceMs = Math.round(elapsedMs());
+    const problem = await runExec(step, outcome, { world, random, signal });
+    if (problem) onTimeout?.({ id, invariant, ...problem, sinceMs, atMs: Math.round(elapsedMs()) });
   }
 
   async #release(step: ReleaseStep, outcome: StepOutcome): Promise<void> {

@@ -4,7 +4,7 @@ import type { KindTable } from '../../schemas/kinds.ts';
 import { appliedObjects, flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 import type { ObjectIndex } from './objects.ts';
 import { servicePortOf } from './service-ports.ts';
-import { victimKind } from './targets.ts';
+import { type TargetedStep, victimKind } from './targets.ts';
 import type { LabWorld } from './world.ts';
 import { nodesByZone } from './zones.ts';
 
@@ -30,6 +30,14 @@ export function checkReferences(scenario: Scenario, world: LabWorld, kinds: Kind
     if (later.some((one) => one.kind === kind && one.metadata.name === name)) return;
     throw invalidField(field, `the manifests create no ${kind} ${path}`);
   };
+  const checkTarget = (field: string, step: TargetedStep): void => {
+    const { kind, namespace, selector, state } = step.target;
+    const spelling = kind === 'Host' ? kind : checkKind(`${field}.kind`, kind);
+    if (spelling !== kind) throw invalidField(`${field}.kind`, `write the kind as "${spelling}"`);
+    if (kind !== 'Host') return;
+    if (victimKind(step) !== 'Host') throw invalidField(`${field}.kind`, `${step.type} cannot hit a Host`);
+    if (namespace ?? selector ?? state) throw invalidField(field, 'a Host can only be selected by name');
+  };
   for (const [field, service] of serviceReferences(scenario)) checkObject(field, 'Service', service);
   checkClientPorts(scenario, objects);
   for (const step of steps) {
@@ -42,13 +50,8 @@ export function checkReferences(scenario: Scenario, world: LabWorld, kinds: Kind
         checkObject(`${step.id}.object`, known, `${namespace}/${name}`);
     }
     if (!('target' in step)) continue;
-    const { kind, namespace, selector, state } = step.target;
-    const field = `${step.id}.target`;
-    const spelling = kind === 'Host' ? kind : checkKind(`${field}.kind`, kind);
-    if (spelling !== kind) throw invalidField(`${field}.kind`, `write the kind as "${spelling}"`);
-    if (kind !== 'Host') continue;
-    if (victimKind(step) !== 'Host') throw invalidField(`${field}.kind`, `${step.type} cannot hit a Host`);
-    if (namespace ?? selector ?? state) throw invalidField(field, 'a Host can only be selected by name');
+    checkTarget(`${step.id}.target`, step);
+    if ('peers' in step && step.peers) checkTarget(`${step.id}.peers`, { ...step, target: step.peers });
   }
 }
 

@@ -6,7 +6,7 @@ import type { RunResult } from './result.ts';
 
 /** What a step reports while it runs. */
 export interface StepOutcome {
-  readonly hit: (what: string) => void;
+  readonly hit: (what: string, count?: number) => void;
   /** Why it has had no effect so far. A function is called at the end of the run. */
   noEffect?: string | (() => string | undefined);
 }

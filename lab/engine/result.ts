@@ -71,6 +71,9 @@ export type PodState =
   | 'Succeeded'
   | 'Failed';
 
+/** A `lost` write was acknowledged, and is absent. An `unknown` one failed or timed out. */
+export type WriteOutcome = 'acknowledged' | 'unknown' | 'lost' | 'duplicated';
+
 export interface RunTimeline {
   readonly pods: readonly {
     /** `namespace/name`. A pod that is created again has another row. */
@@ -81,6 +84,11 @@ export interface RunTimeline {
   readonly services: readonly {
     readonly service: string;
     readonly spans: readonly (Span & { readonly available: boolean })[];
+  }[];
+  /** The writes that a test has checked. Each span holds consecutive writes with the same outcome. */
+  readonly writes?: readonly {
+    readonly name: string;
+    readonly spans: readonly (Span & { readonly outcome: WriteOutcome; readonly count: number })[];
   }[];
   /** The run had more changes than a timeline holds, so the spans end early. */
   readonly isTruncated: boolean;

@@ -10,6 +10,7 @@ import type { Scenario } from '../scenarios/scenario.ts';
 import type { Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { errorRateViolation } from './error-rate.ts';
+import { unfinishedExec } from './exec-step.ts';
 import { explain, formatMs } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
 import { builtInCheck, finalCheck } from './invariants.ts';
@@ -83,7 +84,10 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
 type Outcome = Pick<RunResult, 'endMs' | 'steps' | 'timeline' | 'services' | 'violation' | 'warnings'>;
 
 /** Resolves to the warnings of the API. */
-async function applyManifests({ client }: LabWorld, { scenario, objects }: RunOptions): Promise<string[]> {
+export async function applyManifests(
+  { client }: LabWorld,
+  { scenario, objects }: Pick<RunOptions, 'scenario' | 'objects'>,
+): Promise<string[]> {
   for (const { name, taints } of scenario.cluster.nodes) {
     if (taints?.length) await client.patch('nodes', name, { spec: { taints } });
   }
@@ -103,7 +107,11 @@ async function applyManifests({ client }: LabWorld, { scenario, objects }: RunOp
 }
 
 /** Resolves to the reason if the cluster has not converged in time. */
-async function settle(world: LabWorld, withinMs: number, signal?: AbortSignal): Promise<Problem | undefined> {
+export async function settle(
+  world: LabWorld,
+  withinMs: number,
+  signal?: AbortSignal,
+): Promise<Problem | undefined> {
   const { clock, objects } = world;
   const deadline = clock.monotonic() + withinMs;
   for (let stable = 0; stable < STABLE_POLLS && !signal?.aborted; ) {
@@ -208,10 +216,12 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   signal?.throwIfAborted();
   if (run.errors.length > 0) throw run.errors[0];
   const endMs = run.violation?.atMs ?? Math.round(elapsedMs());
-  const violation = run.violation ?? errorRateViolation(scenario, services ?? [], endMs);
+  const steps = scheduler.results(endMs);
+  const violation =
+    run.violation ?? unfinishedExec(steps, endMs) ?? errorRateViolation(scenario, services ?? [], endMs);
   return {
     endMs,
-    steps: scheduler.results(endMs),
+    steps,
     timeline: monitor.timeline,
     warnings: [...scheduler.warnings],
     ...(services && { services }),

@@ -10,7 +10,14 @@ import { invalidField } from './input-errors.ts';
 import type { StepOutcome } from './no-effect.ts';
 import { durationOf, isFault, type Plan, type PlannedStep, plannedSteps, planSchedule } from './plan.ts';
 import type { StepResult } from './result.ts';
-import { candidateTargets, type TargetedFault, targetMatcher } from './targets.ts';
+import {
+  candidateTargets,
+  countAmong,
+  type FaultSides,
+  sidesOf,
+  type TargetedFault,
+  targetMatcher,
+} from './targets.ts';
 import type { FaultTarget, Heal, Injection, StepWorld, WorldFault } from './world.ts';
 import { nodesByZone } from './zones.ts';
 
@@ -35,12 +42,15 @@ export interface SchedulerOptions extends Pick<AwaitedStepsOptions, 'problemOf' 
   /** Aborted at the end of the fault phase. */
   readonly signal: AbortSignal;
   readonly onError: (error: unknown) => void;
+  /** Called once for a fault step, when it is in force on all its targets or has found none. */
+  readonly onInjected?: () => void;
 }
 
 interface Progress extends StepOutcome {
   readonly random: Random;
   readonly spans: { startMs: number; endMs: number; target?: string }[];
   readonly counts: Map<string, number>;
+  readonly injections: Promise<unknown>[];
 }
 
 export class Scheduler {
@@ -65,14 +75,16 @@ export class Scheduler {
     for (const planned of plannedSteps(plan)) {
       if (options.skip?.includes(planned.id) || planned.step.type === 'wait') continue;
       const counts = new Map<string, number>();
-      const hit = (what: string): void => {
+      const hit = (what: string, count = 1): void => {
+        if (count === 0) return;
         const name = counts.has(what) || counts.size < MAX_HIT_NAMES ? what : 'others';
-        counts.set(name, (counts.get(name) ?? 0) + 1);
+        counts.set(name, (counts.get(name) ?? 0) + count);
       };
       const noEffect = isFault(planned.step) ? undefined : 'the fault phase ended before it started';
       this.#progress.set(planned, {
         random: options.random.fork(planned.id),
         spans: [],
+        injections: [],
         counts,
         hit,
         noEffect,
@@ -130,11 +142,11 @@ export class Scheduler {
     if (!progress || step.type === 'wait') return this.#driver.sleep(durationOf(step));
     if (step.type === 'zone-outage') return this.#hitZone(step, progress);
     if (isFault(step))
-      return 'target' in step ? this.#hitTargets(step, progress) : this.#runFault(step, progress);
+      return 'target' in step ? this.#hitTargets(step, progress) : this.#hitCluster(step, progress);
     const endSpan = this.#startSpan(progress);
     progress.noEffect = undefined;
     try {
-      if ('timeoutMs' in step) await this.#awaited.run(step, progress);
+      if ('timeoutMs' in step) await this.#awaited.run(step, progress, progress.random);
       else await this.#api.act(step, progress);
     } catch (error) {
       throw error instanceof TroupeError ? invalidField(step.id, error.message) : error;
@@ -142,29 +154,53 @@ export class Scheduler {
     endSpan();
   }
 
+  #hitCluster(fault: FaultStep, progress: Progress): Promise<void> {
+    const running = this.#runFault({ fault, targets: [] }, progress);
+    this.#announce(progress);
+    return running;
+  }
+
+  /** The error of an injection goes to `onError` instead. */
+  #announce({ injections }: Progress): void {
+    const { onInjected } = this.#options;
+    if (onInjected)
+      Promise.all(injections).then(
+        () => onInjected(),
+        () => {},
+      );
+  }
+
   async #hitTargets(fault: TargetedFault, progress: Progress): Promise<void> {
     const { world, signal, onError } = this.#options;
     const { state } = fault.target;
-    const faultsByTarget = new Map<string, Promise<void>>();
+    const names = new Set<string>();
+    const running: Promise<void>[] = [];
     while (!signal.aborted) {
       const candidates = candidateTargets(fault, world, progress.random);
       const count = countOf(fault, candidates.length);
-      for (const target of candidates) {
-        if (faultsByTarget.size < count && !faultsByTarget.has(target.name))
-          faultsByTarget.set(target.name, this.#runFault(fault, progress, target).catch(onError));
-      }
-      if (state === undefined || faultsByTarget.size >= count) break;
+      const chosen = candidates.filter(({ name }) => !names.has(name)).slice(0, count - names.size);
+      for (const { name } of chosen) names.add(name);
+      const sides = sidesOf(fault, chosen, world, progress.random);
+      if (chosen.length > 0 && sides.length === 0) this.#warn(fault, 'found no peer other than its targets');
+      running.push(
+        ...sides.flatMap((one) => this.#runOnTargets(one, progress)).map((ended) => ended.catch(onError)),
+      );
+      if (state === undefined || names.size >= count) break;
       await this.#nextMatch(fault);
       await this.#driver.sleep(progress.random.next() * STATE_WINDOW_MS);
     }
-    await Promise.all(faultsByTarget.values());
+    this.#announce(progress);
+    await Promise.all(running);
   }
 
   async #hitZone({ zone, ...step }: FaultStep & { type: 'zone-outage' }, progress: Progress): Promise<void> {
     const zones = nodesByZone(this.#options.world.objects);
     const nodes = zones.get(zone ?? [...zones.keys()][progress.random.below(zones.size)]!) ?? [];
     const fault = { ...step, type: 'node-kill', target: { kind: 'Node' }, count: 'all' } as const;
-    await Promise.all(nodes.map((name) => this.#runFault(fault, progress, { kind: 'Node', name })));
+    const targets = nodes.map((name) => ({ kind: 'Node', name }) as const);
+    const running = this.#runOnTargets({ fault, targets }, progress);
+    this.#announce(progress);
+    await Promise.all(running);
   }
 
   #nextMatch({ target }: TargetedFault): Promise<void> {
@@ -181,13 +217,42 @@ export class Scheduler {
     });
   }
 
+  #runOnTargets(sides: FaultSides, progress: Progress): Promise<void>[] {
+    const { fault, targets } = sides;
+    const usesApi = fault.type === 'node-drain' || fault.type === 'pod-kill';
+    if (this.#options.world.injectsTogether && !usesApi && targets.length > 0)
+      return [this.#runFault(sides, progress)];
+    return targets.map((target) => this.#runFault({ ...sides, targets: [target] }, progress));
+  }
+
   /** Injects the fault, waits for its duration and heals it. */
-  #runFault(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
+  #runFault({ fault, targets, peers }: FaultSides, progress: Progress): Promise<void> {
     const { random, hit } = progress;
     const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
-    const injection = { target, durationMs: Math.min(durationOf(fault), leftMs), random, hit };
-    const endSpan = this.#startSpan(progress, target);
-    return this.#driver.injectFor(durationOf(fault), () => this.#inject(fault, injection), endSpan);
+    const durationMs = Math.min(durationOf(fault), leftMs);
+    const warn = (message: string): void => this.#warn(fault, message);
+    const ends = (targets.length > 0 ? targets : [undefined]).map((one) => this.#startSpan(progress, one));
+    const injected = this.#inject(fault, {
+      target: targets[0],
+      targets,
+      peers,
+      durationMs,
+      random,
+      hit,
+      warn,
+    });
+    progress.injections.push(injected);
+    return this.#driver.injectFor(
+      durationOf(fault),
+      () => injected,
+      () => {
+        for (const endSpan of ends) endSpan();
+      },
+    );
+  }
+
+  #warn({ type, id }: FaultStep, message: string): void {
+    this.warnings.add(`${type} (${id}) ${message}`);
   }
 
   async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {
@@ -197,8 +262,7 @@ export class Scheduler {
       const uncordon = await this.#api.drain(target!.name, hit);
       return async () => {
         const unfinished = unfinishedDrain(target!.name, this.#options.world.objects);
-        if (unfinished?.budgets.length)
-          this.warnings.add(`node-drain (${fault.id}) was blocked by ${unfinished.budgets.join(' and ')}`);
+        if (unfinished?.budgets.length) injection.warn(`was blocked by ${unfinished.budgets.join(' and ')}`);
         await uncordon();
         await release?.();
       };
@@ -225,6 +289,5 @@ function reasonOf(reason: StepOutcome['noEffect']): Pick<StepResult, 'noEffect'>
 }
 
 function countOf({ count, target }: TargetedFault, candidates: number): number {
-  if (count === 'all') return target.state ? MAX_STATE_TARGETS : candidates;
-  return typeof count === 'number' ? count : Math.floor((candidates * Number.parseInt(count, 10)) / 100);
+  return count === 'all' && target.state ? MAX_STATE_TARGETS : countAmong(count, candidates);
 }

@@ -5,19 +5,28 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { matches, parseSelector } from '../../schemas/selector.ts';
-import type { FaultStep, Target } from '../scenarios/scenario.ts';
+import type { Count, ExecStep, FaultStep, Target } from '../scenarios/scenario.ts';
 import { pathOf, type StoredObject, statePaths } from './objects.ts';
 import { isFinished } from './state.ts';
-import type { FaultTarget, StepWorld } from './world.ts';
+import type { FaultTarget, Injection, StepWorld } from './world.ts';
 
 export type TargetedFault = Extract<FaultStep, { readonly target: Target }>;
+export type TargetedStep = TargetedFault | ExecStep;
 
 /** Other names for states. A pod is binding from its first offer to a node until that node reports it. */
 export const STATE_ALIASES: Readonly<Record<string, ReadonlyMap<string, readonly string[]>>> = {
   Pod: new Map([['binding', ['placing', 'bound']]]),
 };
 
-export function victimKind({ type, target }: TargetedFault): FaultTarget['kind'] {
+/** True for a fault of an application's traffic. A partition without peers cuts off a whole machine instead. */
+function isTrafficFault(step: TargetedStep): boolean {
+  return step.type.startsWith('network-') || ('peers' in step && step.peers !== undefined);
+}
+
+export function victimKind(step: TargetedStep): FaultTarget['kind'] {
+  const { type, target } = step;
+  if (isTrafficFault(step)) return target.kind === 'Node' ? 'Node' : 'Pod';
+  if (type === 'exec') return 'Pod';
   if (type.startsWith('host-')) return 'Host';
   if (type.startsWith('pod-') || type === 'container-kill' || type === 'probe-failure') return 'Pod';
   const hitsAnyMachine = type === 'partition' || type.startsWith('clock-') || type === 'disk-full';
@@ -42,7 +51,7 @@ export function targetMatcher({
 }
 
 /** All targets that the fault could hit now, in an order drawn from `random`. */
-export function candidateTargets(fault: TargetedFault, world: StepWorld, random: Random): FaultTarget[] {
+export function candidateTargets(fault: TargetedStep, world: StepWorld, random: Random): FaultTarget[] {
   const { target } = fault;
   const machine = world.nodes?.find((name) => target.kind === 'Node' && name === target.name);
   if (machine && !target.selector && !target.state && victimKind(fault) === 'Node')
@@ -63,12 +72,54 @@ export function candidateTargets(fault: TargetedFault, world: StepWorld, random:
     .map(({ one }) => one);
 }
 
+export function countAmong(count: Count, candidates: number): number {
+  if (count === 'all') return candidates;
+  return typeof count === 'number' ? count : Math.floor((candidates * Number.parseInt(count, 10)) / 100);
+}
+
+/** What one call of `inject` gets. */
+export interface FaultSides extends Pick<Injection, 'targets' | 'peers'> {
+  readonly fault: FaultStep;
+}
+
+/** Finds the peers of the chosen targets. If every peer is a target, the fault lies between each pair of them. */
+export function sidesOf(
+  fault: TargetedFault,
+  targets: readonly FaultTarget[],
+  world: StepWorld,
+  random: Random,
+): FaultSides[] {
+  if (targets.length === 0) return [];
+  if (!('peers' in fault && fault.peers)) return [{ fault, targets }];
+  const matching = candidateTargets({ ...fault, target: fault.peers }, world, random);
+  const peersOf = (side: readonly FaultTarget[]): FaultTarget[] => {
+    const others = matching.filter((peer) => !side.some((target) => contains(target, peer)));
+    return others.slice(0, countAmong(fault.peerCount ?? 'all', others.length));
+  };
+  const peers = peersOf(targets);
+  if (peers.length > 0) return [{ fault, targets, peers }];
+  return targets.flatMap((target) => {
+    const others = peersOf([target]);
+    // Between two targets that are each other's peers, `out` on each side covers both directions once.
+    const isMutual =
+      fault.direction === 'both' &&
+      (fault.peerCount ?? 'all') === 'all' &&
+      matching.some(({ name }) => name === target.name);
+    const direction = isMutual ? 'out' : fault.direction;
+    return others.length > 0 ? { fault: { ...fault, direction }, targets: [target], peers: others } : [];
+  });
+}
+
+function contains(target: FaultTarget, peer: FaultTarget): boolean {
+  return target.name === peer.name || (peer.kind === 'Pod' && peer.pod.spec?.nodeName === target.name);
+}
+
 function isIdleNode({ kind, name }: FaultTarget, { objects }: StepWorld): boolean {
   const isWork = (pod: Pod): boolean => !isFinished(pod) && controllerOf(pod)?.kind !== 'DaemonSet';
   return kind === 'Node' && !objects.list('Pod').some((pod) => pod.spec?.nodeName === name && isWork(pod));
 }
 
-function victimsOf(fault: TargetedFault, { key, object }: StoredObject, world: StepWorld): FaultTarget[] {
+function victimsOf(fault: TargetedStep, { key, object }: StoredObject, world: StepWorld): FaultTarget[] {
   const { objects } = world;
   const kind = victimKind(fault);
   if (kind === 'Host') {

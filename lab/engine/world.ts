@@ -33,11 +33,17 @@ export type FaultTarget =
 export interface Injection {
   /** Absent for faults of messages and of the store. */
   readonly target?: FaultTarget;
+  /** All targets of this call, of which `target` is the first. There are several only with `injectsTogether`. */
+  readonly targets: readonly FaultTarget[];
+  /** The pods or nodes on the other side, if the step has `peers`. It is never empty, and contains no target. */
+  readonly peers?: readonly FaultTarget[];
   /** The time after which the engine heals the fault. */
   readonly durationMs: number;
   readonly random: Random;
   /** Counts one thing that the fault affected, such as `n2` or `beat messages`. */
-  hit(what: string): void;
+  hit(what: string, count?: number): void;
+  /** Adds a warning that starts with the step's type and path. It can also be called while healing. */
+  warn(message: string): void;
 }
 
 export type { Heal };
@@ -71,6 +77,8 @@ export interface StepWorld {
   readonly nodes?: readonly string[];
   /** Faults prefer nodes that run workloads. For real machines, where a run that hits only idle nodes is expensive. */
   readonly prefersBusyNodes?: boolean;
+  /** `inject` is called once for all targets that a step hits at the same moment, instead of once for each. */
+  readonly injectsTogether?: boolean;
   /** The objects of all kinds. The implementation keeps them up to date. */
   readonly objects: ObjectIndex;
   /** The host that runs the actor with this key. */

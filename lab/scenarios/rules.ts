@@ -41,6 +41,9 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
     }
     if (!('target' in step)) continue;
     const { id, target, count } = step;
+    const peers = 'peers' in step ? step.peers : undefined;
+    if (peers?.kind === 'Node' && peers.name !== undefined && !nodes.includes(peers.name))
+      findings.unsupported(`${id}.peers.name`, peers.name, nodes);
     if (target.state !== undefined && String(count).endsWith('%'))
       findings.invalid(`${id}.count`, count, 'may not be a percentage if the target has a state');
     const names = target.kind === 'Node' ? nodes : target.kind === 'Host' ? hosts : undefined;

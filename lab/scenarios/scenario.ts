@@ -144,6 +144,15 @@ interface Targeted {
   readonly count: Count;
 }
 
+interface TrafficFaultFields extends Targeted, WithDuration {
+  /** The other side, without the step's own targets. Absent: everything. */
+  readonly peers?: Omit<Target, 'state'>;
+  /** How many of the matching peers the seed picks. Absent: all. */
+  readonly peerCount?: Count;
+  /** `in` is the traffic to the target, and `out` the traffic from it. */
+  readonly direction: 'both' | 'in' | 'out';
+}
+
 interface MessageFaultFields extends WithDuration {
   readonly percent: number;
   /** A NATS subject pattern without the cluster's prefix, such as `node.*.run`. Absent: all messages. */
@@ -174,6 +183,8 @@ export type FaultStep =
   | StepOf<'host-throttle', Targeted & WithDuration & { readonly percent: number }>
   | StepOf<'pod-kill', Targeted & { readonly graceful?: boolean }>
   | StepOf<'pod-outage', Targeted & WithDuration>
+  | StepOf<'pod-pause', Targeted & WithDuration>
+  | StepOf<'disk-stall', Targeted & WithDuration>
   /** Without `zone`, the seed picks one. */
   | StepOf<'zone-outage', WithDuration & { readonly zone?: string }>
   /** `service` is `namespace/name`. */
@@ -182,8 +193,10 @@ export type FaultStep =
   | StepOf<'container-kill', Targeted & { readonly container?: string }>
   | StepOf<'probe-failure', Targeted & WithDuration & { readonly container?: string }>
   | StepOf<'pull-failure', Targeted & WithDuration & { readonly image?: string }>
-  /** `in` drops the traffic to the target, and `out` the traffic from it. */
-  | StepOf<'partition', Targeted & WithDuration & { readonly direction: 'both' | 'in' | 'out' }>
+  | StepOf<'partition', TrafficFaultFields>
+  /** These two apply to each packet, in each of the given directions. */
+  | StepOf<'network-delay', TrafficFaultFields & { readonly delayMs: number }>
+  | StepOf<'network-loss', TrafficFaultFields & { readonly percent: number }>
   | StepOf<'message-loss' | 'message-duplication', MessageFaultFields>
   /** `message-delay` adds `delayMs`. `message-reordering` adds a random delay of up to `delayMs`. */
   | StepOf<'message-delay' | 'message-reordering', MessageFaultFields & { readonly delayMs: number }>
@@ -236,10 +249,17 @@ export type ReleaseStep = StepOf<
   }
 >;
 
+/** Runs a command in pods. An exit code other than 0 fails the run. */
+export type ExecStep = StepOf<
+  'exec',
+  Targeted & { readonly container?: string; readonly command: readonly string[]; readonly timeoutMs: number }
+>;
+
 /** A step that waits for the cluster, and fails the run if it times out. */
 export type AwaitedStep =
   | Extract<KindStep, { type: 'deploy' }>
   | ReleaseStep
+  | ExecStep
   /** Without `object`, it waits for the whole cluster. */
   | StepOf<'settle', { readonly timeoutMs: number; readonly object?: ObjectName }>
   /** `timeoutMs` applies to each drain. An empty node stays cordoned for `upgradeTimeMs`. */

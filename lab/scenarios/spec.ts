@@ -14,6 +14,7 @@ import type {
 /** Fields that are written differently from how they are parsed. */
 interface SpecFieldTypes {
   readonly target: string | SpecFields<Target>;
+  readonly peers: string | SpecFields<Omit<Target, 'state'>>;
   readonly selector: string | Readonly<Record<string, string>>;
   readonly object: string;
   readonly objects: readonly object[];

@@ -4,6 +4,7 @@ import { isPlainObject } from '../../schemas/json.ts';
 import { parseManifests } from '../../schemas/manifest.ts';
 import { type Fields, integer, oneOf, optional, percent, required, scalar } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { anyText } from '../../schemas/scalars.ts';
 import type { Read } from '../../schemas/shape.ts';
 import {
   duration,
@@ -39,16 +40,19 @@ const count = scalar('a positive integer, a percentage or "all"', (value) =>
 );
 
 /** `target: n2` is short for `target: {name: n2}`. */
-function targeted(defaultKind: string, defaultCount: number | 'all' = 1): Fields {
+function targetReader(defaultKind?: string, more?: Fields): Read<Target> {
   const read = record<Target>({
     kind: optional(matching('a kind, such as Node, Host or Pod', /^[A-Z][A-Za-z0-9]*$/), defaultKind),
     namespace: optional(text),
     name: optional(matching('a name without a kind or namespace', /^[^\s/]+$/)),
     selector: optional(selector),
-    state: optional(text),
+    ...more,
   });
-  const target: Read<Target> = (value, path, findings) =>
-    read(typeof value === 'string' ? { name: value } : value, path, findings);
+  return (value, path, findings) => read(typeof value === 'string' ? { name: value } : value, path, findings);
+}
+
+function targeted(defaultKind: string, defaultCount: number | 'all' = 1): Fields {
+  const target = targetReader(defaultKind, { state: optional(text) });
   return { target: optional(target, {}), count: optional(count, defaultCount) };
 }
 
@@ -58,6 +62,12 @@ const MAX_PRIORITY = 1_000_000_000;
 const withDuration = { durationMs: optional(positiveDuration) };
 const onNodes = { ...targeted('Node'), ...withDuration };
 const onHosts = { ...targeted('Host'), ...withDuration };
+const onPods = { ...targeted('Pod'), ...withDuration };
+const onTraffic = {
+  peers: optional(targetReader()),
+  peerCount: optional(count),
+  direction: optional(oneOf('both', 'in', 'out'), 'both'),
+};
 const onPercentage = { percent: optional(percent, 100), ...withDuration };
 const SUBJECT = /^((\*|[^\s.*>]+)\.)*(\*|>|[^\s.*>]+)$/;
 const onMessages = {
@@ -91,14 +101,17 @@ export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
   'host-restart': onHosts,
   'host-throttle': { ...onHosts, percent: optional(integer(1, 99), 10) },
   'pod-kill': { ...targeted('Pod'), graceful: optional(flag) },
-  'pod-outage': { ...targeted('Pod'), ...withDuration },
+  'pod-outage': onPods,
+  'pod-pause': onPods,
   'zone-outage': { zone: optional(text), ...withDuration },
   'service-outage': { service: required(serviceName), ...withDuration },
   'cluster-full': { priority: optional(integer(-MAX_PRIORITY, MAX_PRIORITY), 0), ...withDuration },
   'container-kill': { ...targeted('Pod'), container },
   'probe-failure': { ...targeted('Pod'), ...withDuration, container },
   'pull-failure': { ...targeted('Node', 'all'), ...withDuration, image: optional(text) },
-  partition: { ...onNodes, direction: optional(oneOf('both', 'in', 'out'), 'both') },
+  partition: { ...onNodes, ...onTraffic },
+  'network-delay': { ...onPods, ...onTraffic, delayMs: required(positiveDuration) },
+  'network-loss': { ...onPods, ...onTraffic, percent: optional(percent, 100) },
   'message-loss': onMessages,
   'message-duplication': onMessages,
   'message-delay': { ...onMessages, delayMs: optional(positiveDuration, '1s') },
@@ -114,6 +127,7 @@ export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
   'clock-jump': { ...targeted('Node'), offsetMs: required(offset) },
   'clock-skew': { ...onNodes, offsetMs: required(offset) },
   'disk-full': onNodes,
+  'disk-stall': onNodes,
   ...WORK_FAULT_FIELDS,
 };
 
@@ -160,6 +174,11 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
       if (!names.some((name) => name in (value as object)))
         findings.required(path, `set one of ${names.join(', ')}`);
     }
+    if ('peerCount' in parsed && !parsed.peers) findings.required(child(path, 'peers'), 'peerCount needs it');
+    if ('peers' in parsed && parsed.peers) {
+      const kind = parsed.peers.kind ?? (parsed.target?.kind === 'Node' ? 'Node' : 'Pod');
+      return { ...parsed, peers: { ...parsed.peers, kind } };
+    }
     if (parsed.type !== 'apply' && parsed.type !== 'release') return parsed;
     if (file && parsed.objects)
       findings.forbidden(child(path, 'file'), 'may not be set together with objects');
@@ -184,6 +203,13 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
     scale: { object, replicas: required(integer(0, 10_000)) },
     rollout: { object, image: optional(text), container },
     send: { object, event: required(event) },
+    exec: {
+      target: required(targetReader('Pod')),
+      count: optional(count, 1),
+      container,
+      command: required(listOf(anyText.read, 1)),
+      timeoutMs,
+    },
     wait: { durationMs: required(positiveDuration) },
     settle: { timeoutMs, object: optional(object.read) },
     'node-upgrade': { timeoutMs, upgradeTimeMs: optional(duration, '30s'), nodes: optional(listOf(text, 1)) },

@@ -44,6 +44,7 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
           node.runtime.exitContainer(id, SIGKILL_EXIT_CODE);
       }
       return () => {};
+    case 'pod-pause':
     case 'pod-outage':
       hit(target!.name);
       return target?.kind === 'Pod'

@@ -16,6 +16,7 @@ import { stepsWithoutSecretValues, withoutSecretValues } from '../engine/secrets
 import type { Scenario } from '../scenarios/scenario.ts';
 import { causalChainOf, describeEvent } from './chain.ts';
 import { withProfile } from './profiles.ts';
+import { checkSimulationSupport } from './support.ts';
 import type { SimTrace } from './trace.ts';
 import { CODE_RULES, checkKindSteps, checkTargetStates, codeForRun, type UserCode } from './user-code.ts';
 import { SimWorld } from './world.ts';
@@ -78,6 +79,7 @@ export async function execute(
     invariants: invariants.map(({ name }) => name),
   };
   if (expected) checkRequired(expected.requires, requires);
+  checkSimulationSupport(scenario);
   checkTargetStates(scenario, [definitions, ...Object.values(releases)].flat());
   checkKindSteps(scenario, code);
   const world = new SimWorld(scenario, seed, definitions, objects, releases);

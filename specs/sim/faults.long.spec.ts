@@ -26,7 +26,7 @@ const isolates = (result: SimResult) =>
 
 /** outside-work.long.spec.ts covers the faults of users' kinds. */
 const CASES: Record<
-  Exclude<FaultType, WorkFault['type']>,
+  Exclude<FaultType, WorkFault['type'] | 'network-delay' | 'network-loss' | 'disk-stall'>,
   [fields: object, steps: object[], check: (result: SimResult) => void]
 > = {
   'node-kill': [
@@ -68,6 +68,7 @@ const CASES: Record<
     [],
     ({ timeline }) => expect(timeline.pods).toHaveLength(2),
   ],
+  'pod-pause': [BRIEF, [], (result) => expect(downtimeOf(result)).toBeGreaterThanOrEqual(10)],
   'pod-outage': [
     BRIEF,
     [],

@@ -7,7 +7,7 @@ import type { RunResult } from '../../engine/result.ts';
 import { type RunOptions, runScenario } from '../../engine/run.ts';
 import { withZones, ZONE_LABEL } from '../../engine/zones.ts';
 import { redacted } from '../../reports/redaction.ts';
-import { appliedObjects } from '../../scenarios/scenario.ts';
+import { appliedObjects, type ClusterLayout } from '../../scenarios/scenario.ts';
 import { machineStates } from '../lab.ts';
 import type { LabPlan } from '../plan.ts';
 import type { MachineWorld } from './machine-world.ts';
@@ -32,15 +32,19 @@ export function checkHealthy(plan: LabPlan): void {
 }
 
 export async function runOnMachines(world: MachineWorld, options: RunOptions): Promise<RunResult> {
-  const { client, objects } = world;
+  const { objects } = world;
   const secrets = new Set(objects.list('Secret'));
   objects.onChange(({ object }) => object.kind === 'Secret' && secrets.add(object));
-  const { cluster } = options.scenario;
+  await labelNodes(world, options.scenario.cluster);
+  return redacted(await runScenario(world, options), [...secrets]);
+}
+
+/** Gives the nodes the labels of the layout, and its zones unless the lab has zones already. */
+export async function labelNodes({ client, objects }: MachineWorld, cluster: ClusterLayout): Promise<void> {
   const hasZones = objects.list('Node').some(({ metadata }) => metadata.labels?.[ZONE_LABEL]);
   for (const { name, labels } of hasZones ? cluster.nodes : withZones(cluster)) {
     if (labels) await client.patch('nodes', name, { metadata: { labels } });
   }
-  return redacted(await runScenario(world, options), [...secrets]);
 }
 
 /** Reports each image that a pod fails to pull once, until the returned function is called. */

@@ -13,6 +13,8 @@ export class ScriptedWorld extends SimWorld {
   /** Returns the function that heals the fault. */
   hold(fault: WorldFault, target?: FaultTarget): () => void {
     return this.inject(fault, {
+      targets: [],
+      warn: () => {},
       target,
       durationMs: Number.POSITIVE_INFINITY,
       random: this.random,
