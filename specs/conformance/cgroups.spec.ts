@@ -36,7 +36,8 @@ describe.each(
     expect(await cgroups.boundsOf(group)).toBeUndefined();
     await cgroups.bound(group, unlimited);
     expect(await cgroups.boundsOf(group)).toEqual(unlimited);
-    const bounds = { cpuShares: 204, cpuQuotaMicros: 50_000, memoryBytes: 64 * 2 ** 20, processes: 100 };
+    // cgroup v2 stores a coarser weight, from which this number of shares is read back unchanged.
+    const bounds = { cpuShares: 186, cpuQuotaMicros: 50_000, memoryBytes: 64 * 2 ** 20, processes: 100 };
     await cgroups.bound(group, bounds);
     expect(await cgroups.boundsOf(group)).toEqual(bounds);
     await cgroups.bound(group, unlimited);

@@ -1,7 +1,7 @@
 // Requests and limits on a real containerd: cgroup settings, OOM kills, usage metrics and ephemeral storage.
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
+import { cgroupFolders, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/cgroups/pod-cgroups.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -12,6 +12,9 @@ import { type RealCluster, startRealCluster, until } from '../support/real-clust
 import { isPodFinished, runScriptPod, scriptPod } from '../support/script-pod.ts';
 
 const MEBIBYTE = 2 ** 20;
+const FILES = isCgroupV2()
+  ? { weight: 'cpu.weight', quota: 'cpu.max', memory: 'memory.max' }
+  : { weight: 'cpu.shares', quota: 'cpu.cfs_quota_us', memory: 'memory.limit_in_bytes' };
 let cluster: RealCluster;
 
 beforeAll(async () => {
@@ -30,12 +33,12 @@ const running = ({ status }: Pod) => status?.phase === 'Running';
 const cgroupOf = ({ metadata }: Pod) =>
   `${nodeResourceNames(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
 
-/** Reads a number from a cgroup v1 file of the pod's container. */
+/** Reads the first number in a cgroup file of the pod's container. */
 async function readCgroupFile(pod: Pod, name: string): Promise<number> {
   const id = pod.status!.containerStatuses![0]!.containerID!.replace('containerd://', '');
   for (const folder of await cgroupFolders(`${cgroupOf(pod)}/${id}`)) {
     const text = await readFile(path.join(folder, name), 'utf8').catch(() => undefined);
-    if (text !== undefined) return Number(text.trim());
+    if (text !== undefined) return Number.parseInt(text, 10);
   }
   throw new Error(`no control group of ${id} has ${name}`);
 }
@@ -49,14 +52,15 @@ test('requests and limits are applied to the cgroups of the container and the po
   );
   expect(bounded!.status!.qosClass).toBe('Burstable');
   expect(await podCgroups().boundsOf(cgroupOf(bounded!))).toEqual({
-    cpuShares: 102,
+    // cgroup v2 stores 81 to 106 shares as the weight 4.
+    cpuShares: isCgroupV2() ? 81 : 102,
     cpuQuotaMicros: 25_000,
     memoryBytes: 48 * MEBIBYTE,
     processes: 200,
   });
-  expect(await readCgroupFile(bounded!, 'cpu.shares')).toBe(102);
-  expect(await readCgroupFile(bounded!, 'cpu.cfs_quota_us')).toBe(25_000);
-  expect(await readCgroupFile(bounded!, 'memory.limit_in_bytes')).toBe(48 * MEBIBYTE);
+  expect(await readCgroupFile(bounded!, FILES.weight)).toBe(isCgroupV2() ? 4 : 102);
+  expect(await readCgroupFile(bounded!, FILES.quota)).toBe(25_000);
+  expect(await readCgroupFile(bounded!, FILES.memory)).toBe(48 * MEBIBYTE);
   expect(free!.status!.qosClass).toBe('BestEffort');
   expect(await podCgroups().boundsOf(cgroupOf(free!))).toEqual({
     cpuShares: 2,
@@ -97,8 +101,8 @@ test('a resize raises and lowers the limits of a running container and its pod',
     );
     const [cpuQuotaMicros, memoryBytes] = [millis * 100, mebibytes * MEBIBYTE];
     expect(await podCgroups().boundsOf(cgroupOf(before))).toMatchObject({ cpuQuotaMicros, memoryBytes });
-    expect(await readCgroupFile(before, 'cpu.cfs_quota_us')).toBe(cpuQuotaMicros);
-    expect(await readCgroupFile(before, 'memory.limit_in_bytes')).toBe(memoryBytes);
+    expect(await readCgroupFile(before, FILES.quota)).toBe(cpuQuotaMicros);
+    expect(await readCgroupFile(before, FILES.memory)).toBe(memoryBytes);
   }
   await pod.delete({ gracePeriodSeconds: 0 });
 }, 60_000);
