@@ -13,6 +13,7 @@ import { compareCommands, comparePrograms, documentedPrograms } from './programs
 import { createProject } from './project.mjs';
 import { PublicSpecs } from './public-specs.mjs';
 import { NOT_PUBLIC, SPECS } from './selection.mjs';
+import { compareTypePaths, TYPE_PATHS } from './type-paths.mjs';
 import { REPORT_FILE, typesReport } from './types-report.mjs';
 
 const HANG_MS = 30 * 60_000;
@@ -54,7 +55,9 @@ export async function compareWithReleases({ root, releases, work, natsServer, fi
     const tests = await timed(`running ${specs.length} spec files of ${version}`, () =>
       runSpecs(root, projects[1], specs),
     );
-    for (const result of [...programs, ...types, ...tests])
+    // Since 0.9.0, each release has the paths of the one before it, so the last one is enough.
+    const paths = probed.length === 0 && isChosen(TYPE_PATHS) ? compareTypePaths(projects) : [];
+    for (const result of [...programs, ...types, ...paths, ...tests])
       results.push({ ...result, name: `${version} ${result.name}` });
     for (const text of own) seen.add(text);
     probed.push({ version, projects });

@@ -1,10 +1,9 @@
 // A lab of three members and a node. A pod looks up a Service with glibc's resolver while its member is restarted,
 // goes back to the last release, and is upgraded.
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { dnsProcesses } from '../../actors/node/agent/real/dns-process.ts';
-import { ID_FILE } from '../../daemon/state/directory-id.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -57,12 +56,6 @@ async function failedLookups(): Promise<string[]> {
 
 beforeAll(async () => {
   lab = await startLab('--members', '3', '--nodes', '4');
-  // COMPAT(0.8.0): its directories have no ID, which a new one gets when this spec runs in a container.
-  if (!existsSync(join(folder(), ID_FILE))) return;
-  await lab.onMember('n2', 'stop');
-  rmSync(join(folder(), ID_FILE));
-  await lab.onMember('n2', UP);
-  await untilHealthy();
 });
 
 afterAll(async () => {
@@ -101,22 +94,19 @@ step('lookups succeed after the agent was killed', async () => {
   expect(await failedLookups()).toEqual([]);
 });
 
-step(
-  'the DNS process leaves the port to the last release, and lookups succeed through the upgrade',
-  async () => {
-    await lab.onMember('n2', STOP);
-    await lab.onMember('n2', UP, OLD);
-    await until('the DNS process has exited', () => servers().length === 0 || undefined);
-    await failedLookups();
-    expect(((await lab.client.get('nodes', 'n2')) as Node).status!.nodeInfo!.kubeletVersion).toMatch(
-      `v0.${OLDEST_PEER}.`,
-    );
-    await lab.onMember('n2', STOP);
-    expect(await failedLookups()).toEqual([]);
-    await lab.onMember('n2', UP);
-    expect(await failedLookups()).toEqual([]);
-  },
-);
+step('lookups succeed through a rollback to the last release, and through the upgrade', async () => {
+  await lab.onMember('n2', STOP);
+  await lab.onMember('n2', UP, OLD);
+  await until('one DNS process is left', () => servers().length === 1 || undefined);
+  expect(await failedLookups()).toEqual([]);
+  expect(((await lab.client.get('nodes', 'n2')) as Node).status!.nodeInfo!.kubeletVersion).toMatch(
+    `v0.${OLDEST_PEER}.`,
+  );
+  await lab.onMember('n2', STOP);
+  expect(await failedLookups()).toEqual([]);
+  await lab.onMember('n2', UP);
+  expect(await failedLookups()).toEqual([]);
+});
 
 step('the cluster serves without its first member, which returns when its machine boots', async () => {
   await untilHealthy();

@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { connect } from '@nats-io/transport-node';
 import { defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
 import { fromPromise, setup } from 'xstate';
+import type { DeadLetter } from '../../schemas/dead-letter.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
 
 const STORES = join(import.meta.dirname, '../support/released-stores');
@@ -160,4 +162,48 @@ test('the fields of 0.8: an entry for review, and the calls of failed work', asy
     const job = await app.actor(Job, id).until(({ status }) => status?.state.ended.length === 1, WAIT);
     expect([job.status?.state.ended, await Wallet.of(app, id).count()]).toEqual([[keys[id]], 1]);
   }
+});
+
+test('the fields of 0.9: the state and the keys of a failed handler', async () => {
+  await using nats = await startNats();
+  await unpack(nats, '0.9.0');
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: { booked: [] as (number | string)[] },
+    mutations: { book: ({ state }, what: number | string) => state.booked.push(what) },
+  });
+  const Job = defineHandlers({
+    kind: 'Job',
+    state: { amount: 1, isDone: false },
+    requestIds: { retention: 3e12 },
+    deadLetterRetention: 3e12,
+    mutations: { set() {} },
+    handlers: {
+      // Each stored run has booked its amount, and then failed.
+      async pay({ state, id, call }) {
+        await call(Wallet, id, { key: 'debit' }).book(id === 'varying' ? 7 : state.amount);
+        state.isDone = true;
+      },
+      // The stored run had the same key in its source, but failed after an earlier call without one.
+      async ship({ state, id, call }) {
+        await call(Wallet, id, { key: 'shipped' }).book('shipped');
+        state.isDone = true;
+      },
+    },
+  });
+  await using app = await serve({ nats: nats.url, kinds: [Wallet, Job], logger });
+  for (const id of ['gone', 'replaced'])
+    expect(await app.actor(Job, id).retry()).toMatchObject({ skipped: 1 });
+  const bookings = { alike: [1], changed: [1], varying: [1], fixed: ['failed', 'shipped'] };
+  for (const [id, booked] of Object.entries(bookings)) {
+    await app.actor(Job, id).retry();
+    await app.actor(Job, id).until(({ status }) => status?.state.isDone === true, WAIT);
+    expect([id, (await app.actor(Wallet, id).get()).status?.state.booked]).toEqual([id, booked]);
+  }
+  const left = await until('only the skipped work and the entries for review are left', async () => {
+    const letters = (await app.resource('deadletters').list()).items as DeadLetter[];
+    const rows = letters.map(({ spec }) => `${spec?.receiver?.name} ${spec?.review ?? 'kept'}`);
+    return rows.length === 4 && rows.includes('fixed SkippedCall') ? rows.sort() : undefined;
+  });
+  expect(left).toEqual(['changed SkippedCall', 'fixed SkippedCall', 'gone kept', 'replaced kept']);
 });
