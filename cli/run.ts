@@ -12,7 +12,7 @@ import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { checkSharedFlags } from './shared-flags/check.ts';
-import { unusedFlagsSection, unusedSharedFlags } from './shared-flags/help.ts';
+import { unusedSharedFlags } from './shared-flags/help.ts';
 import { repeatedFlagWarnings } from './shared-flags/repeats.ts';
 import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
@@ -164,7 +164,7 @@ function helpWithCommandsFirst(command: Command, helper: Help): string {
   const sections = Help.prototype.formatHelp.call(helper, command, helper).trimEnd().split('\n\n');
   const isOptions = (section: string) => Number(/^[\w -]*Options:\n/.test(section));
   sections.sort((a, b) => isOptions(a) - isOptions(b));
-  return `${[...sections, ...unusedFlagsSection(command)].join('\n\n')}\n`;
+  return `${sections.join('\n\n')}\n`;
 }
 
 function usedGlobalOptions(this: Help, command: Command): Option[] {

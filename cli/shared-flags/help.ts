@@ -14,10 +14,3 @@ export function unusedSharedFlags(command: Command): Option[] {
     (option) => !used.includes(option.attributeName() as SharedFlag),
   );
 }
-
-/** The section that names them, if there are any. Programs find the flags that the parser accepts in the help. */
-export function unusedFlagsSection(command: Command): string[] {
-  const lines = unusedSharedFlags(command).map(({ long }) => `  ${long}`);
-  const heading = 'Not used by this command, which refuses them or warns:';
-  return lines.length === 0 ? [] : [[heading, ...lines.sort()].join('\n')];
-}

@@ -10,10 +10,7 @@ type Help = (command: string) => Promise<string>;
 const fenced = (text: string): string => `\`\`\`text\n${text.trim()}\n\`\`\`\n`;
 
 async function commandSection(command: string, help: Help): Promise<string> {
-  const text = (await help(command)).replace(
-    /^(Global Options|Not used by this command.*):\n(.+\n)+\n?/gm,
-    '',
-  );
+  const text = (await help(command)).replace(/^Global Options:\n(.+\n)+\n?/gm, '');
   const sections = [`## troupe ${command}\n\n${fenced(text)}`];
   const verbs = /^Commands:\n(.+\n)+/m.exec(text)?.[0].match(/(?<=^ {2})\S+/gm) ?? [];
   for (const verb of verbs) sections.push(await commandSection(`${command} ${verb}`, help));

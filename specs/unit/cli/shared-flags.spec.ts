@@ -128,7 +128,8 @@ test.each(COMMANDS)('$name uses, refuses or warns about each shared flag', async
   }
   const { text: help } = await attempt(`${row.name} --help`);
   expect(flagsUnder('Global Options', help).sort()).toEqual([...accepted].sort());
-  expect([...accepted, ...flagsUnder('Not used', help)].sort()).toEqual(shared.sort());
+  const rows: string[] = help.match(/(?<=^ {2}(-\w, )?)--[\w-]+/gm) ?? [];
+  expect(shared.filter((flag) => rows.includes(flag) && !accepted.has(flag))).toEqual([]);
   const declared = Object.keys(FLAG_USES).filter((name) => name.startsWith(`${row.name} `));
   expect(declared.filter((name) => !forms.some((form) => form.startsWith(name)))).toEqual([]);
 });
