@@ -1,22 +1,16 @@
 // Lists the snapshots in the cluster's repositories, each with its objects. The objects alone are not enough: they go
 // with their namespace, and those of a restored cluster lack the later snapshots and name some that no longer exist.
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { hasCode } from '../../schemas/errors.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { LOCAL_PATH } from '../../schemas/volume/local-path.ts';
-import {
-  CONTENT_SECRET,
-  claimTag,
-  noSnapshotMessage,
-  parseHandle,
-  resticParameters,
-} from '../../schemas/volume/restic.ts';
+import { CONTENT_SECRET, parseHandle, resticParameters } from '../../schemas/volume/restic.ts';
 import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
 import type { SnapshotClass } from '../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
 import type { Session } from '../session.ts';
-import { lookUp, type Repository } from './import-snapshot.ts';
+import type { Repository } from './import-snapshot.ts';
 import { CONTENTS, pathOf } from './objects.ts';
-import { type ListedSnapshot, listRepository, type RepositoryListing } from './repository-listing.ts';
+import { type ListedSnapshot, listRepository } from './repository-listing.ts';
 
 const NANOS_PER_MS = 1e6;
 
@@ -65,7 +59,11 @@ export async function readCatalog(session: Session, claim?: VolumeClaim): Promis
   const catalog: Catalog = { snapshots: [], gaps: [], missing: [] };
   for (const repository of await repositoriesOf(session, relevant)) {
     try {
-      const { snapshots, unreadable, damage, clusterUid } = await list(session, repository, claim);
+      const { snapshots, unreadable, damage, clusterUid } = await listRepository(
+        session,
+        repository,
+        claim?.metadata,
+      );
       if (damage) warn(damage);
       for (const one of snapshots)
         catalog.snapshots.push(entryOf({ ...one, ...repository }, known, clusterUid));
@@ -144,30 +142,4 @@ async function repositoriesOf(session: Session, known: readonly Known[]): Promis
   }
   if (all.length === 0) session.warn(`Warning: no VolumeSnapshotClass of ${LOCAL_PATH} names a repository`);
   return new Map(all.map((one) => [one.repository, one])).values();
-}
-
-async function list(
-  session: Session,
-  repository: Repository,
-  claim?: VolumeClaim,
-): Promise<RepositoryListing> {
-  if (!claim) return listRepository(session, repository);
-  const { namespace = '', name, uid } = claim.metadata;
-  try {
-    return await listRepository(session, repository, { namespace, name });
-  } catch (error) {
-    if (!hasCode(error, 'UNSUPPORTED') || !uid) throw error;
-    session.warn(`Warning: only the newest snapshot of claim ${pathOf(claim)} is found: ${error.message}`);
-  }
-  // COMPAT(0.7.0): its hosts and nodes find only the newest snapshot of an existing claim.
-  const { status = {} } = await lookUp(session, repository, claimTag(uid));
-  const { snapshotHandle: handle, creationTime = 0, error } = status;
-  const empty = { snapshots: [], unreadable: [], clusterUid: '' };
-  if (error?.message?.includes(noSnapshotMessage(repository.repository, claimTag(uid)))) return empty;
-  if (handle === undefined) throw new TroupeError('SETUP', error?.message ?? '');
-  const takenAt = Math.round(creationTime / NANOS_PER_MS);
-  return {
-    ...empty,
-    snapshots: [{ id: parseHandle(handle).selector, handle, takenAt, claim: { namespace, name, uid } }],
-  };
 }

@@ -63,8 +63,6 @@ export async function missingData(
     const { value } = await raw.ask('measure', id, volume ? { options: { volume } } : {});
     return (value as MeasureAnswer).isMissing ? 'no longer has the data' : undefined;
   } catch (error) {
-    // COMPAT(0.7.0): its hosts refuse the option `volume`.
-    if (volume && hasCode(error, 'BAD_REQUEST')) return undefined;
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     const advice = 'if it is lost, wait until it is NotReady or delete the Node, and run the command again';
     session.warn(`Warning: node ${node} of claim ${pathOf(claim)} is Ready but does not answer: ${advice}`);

@@ -157,11 +157,7 @@ class ClusterSource implements Source {
   }
 
   async calls(key: string): Promise<RecordedCalls> {
-    const reply = await this.#client.raw.ask('inspect', idOfKey(key), WITH_CALLS).catch((cause: unknown) => {
-      // COMPAT(0.6.0): it refuses the option. The page keeps its calls, and asks again.
-      if (!hasCode(cause, 'BAD_REQUEST')) throw cause;
-      throw new TroupeError('UNAVAILABLE', 'a host of an earlier release has answered', { cause });
-    });
+    const reply = await this.#client.raw.ask('inspect', idOfKey(key), WITH_CALLS);
     return (reply.value as ActorInspection).owner?.calls ?? { items: [] };
   }
 

@@ -31,7 +31,7 @@ export interface Probe {
   readonly path: readonly (readonly [key: string, sequence: number])[];
   /** The plurals of the kinds with a permit of `concurrency` that is not returned until the receiver answers. */
   readonly blockedKinds?: readonly string[];
-  // COMPAT(0.6.0): it sends and reads only whether there is such a kind.
+  // COMPAT(0.9.0): it reads `blockedKinds` only if this is set.
   readonly holdsPermit?: true;
 }
 
@@ -130,11 +130,10 @@ function isProbe(value: unknown): value is Probe {
 }
 
 export function blockedIn(probe: unknown): Blocked {
-  if (!isProbe(probe) || !probe.holdsPermit) return { kinds: [], keys: [] };
+  if (!isProbe(probe) || !Array.isArray(probe.blockedKinds)) return { kinds: [], keys: [] };
   const { path, blockedKinds } = probe;
   const keys = path.slice(0, MAX_PATH).map(([key]) => key);
-  const kinds = Array.isArray(blockedKinds) ? blockedKinds : keys.map((key) => key.split('.')[0]);
-  return { kinds: kinds.slice(0, MAX_PATH).map(String), keys };
+  return { kinds: blockedKinds.slice(0, MAX_PATH).map(String), keys };
 }
 
 export function describeActor(key: string): string {

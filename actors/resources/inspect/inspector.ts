@@ -137,8 +137,7 @@ export class Inspector {
 
   private async askOwner(id: ActorId, calls: boolean): Promise<OwnerReply | undefined> {
     const { world, subjects } = this.host;
-    // COMPAT(0.6.0): its owners report `waits` only if the request has a body.
-    const body = encode({ waits: true, ...(calls && { calls }) });
+    const body = encode({ calls });
     try {
       const reply = await world.bus.request(subjects.inspect(id), body, { timeoutMs: OWNER_MS });
       return decode(reply.data) as OwnerReply;

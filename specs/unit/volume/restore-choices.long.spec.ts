@@ -233,11 +233,11 @@ test('--yes stops at an unreadable snapshot that has no object, until it is repa
   expect(await restore(`${CLAIM} ${LATER}`)).toBe('tuesday');
 });
 
-test('finds the newest snapshot through a node of 0.7, which cannot list', async () => {
+test('refuses a restore through a node of 0.7, which cannot list', async () => {
   jest.spyOn(MemorySnapshots.prototype, 'describe').mockImplementationOnce((handle) => {
     throw new VolumeProblem(`the repository /backups has no snapshot ${handle.split('#')[1]}`);
   });
-  expect(await restore(`${CLAIM} ${LATER}`)).toBe('tuesday');
+  await expectRefusal(`restore ${CLAIM} ${LATER} --yes`, 'needs 0.8 on every host and node');
 });
 
 test("takes another cluster's snapshot only if that cluster is named without ambiguity", async () => {

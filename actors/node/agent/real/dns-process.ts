@@ -20,7 +20,7 @@ import { allProcesses, commandLine, killAndWait, processPolling } from '../../dr
 import type { DnsConnection, DnsStatus, DnsTarget } from '../network/dns/supervised-server.ts';
 import type { ZoneUpdate } from '../network/dns/zone-updates.ts';
 
-/** COMPAT(0.8.0): after a rollback, it frees port 53 by killing `node dns-standby.js BRIDGE`, so the name stays. */
+/** An agent finds another release's process as `node dns-standby.js BRIDGE`, so the name must not change. */
 const PROGRAM = 'dns-standby.js';
 /** A query leaves little garbage, so a small young generation is enough. */
 const NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
