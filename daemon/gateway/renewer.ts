@@ -1,5 +1,6 @@
 // Keeps a gateway's certificates, its checks of client certificates and the administrator's kubeconfig up to date with
 // the cluster's keys, revocations and names.
+
 import { X509Certificate } from 'node:crypto';
 import {
   type CertificateRevocation,
@@ -9,6 +10,7 @@ import {
 import { readPlainRecord } from '../../actors/runtime/index.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { ADMINISTRATORS } from '../../schemas/access/user.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -38,7 +40,7 @@ export class CertificateRenewer {
   #addresses: readonly string[] = [];
   #revoked: readonly CertificateRevocation[] = [];
   #attached: { readonly gateway: Gateway; readonly onRenewed: () => void } | undefined;
-  #queue = Promise.resolve();
+  readonly #inTurn = serialQueue();
 
   constructor(options: RenewerOptions) {
     this.#options = options;
@@ -71,8 +73,7 @@ export class CertificateRenewer {
 
   /** Calls run one after another. Does nothing until a gateway is attached. */
   renew(): Promise<void> {
-    this.#queue = this.#queue.catch(() => {}).then(() => this.#renew());
-    return this.#queue;
+    return this.#inTurn(() => this.#renew());
   }
 
   async #renew(): Promise<void> {

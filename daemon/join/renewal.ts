@@ -8,6 +8,7 @@ import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
@@ -41,13 +42,10 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
   if (creds === undefined) return;
   const servers = new AdvertisedServers(context.server);
   const maxSleepMs = options.advertised ? SERVER_CHECK_MS : MAX_SLEEP_MS;
-  let renewing = Promise.resolve();
   // Renewals write the same files, so they run one at a time.
-  const renewNext = (failures = 0) => {
-    const next = async () => servers.setSaved(await renew(creds, options, requestTimeoutMs(failures)));
-    renewing = renewing.catch(() => {}).then(next);
-    return renewing;
-  };
+  const inTurn = serialQueue();
+  const renewNext = (failures = 0) =>
+    inTurn(async () => servers.setSaved(await renew(creds, options, requestTimeoutMs(failures))));
   renewOnRequest(options, renewNext);
   const renewIfDue = async (failures: number) => {
     const dueMs = msUntilRenewal(creds, clock.now());

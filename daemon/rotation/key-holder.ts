@@ -1,5 +1,6 @@
 // The part of a key rotation that runs on each host with the cluster's keys. `troupe keys` drives it with requests, and
 // never sees a key: holders send the keyring to each other, encrypted for a one-time key.
+
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Sealed } from '../../actors/cluster/joining/join-handler.ts';
 import { keyHolderKey, keyHolderRecord } from '../../actors/cluster/joining/key-holder.ts';
@@ -11,6 +12,7 @@ import { newSealKey, sealText } from '../../messaging/nats/trust.ts';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../messaging/retry.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -85,7 +87,7 @@ export class KeyHolder {
   readonly #paths: StateDirectory;
   readonly #subscriptions: readonly Subscription[];
   readonly #stopping = new AbortController();
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = serialQueue();
   #appliedDigest: string | undefined;
   #appliedNatsCa: string | undefined;
   #lastAdvance: string | undefined;
@@ -134,12 +136,6 @@ export class KeyHolder {
         await sleepOnEitherClock(clock, EXPIRY_CHECK_MS, signal);
       }
     });
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(work);
-    this.#queue = result.catch(() => {});
-    return result;
   }
 
   #keyring(): Keyring {

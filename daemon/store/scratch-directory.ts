@@ -1,16 +1,18 @@
 // A temporary server directory beside a private store, for reading a copy of its files or trying a restore. It has the
 // store's encryption key, so no data is written in the clear.
+
 import { existsSync, readdirSync } from 'node:fs';
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { keyedSerialQueue } from '../../messaging/serial-queue.ts';
 import { isAlive, serverProcesses, terminateProcesses } from '../supervision/roles.ts';
 import type { PrivateStore } from './maintenance.ts';
 
 const STOP_MS = 5_000;
 const PREFIX = 'check-';
 
-/** The latest use of each store's directory in this process. */
-const uses = new Map<string, Promise<unknown>>();
+/** This process has one directory for each store, so its uses take turns. */
+const inTurn = keyedSerialQueue();
 
 /** The server directories of running or interrupted checks. Each is named after the process that uses it. */
 export function checkDirectories(nats: string): string[] {
@@ -46,10 +48,7 @@ export function withScratchDirectory<T>(
       return await work(directory);
     } finally {
       await remove(store, directory);
-      if (uses.get(nats) === use) uses.delete(nats);
     }
   };
-  const use = (uses.get(nats) ?? Promise.resolve()).then(run, run);
-  uses.set(nats, use);
-  return use;
+  return inTurn(nats, run);
 }

@@ -8,6 +8,7 @@ import { HEADER } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
 import type { RecordedCalls } from '../../messaging/recorded-call.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
 import { type FailureCause, failureOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -104,7 +105,7 @@ class ClusterSource implements Source {
   readonly #session: SessionInfo;
   #lastNamespace: string;
   /** Serializes historical lists, because hosts run only a few at a time. */
-  #scans: Promise<unknown> = Promise.resolve();
+  readonly #serialize = serialQueue();
 
   constructor(client: Client, session: SessionInfo) {
     this.#client = client;
@@ -246,12 +247,6 @@ class ClusterSource implements Source {
           () => [],
         );
     return (await Promise.all(items.map(read))).flat();
-  }
-
-  #serialize<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#scans.then(work);
-    this.#scans = result.catch(() => {});
-    return result;
   }
 
   /** Reads the oldest retained time from the error that a request for an older time returns. */

@@ -1,8 +1,10 @@
 // One run of an application: it takes steps, lets the actors come to rest, and applies the checks.
+
 import { isPromise } from 'node:util/types';
 import { messageOf } from '../../actors/machines/index.ts';
 import type { ActorRecord, StuckCause } from '../../actors/runtime/index.ts';
 import type { Timer } from '../../messaging/ports.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { awaitedBy, haltOf } from '../engine/actor-problems.ts';
 import { openStreams } from '../sim/kind-steps.ts';
 import { actionSimulator } from './actions.ts';
@@ -40,7 +42,7 @@ export const REAL_WAIT =
   'Virtual time does not wait for real I/O: replace it with a fake, which can use the sleep of explore.';
 
 /** The observer of a kind's transitions belongs to one run, and concurrent tests can share kinds. */
-let lastRun: Promise<unknown> = Promise.resolve();
+const inTurn = serialQueue();
 
 export interface RunOptions {
   readonly source: AppSource;
@@ -96,7 +98,7 @@ export class Run implements RunScope {
 
   /** Errors: `BAD_REQUEST` for the application's options, and those of `serve`. */
   static execute(options: RunOptions): Promise<Run> {
-    const result = lastRun.then(async () => {
+    return inTurn(async () => {
       const { source } = options;
       const world = new ExploreWorld();
       let run: Run | undefined;
@@ -111,11 +113,6 @@ export class Run implements RunScope {
       await run.#perform(options).finally(() => run.#close());
       return run;
     });
-    lastRun = result.then(
-      () => {},
-      () => {},
-    );
-    return result;
   }
 
   private constructor(app: ExploredApp, world: ExploreWorld, options: RunOptions) {

@@ -1,6 +1,7 @@
 // Image garbage collection: removes unused images when the disk fills up, least recently used first, as kubelet does.
 // Never removes an image that a container uses or is about to use, that is pinned, or that is being pulled.
 
+import { serialQueue } from '../../../../messaging/serial-queue.ts';
 import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
@@ -22,7 +23,7 @@ export interface CollectorOptions {
 
 export class ImageCollector {
   private readonly options: CollectorOptions;
-  private work: Promise<unknown> = Promise.resolve();
+  private readonly serialize = serialQueue();
   private hasFailed = false;
 
   constructor(options: CollectorOptions) {
@@ -157,12 +158,6 @@ export class ImageCollector {
   private recordWarning(reason: string, message: string): void {
     const { node } = this.options;
     node.recordEvent(nodeReference(node.node), { type: 'Warning', reason, message });
-  }
-
-  private serialize<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.work.then(work, work);
-    this.work = done.catch(() => {});
-    return done;
   }
 }
 

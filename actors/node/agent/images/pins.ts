@@ -1,6 +1,8 @@
 // The images that were imported on this node. No registry may have them, so garbage collection skips them. A pin is a
 // name and an image ID, so it lapses when the name moves to another image.
+
 import { decode, encode } from '../../../../messaging/envelope.ts';
+import { serialQueue } from '../../../../messaging/serial-queue.ts';
 import type { Files } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 
@@ -16,7 +18,7 @@ export function pinnedNames(pins: Pins, { id, tags, digests }: Image): string[] 
 
 export class ImagePins {
   private readonly files: Files;
-  private writing: Promise<unknown> = Promise.resolve();
+  private readonly inTurn = serialQueue();
 
   constructor(files: Files) {
     this.files = files;
@@ -34,13 +36,11 @@ export class ImagePins {
 
   /** Changes run one at a time. One that fails is not stored. */
   change<T>(edit: (pins: Pins) => Promise<T> | T): Promise<T> {
-    const done = this.writing.then(async () => {
+    return this.inTurn(async () => {
       const pins = await this.read();
       const result = await edit(pins);
       await this.files.write(FILE, encode(Object.fromEntries(pins)));
       return result;
     });
-    this.writing = done.catch(() => {});
-    return done;
   }
 }

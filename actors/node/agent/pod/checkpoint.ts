@@ -1,6 +1,8 @@
 // The agent's pod checkpoints: one private file per pod, written before the run request is acknowledged. A restarted
 // agent needs only these files and the runtime's state.
+
 import { decode, encode } from '../../../../messaging/envelope.ts';
+import { serialQueue } from '../../../../messaging/serial-queue.ts';
 import { sameJson } from '../../../../schemas/json.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodResources } from '../../../../schemas/pod/resize.ts';
@@ -46,7 +48,7 @@ const fileOf = (uid: string) => `${FOLDER}/${uid}.json`;
 /** The checkpoint file of one pod. Updates are serialized. */
 export class PodCheckpointFile {
   private readonly files: Files;
-  private writing: Promise<void> = Promise.resolve();
+  private readonly serialize = serialQueue();
   private isRemoved = false;
   current: PodCheckpoint;
 
@@ -79,12 +81,6 @@ export class PodCheckpointFile {
     return this.change(({ health: known, ended }) =>
       ended || sameJson(known?.[name], health) ? undefined : { health: { ...known, [name]: health } },
     );
-  }
-
-  private serialize(work: () => Promise<void>): Promise<void> {
-    const done = this.writing.then(work);
-    this.writing = done.catch(() => {});
-    return done;
   }
 }
 

@@ -1,6 +1,8 @@
 // Serializes the operations on each volume. An operation that hangs, for example on an unreachable server, cannot be
 // cancelled. Callers then get a timeout error that names the operation and its duration.
+
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
+import { keyedSerialQueue } from '../../../../messaging/serial-queue.ts';
 import { durationText } from '../container/run.ts';
 
 interface PendingStep {
@@ -12,25 +14,15 @@ interface PendingStep {
 export class StepTimeout extends Error {}
 
 export class VolumeOperations {
+  /** Runs work after all earlier work on the same volume. */
+  readonly serialize = keyedSerialQueue();
   private readonly clock: Clock;
   private readonly timeoutMs: number;
-  private readonly queues = new Map<string, Promise<unknown>>();
   private readonly pending = new Map<string, PendingStep>();
 
   constructor(clock: Clock, timeoutMs: number) {
     this.clock = clock;
     this.timeoutMs = timeoutMs;
-  }
-
-  /** Runs `work` after all earlier work on this volume. */
-  serialize<T>(volume: string, work: () => Promise<T>): Promise<T> {
-    const done = (this.queues.get(volume) ?? Promise.resolve()).then(work);
-    const settled = done.catch(() => {});
-    this.queues.set(volume, settled);
-    void settled.then(() => {
-      if (this.queues.get(volume) === settled) this.queues.delete(volume);
-    });
-    return done;
   }
 
   /** Runs one step. Rejects on timeout, and also while an earlier step still hangs. */

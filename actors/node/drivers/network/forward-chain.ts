@@ -5,6 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import type { World } from '../../../../messaging/ports.ts';
+import { serialQueue } from '../../../../messaging/serial-queue.ts';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
@@ -30,7 +31,7 @@ export class ForwardChain {
   /** For each program, the rules of its last write, and how it listed them afterwards. */
   private readonly applied = new Map<string, string>();
   private readonly failing = new Set<string>();
-  private queue = Promise.resolve();
+  private readonly inTurn = serialQueue();
 
   constructor(options: ForwardChainOptions) {
     this.options = options;
@@ -57,7 +58,7 @@ export class ForwardChain {
 
   private check(): Promise<void> {
     const { trace, signal } = this.options;
-    this.queue = this.queue.then(async () => {
+    return this.inTurn(async () => {
       for (const program of signal.aborted ? [] : await programs()) {
         try {
           await this.reconcile(program);
@@ -69,7 +70,6 @@ export class ForwardChain {
         }
       }
     });
-    return this.queue;
   }
 
   private async reconcile(program: string): Promise<void> {

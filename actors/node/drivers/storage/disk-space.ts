@@ -1,8 +1,10 @@
 // Reserves disk space for images. Each image reserves its full size, and allocates it immediately if the file system
 // supports fallocate. Space that is reserved but not allocated is counted, so that no other image gets it. This happens
 // without fallocate, and after fstrim or mkfs discards blocks on a loop device.
+
 import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { keyedSerialQueue } from '../../../../messaging/serial-queue.ts';
 import type { VolumeStats } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { runOnPath } from '../files/real-shares.ts';
@@ -14,16 +16,12 @@ const OWNER_WRITE_BIT = 0o200;
 /** Allows for file systems that must write the blocks they allocate. */
 const ALLOCATE_TIMEOUT_MS = 600_000;
 
-/** The last reservation in each folder. They take turns, so that two cannot count the same free space. */
-const reservations = new Map<string, Promise<unknown>>();
+/** The reservations in a folder take turns, so that two cannot count the same free space. */
+const inTurn = keyedSerialQueue();
 
 /** Extends the file to this size if it is smaller. Errors: VolumeProblem if the disk lacks the space. */
 export function reserveDiskSpace(path: string, sizeBytes: number): Promise<void> {
-  const folder = dirname(path);
-  const run = () => withFileSystem(path, (files) => reserve(files, path, sizeBytes));
-  const done = (reservations.get(folder) ?? Promise.resolve()).then(run, run);
-  reservations.set(folder, done);
-  return done.finally(() => reservations.get(folder) === done && reservations.delete(folder));
+  return inTurn(dirname(path), () => withFileSystem(path, (files) => reserve(files, path, sizeBytes)));
 }
 
 async function reserve(files: FileSystem, path: string, sizeBytes: number): Promise<void> {

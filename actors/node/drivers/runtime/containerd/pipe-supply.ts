@@ -1,9 +1,11 @@
 // Creates named pipes in batches. Node.js has no call for that, and each start of mkfifo blocks this process for a
 // time that grows with its memory. The spare pipes stay in the directory of the container that needed the batch, so
 // containerd removes them with it. Each pipe is used once.
+
 import { randomBytes } from 'node:crypto';
 import { rename } from 'node:fs/promises';
 import path from 'node:path';
+import { serialQueue } from '../../../../../messaging/serial-queue.ts';
 import { runProgram } from '../programs.ts';
 
 const BATCH = 32;
@@ -11,7 +13,7 @@ const BATCH = 32;
 export class PipeSupply {
   readonly #run: typeof runProgram;
   #spare: string[] = [];
-  #previous: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = serialQueue();
 
   constructor(run: typeof runProgram = runProgram) {
     this.#run = run;
@@ -19,11 +21,7 @@ export class PipeSupply {
 
   /** Resolves to the path of an unused pipe in `directory`. The caller removes it. */
   take(directory: string): Promise<string> {
-    const taken = this.#previous.then(
-      async () => (await this.#moveSpare(directory)) ?? this.#create(directory),
-    );
-    this.#previous = taken.catch(() => {});
-    return taken;
+    return this.#inTurn(async () => (await this.#moveSpare(directory)) ?? this.#create(directory));
   }
 
   /** Undefined if no pipe is left, or if either directory is gone. */

@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
+import type { SerialQueue } from '../../../../../messaging/serial-queue.ts';
 import { timestamp } from '../../../../../schemas/time.ts';
 import { backendOf, PRUNE_FAILED } from '../../../../../schemas/volume/restic.ts';
 import type { Catalogue, StoredSnapshot } from '../../../../../schemas/volume/snapshot-tags.ts';
@@ -51,9 +52,6 @@ export interface ResticOptions {
 }
 
 type RunOptions = Pick<ToolOptions, 'cwd' | 'timeoutMs' | 'onOutput'>;
-
-/** Runs `work` when it is its turn. */
-export type Turns = <T>(work: () => Promise<T>) => Promise<T>;
 
 /** Errors of every method: VolumeProblem with restic's reason. */
 export class Restic {
@@ -109,7 +107,7 @@ export class Restic {
   }
 
   /** Deletes the snapshot, but not its data. */
-  async forget(id: string, inTurn?: Turns): Promise<void> {
+  async forget(id: string, inTurn?: SerialQueue): Promise<void> {
     const result = await this.runWithLock(['forget', id], {}, inTurn);
     // restic 0.18 only warns if the server refuses.
     outputOf(
@@ -119,7 +117,7 @@ export class Restic {
   }
 
   /** Deletes the data that no snapshot uses. Resolves to the failure, unless its cause is a lock or a shutdown. */
-  async prune(inTurn: Turns): Promise<string | undefined> {
+  async prune(inTurn: SerialQueue): Promise<string | undefined> {
     const result = await this.runWithLock(['prune'], {}, inTurn);
     if (isLocked(result) || this.options.signal.aborted) outputOf('deleting unused data', result);
     return result.exitCode === 0 ? undefined : `${PRUNE_FAILED}: ${causeOf(result)}`;
@@ -129,7 +127,7 @@ export class Restic {
   async runWithLock(
     args: readonly string[],
     options?: RunOptions,
-    inTurn: Turns = (work) => work(),
+    inTurn: SerialQueue = async (work) => work(),
   ): Promise<ProgramResult> {
     const { clock, signal } = this.options;
     const attempt = () => inTurn(() => this.run(args, options));

@@ -6,6 +6,7 @@ import { constants } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
+import { serialQueue } from '../../../../../messaging/serial-queue.ts';
 import type {
   CheckRepository,
   RemoveSnapshot,
@@ -50,7 +51,7 @@ import {
   workOf,
 } from '../real-locations.ts';
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
-import { Restic, type Turns } from './restic.ts';
+import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
@@ -72,9 +73,9 @@ export class ResticSnapshots {
   private readonly evictionBytes: EvictionBytes;
   private readonly closed = new AbortController();
   /** The disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
-  private readonly inTurn = oneAtATime();
+  private readonly inTurn = serialQueue();
   /** At most one deletion waits for a turn, so that many cannot delay a snapshot. */
-  private readonly deletions = oneAtATime();
+  private readonly deletions = serialQueue();
 
   /** `directory` has the entries of the node's volumes. */
   constructor(directory: string, clock: Clock, evictionBytes: EvictionBytes = () => 0) {
@@ -222,15 +223,6 @@ export class ResticSnapshots {
     }
     return copy;
   }
-}
-
-function oneAtATime(): Turns {
-  let last: Promise<unknown> = Promise.resolve();
-  return (work) => {
-    const done = last.then(work);
-    last = done.catch(() => {});
-    return done;
-  };
 }
 
 async function withWorkFolder<T>(volume: string, work: (folder: string) => Promise<T>): Promise<T> {
