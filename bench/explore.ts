@@ -3,7 +3,6 @@ import { defineHandlers } from 'troupe/actors';
 import { assertPassed, explore, simulate } from 'troupe/lab';
 import saga from '../examples/simulation/explore-saga.ts';
 import type { Figure } from './figures.ts';
-import { cpuSeconds } from './simulation.ts';
 
 const RUNS = 200;
 const BASELINE_SEEDS = 10;
@@ -20,9 +19,10 @@ const Account = defineHandlers({
 });
 
 async function cpuSecondsOf(work: () => Promise<unknown>): Promise<number> {
-  const start = cpuSeconds();
+  const start = process.cpuUsage();
   await work();
-  return cpuSeconds() - start;
+  const { user, system } = process.cpuUsage(start);
+  return (user + system) / 1e6;
 }
 
 export async function simExplore(): Promise<Figure[]> {

@@ -1,24 +1,18 @@
-// One process of a benchmark cluster: `host NAME`, `soak-host NAME`, `retaining-host NAME`, `api-host NAME`,
-// `soak-replica NAME`, `service NAME`, `counter-service NAME`, `noise OPTIONS`, `nodes COUNT` or `real-node OPTIONS`.
-// SIGTERM terminates it.
+// One process of a benchmark cluster: `host NAME`, `retaining-host NAME`, `api-host NAME`, `counter-service NAME`,
+// `noise OPTIONS`, `nodes COUNT` or `real-node OPTIONS`. SIGTERM terminates it.
 import { readFileSync } from 'node:fs';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { parse } from 'yaml';
 import { startHost } from '../actors/host.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { KERNEL_LIMITS } from '../actors/resources/index.ts';
 import { startKindHosts } from '../actors/user-kinds/kind-hosts.ts';
-import { startStandalone } from '../actors/user-kinds/standalone.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { workerThread } from '../daemon/worker/worker-thread.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
-import { Cart } from './cart-machine.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { SHORT_HISTORY } from './retention.ts';
 import { CLUSTER, connectTo, type Target } from './testbed.ts';
-import { Visit } from './visit-machine.ts';
 
 const [part = '', argument = ''] = process.argv.slice(2);
 const target = JSON.parse(process.env.BENCH_TARGET ?? '{}') as Target;
@@ -26,53 +20,22 @@ process.once('SIGTERM', () => process.exit(0));
 // The parent process has exited.
 process.once('disconnect', () => process.exit(1));
 
-function reportLiveBytes(): void {
-  setFlagsFromString('--expose-gc');
-  process.on('message', () => {
-    runInNewContext('gc')();
-    const { heapUsed, arrayBuffers } = process.memoryUsage();
-    process.send?.(heapUsed + arrayBuffers);
-  });
-}
-
 if (part === 'host') {
   limitHeapGrowth();
   const world = await connectTo(target, argument);
   // The default pod network has room for 256 nodes.
   await startHost({ world, cluster: CLUSTER, name: argument, services: { podNetwork: '10.244.0.0/14' } });
-} else if (part === 'soak-host') {
-  const world = await connectTo(target, argument);
-  const limits = { tombstoneGraceMs: 5_000, eventTtlMs: 30_000 };
-  await startHost({
-    world,
-    cluster: CLUSTER,
-    name: argument,
-    limits,
-    historyRetention: { maxAgeMs: 30_000 },
-  });
-  setFlagsFromString('--expose-gc');
-  process.on('message', () => {
-    runInNewContext('gc')();
-    process.send?.(process.memoryUsage().heapUsed);
-  });
 } else if (part === 'retaining-host') {
   limitHeapGrowth();
   const world = await connectTo(target, argument);
   await startHost({ world, cluster: CLUSTER, name: argument, historyRetention: SHORT_HISTORY });
-  reportLiveBytes();
-} else if (part === 'soak-replica') {
-  const world = await connectTo(target, argument);
-  // `serve` has no option for these limits.
-  const options = { world, cluster: CLUSTER, name: argument, limits: { tombstoneGraceMs: 2_000 } };
-  await startStandalone({ ...options, definitions: [Visit] });
-  reportLiveBytes();
-} else if (part === 'service' || part === 'counter-service') {
+} else if (part === 'counter-service') {
   const world = await connectTo(target, argument);
   await startKindHosts({
     world,
     cluster: CLUSTER,
     name: argument,
-    definitions: [part === 'service' ? Cart : Counter],
+    definitions: [Counter],
   });
 } else if (part === 'api-host') {
   limitHeapGrowth();

@@ -1,10 +1,8 @@
-// A benchmark cluster with one real node. The registry, host, containerd and agent are separate processes, so the
-// agent's CPU and memory can be measured alone. Disposing of it removes everything.
-import type { ChildProcess } from 'node:child_process';
+// A benchmark cluster with one real node. The registry, host, containerd and agent are separate processes.
+// Disposing of it removes everything.
 import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import { connectCri } from '../actors/node/drivers/runtime/cri/cri.ts';
-import type { Runtime } from '../actors/node/ports/runtime.ts';
 import { type Client, clientOf } from '../client/index.ts';
 import { nodeResourceNames } from '../daemon/state/state-directory.ts';
 import { pushImage } from '../lab/registry/image.ts';
@@ -13,7 +11,7 @@ import { startRegistry } from '../lab/registry/registry.ts';
 import type { World } from '../messaging/ports.ts';
 import { CLUSTER, openTestbed, terminateChild } from './testbed.ts';
 
-export const NODE = 'real';
+const NODE = 'real';
 const IMAGE = 'docker.io/library/busybox:latest';
 
 export interface RealTestbed extends AsyncDisposable {
@@ -21,10 +19,6 @@ export interface RealTestbed extends AsyncDisposable {
   readonly directory: string;
   readonly world: World;
   readonly client: Client;
-  /** A separate connection to the node's containerd, for baselines. */
-  readonly runtime: Runtime;
-  /** The process that runs the agent. */
-  readonly agent: ChildProcess;
 }
 
 /** Resolves when the node accepts pods and has pulled the image. */
@@ -59,7 +53,7 @@ export async function openRealTestbed(): Promise<RealTestbed> {
       () => client.close(),
       () => deleteAllPods(client),
     );
-    return { directory, world, client, runtime, agent, [Symbol.asyncDispose]: dispose };
+    return { directory, world, client, [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
     throw error;

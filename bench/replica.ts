@@ -1,6 +1,6 @@
 // One replica of `serve()`: `replica.js OPTIONS`. Unlike part.ts, it loads only what a user's program does.
 import { once } from 'node:events';
-import { createServer, type RequestListener } from 'node:http';
+import { createServer } from 'node:http';
 import { Session } from 'node:inspector/promises';
 import { serve, toNodeListener } from '../library/actors/index.ts';
 import { Cart } from './cart-machine.ts';
@@ -63,20 +63,8 @@ const app = await serve({
   historyRetention: SHORT_HISTORY,
   kinds: kinds.map((kind) => KINDS[kind]),
 });
-/** The least that a route must do to call a mutation: `/plain/scores/ID/ask`. */
-const plain: RequestListener = (request, response) => {
-  let body = '';
-  request.on('data', (part) => (body += part));
-  request.on('end', async () => {
-    const { type } = JSON.parse(body) as { type: 'add' };
-    const output = await Score.of(app, request.url!.split('/')[3]!)[type]();
-    response.setHeader('content-type', 'application/json').end(JSON.stringify({ reply: { output } }));
-  });
-};
 if (port) {
-  const actors = toNodeListener(app.handler({ authorize: ({ headers }) => headers.has('host') }));
-  const listener: RequestListener = (request, response) =>
-    (request.url!.startsWith('/plain/') ? plain : actors)(request, response);
+  const listener = toNodeListener(app.handler({ authorize: ({ headers }) => headers.has('host') }));
   // A timeout could close an idle connection just as the next round uses it.
   await once(createServer({ keepAliveTimeout: 0 }, listener).listen(port, '127.0.0.1'), 'listening');
 }

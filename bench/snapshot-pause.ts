@@ -12,7 +12,6 @@ import { SNAPSHOT_API, type VolumeSnapshot } from '../schemas/volume/snapshot.ts
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { deleteAllPods, openRealTestbed, type RealTestbed, realPod } from './real-testbed.ts';
-import { claimOf, createStorageClass } from './volumes.ts';
 
 const MIB = 2 ** 20;
 const VOLUME_MIB = 1_024;
@@ -38,10 +37,17 @@ export async function snapshotPause(): Promise<Figure[]> {
     metadata,
     ...settings,
   } as KubeObject);
-  const storageClass = await createStorageClass(testbed, LOCAL_PATH);
+  const storageClassName = 'local-path';
+  await client.create({
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: storageClassName },
+    provisioner: LOCAL_PATH,
+    volumeBindingMode: 'WaitForFirstConsumer',
+  } as KubeObject);
   const figures: Figure[] = [];
   for (const [name, fileMib] of Object.entries(LAYOUTS)) {
-    await client.create(claimOf(name, storageClass, '2Gi'));
+    await client.create(claimOf(name, storageClassName));
     const path = await startWriter(testbed, name, fileMib);
     for (let mib = 0; mib < VOLUME_MIB; mib += 1)
       appendFileSync(join(path, String(Math.floor(mib / fileMib))), randomBytes(MIB));
@@ -92,4 +98,13 @@ async function pauseOf({ client, world }: RealTestbed, claim: string, name: stri
   if (!content) throw new Error(`snapshot ${name} is not ready`);
   const { metadata } = await client.get('volumesnapshotcontents', content);
   return Number(metadata.annotations?.['troupe.dev/paused-ms']);
+}
+
+function claimOf(name: string, storageClassName: string): KubeObject {
+  const spec = {
+    accessModes: ['ReadWriteOnce'],
+    storageClassName,
+    resources: { requests: { storage: '2Gi' } },
+  };
+  return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name, namespace: 'default' }, spec };
 }

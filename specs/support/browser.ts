@@ -1,7 +1,7 @@
 // Opens pages in Chromium, and collects their errors and requests.
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 
-export { launchBrowser } from '../../bench/chromium.ts';
+export { launchBrowser } from './chromium.ts';
 
 export interface OpenPage {
   readonly page: Page;

@@ -206,7 +206,6 @@ const ENTRY_POINTS = [
   'bench/replica.ts',
   'bench/restate/compare.ts',
   'bench/restate/service.ts',
-  'bench/traffic.ts',
   'bench/versus/fake-kubelet.ts',
   'bench/versus-node/turn.ts',
   'examples/assistant/page.tsx',
