@@ -11,11 +11,12 @@ import {
   checkHealthy,
   cleanupOf,
   onFailedPull,
+  onInheritedClaim,
   runOnMachines,
 } from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
-import { singleRunReport } from '../../lab/reports/build.ts';
+import { singleRunReport, strictReport } from '../../lab/reports/build.ts';
 import { UsageError } from '../errors.ts';
 import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
@@ -26,7 +27,7 @@ import { moduleLoader, requireOwn } from '../sim/user-modules.ts';
 import { Progress } from '../up/progress.ts';
 import { checkSameTopology, type LabFlags, parseLabImages, parseLabTopology } from './flags.ts';
 
-type Flags = LabFlags & RunFlags;
+type Flags = LabFlags & RunFlags & { readonly strict?: boolean };
 
 export async function runLabScenario(session: Session, names: string[], flags: Flags): Promise<number> {
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab run');
@@ -35,7 +36,7 @@ export async function runLabScenario(session: Session, names: string[], flags: F
     throw new UsageError('set nodes and hosts in spec.cluster of the scenario', 'lab run');
   if (flags.members) throw new UsageError('start the members first, with lab up --members', 'lab run');
   const startedAt = session.clock.monotonic();
-  const inputs = await readInputs(session, flags);
+  const inputs = await readInputs(session, { ...flags, world: 'machines' });
   const { scenario } = inputs;
   await prepareOutput(flags);
   const warnings = [...inputs.warnings];
@@ -44,11 +45,8 @@ export async function runLabScenario(session: Session, names: string[], flags: F
     throw inputs.explain(error);
   });
   const elapsedMs = session.clock.monotonic() - startedAt;
-  return deliverReport(
-    session,
-    singleRunReport(result, { scenario, world: 'machines', elapsedMs, warnings }),
-    flags,
-  );
+  const report = singleRunReport(result, { scenario, world: 'machines', elapsedMs, warnings });
+  return deliverReport(session, flags.strict ? strictReport(report) : report, flags);
 }
 
 async function runInLab(
@@ -91,6 +89,12 @@ async function runInLab(
     progress.log(
       `Warning: cannot pull ${printableLine(image)}. Push it after "troupe lab up": ` +
         'see docs/guides/lab.md#use-your-own-images',
+    ),
+  );
+  onInheritedClaim(world, ({ metadata: { namespace, name } }) =>
+    warnings.push(
+      `PersistentVolumeClaim ${namespace}/${name} is older than this run, and may hold the data of an earlier one. ` +
+        `To remove it: troupe --context-file ${contextFile} delete pvc ${name} -n ${namespace}`,
     ),
   );
   const onPhase = (phase: 'faults' | 'recovery'): void => {

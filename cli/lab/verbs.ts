@@ -28,10 +28,9 @@ export function declareLab(lab: Command): void {
   // Added last, so that the other verbs do not accept its flags.
   const description = 'Run a scenario on the lab, or on a temporary lab if none is up';
   const run = addVerb(lab, 'run', '', description, '-f app/ --scenario node-loss.yaml --report out/');
-  declareModulesAndReport(declareInputs(run)).option(
-    '--seed <number>',
-    'picks targets and moments (default: 1)',
-  );
+  declareModulesAndReport(declareInputs(run))
+    .option('--seed <number>', 'picks targets and moments (default: 1)')
+    .option('--strict', 'fail the run if it has a warning, such as a fault that hit nothing');
 }
 
 function addVerb(

@@ -5,8 +5,8 @@ import { readManifests, withNamespace, withNamespaces } from '../../lab/check/in
 import { stubsFor } from '../../lab/check/stubs.ts';
 import { isInstalled } from '../../lab/engine/hooks.ts';
 import type { Fork } from '../../lab/fork/fork.ts';
-import { defaultScenario, parseScenario, scenarioDocument } from '../../lab/scenarios/parse.ts';
-import type { Scenario } from '../../lab/scenarios/scenario.ts';
+import { defaultScenario, parseScenarioFile } from '../../lab/scenarios/parse.ts';
+import type { Scenario, WorldName } from '../../lab/scenarios/scenario.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { locate, type Manifest } from '../../schemas/manifest.ts';
@@ -21,6 +21,8 @@ import { isRendered, renderingSources } from './render.ts';
 /** The fields with which a step names one of the user's kinds or releases. */
 const MODULE_FIELD = /\]\.(kind|release)$/;
 const MODULE_HINT = 'If your code defines it, pass the file that exports it with --module.';
+
+type InputFlags = RunFlags & { readonly stubs?: boolean; readonly world?: WorldName };
 
 export interface Inputs {
   readonly objects: readonly KubeObject[];
@@ -42,13 +44,9 @@ const identity = ({ kind, metadata }: KubeObject): string =>
  * Reads the scenario and the manifests. A manifest replaces the object of the same name that was copied from a cluster.
  * With `stubs`, a chart or kustomization gets the stubs of a check, which only the simulation can serve.
  */
-export async function readInputs(
-  session: Session,
-  flags: RunFlags & { readonly stubs?: boolean },
-  fork?: Fork,
-): Promise<Inputs> {
+export async function readInputs(session: Session, flags: InputFlags, fork?: Fork): Promise<Inputs> {
   try {
-    const { scenario, document } = await readScenario(session, flags, fork);
+    const { scenario, document, warnings: ofScenario = [] } = await readScenario(session, flags, fork);
     const { filename: paths = [], recursive } = flags;
     const { namespace } = session.globals;
     const sources = renderingSources(session.io, paths, { ...flags, namespace });
@@ -65,6 +63,7 @@ export async function readInputs(
     );
     const warnings = [
       ...(fork?.warnings ?? []),
+      ...ofScenario,
       ...read.warnings,
       ...stubs.map(({ assumption }) => `Assumed: ${assumption}`),
       ...unused.map(({ file }) => `${file} is not used: pass it with --scenario`),
@@ -94,9 +93,9 @@ export async function readInputs(
 
 async function readScenario(
   { io }: Session,
-  flags: RunFlags,
+  flags: InputFlags,
   fork?: Fork,
-): Promise<{ scenario: Scenario; document?: Manifest }> {
+): Promise<{ scenario: Scenario; document?: Manifest; warnings?: readonly string[] }> {
   const path = flags.scenario;
   const options = { nodes: fork?.nodes, profile: profileFlag(flags) };
   if (path === undefined) return { scenario: defaultScenario(options) };
@@ -105,10 +104,7 @@ async function readScenario(
     throw new UsageError(`--scenario must be a file, but "${path}" is a directory`);
   const { text, name } = source;
   const readFile = (file: string): string => decodeText(readFileSync(resolve(dirname(name), file)), file);
-  return {
-    scenario: parseScenario(text, name, { readFile, ...options }),
-    document: scenarioDocument(text, name),
-  };
+  return parseScenarioFile(text, name, { readFile, ...options }, flags.world ?? 'simulation');
 }
 
 function inNamespace(session: Session, object: KubeObject): KubeObject {

@@ -6,10 +6,13 @@ import type { RunResult } from '../../lab/engine/result.ts';
 import { htmlReport } from '../../lab/reports/html-report.tsx';
 import { junitReport } from '../../lab/reports/junit.ts';
 import {
+  caveatText,
   exampleTitle,
   failureTitle,
   hitsText,
+  logTitle,
   type Report,
+  relatedLogs,
   shortList,
   verdictText,
 } from '../../lab/reports/report.ts';
@@ -25,6 +28,8 @@ export const VERDICTS = {
   failed: { word: 'FAIL', code: 1 },
   inconclusive: { word: 'INCONCLUSIVE', code: ERROR_EXIT_CODE },
 };
+const SHOWN_LOGS = 3;
+const SHOWN_LOG_LINES = 5;
 const FORMATS = { json: (report: Report): string => documentText(report, 'json'), junit: junitReport };
 
 /** Validates the output format and the report directory before the run starts. */
@@ -77,6 +82,18 @@ function clientLines({ seed, services = [] }: RunResult): string[] {
     });
 }
 
+function logLines(run: RunResult): string[] {
+  return relatedLogs(run)
+    .slice(-SHOWN_LOGS)
+    .flatMap((log) => [
+      `Log of ${logTitle(log)}:`,
+      ...log.text
+        .split('\n')
+        .slice(-SHOWN_LOG_LINES)
+        .map((line) => `  ${line}`),
+    ]);
+}
+
 export function terminalReport(report: Report): string {
   const { scenario, passed, seeds, faults, failures, warnings, elapsedMs, passingExample } = report;
   const rows = faults.map((fault) =>
@@ -99,11 +116,14 @@ export function terminalReport(report: Report): string {
       `  ${exampleTitle(failure)}:`,
       ...failure.example.explanation.map((line) => `    ${line}`),
       ...clientLines(failure.example).map((line) => `  ${line}`),
+      ...logLines(failure.example).map((line) => `  ${line}`),
       ...(failure.repeat ? [`  To repeat it: ${failure.repeat}`] : []),
     ]),
     passed && passingExample ? clientLines(passingExample) : [],
     warnings.map((warning) => `Warning: ${warning}`),
-    [`${passed ? 'PASS' : 'FAIL'} ${scenario}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${trace}`],
+    [
+      `${passed ? 'PASS' : 'FAIL'} ${scenario}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${trace}${caveatText(report)}`,
+    ],
   ];
   return paragraphsText(paragraphs);
 }

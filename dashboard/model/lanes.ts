@@ -12,6 +12,8 @@ export interface Lane {
     readonly startMs: number;
     readonly endMs: number;
     readonly label: string;
+    /** The text on the bar. Default: its label and duration. */
+    readonly text?: string;
     readonly tone: Tone;
   }[];
 }

@@ -65,15 +65,15 @@ function LaneRow({
         <span class="muted">{lane.detail}</span>
       </div>
       <div class="timeline-track">
-        {lane.bars.map(({ startMs, endMs, label, tone }, index) => (
+        {lane.bars.map(({ startMs, endMs, label, text, tone }, index) => (
           <div
             key={index}
             class="timeline-bar"
             data-tone={tone}
-            title={`${label} from ${labelAt(startMs)} to ${labelAt(endMs)}`}
+            title={`${text ?? label} from ${labelAt(startMs)} to ${labelAt(endMs)}`}
             style={{ left: scale(startMs), width: scale(endMs - startMs) }}
           >
-            <span>{`${label}, ${timeLabel(endMs - startMs)}`}</span>
+            <span>{text ?? `${label}, ${timeLabel(endMs - startMs)}`}</span>
           </div>
         ))}
       </div>

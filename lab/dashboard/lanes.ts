@@ -1,7 +1,7 @@
 // Arranges the result of a run as the lanes of a timeline.
 
 import type { Lane, LaneGroup, Tone } from '../../dashboard/model/lanes.ts';
-import type { PodState, RunResult, StepResult } from '../engine/result.ts';
+import type { PodState, RunResult, RunTimeline, StepResult, WriteOutcome } from '../engine/result.ts';
 
 const POD_STATES: Readonly<Record<PodState, { label: string; tone: Tone }>> = {
   Pending: { label: 'Pending', tone: 'warn' },
@@ -11,6 +11,13 @@ const POD_STATES: Readonly<Record<PodState, { label: string; tone: Tone }>> = {
   Terminating: { label: 'Terminating', tone: 'idle' },
   Succeeded: { label: 'Succeeded', tone: 'idle' },
   Failed: { label: 'Failed', tone: 'bad' },
+};
+
+const WRITE_OUTCOMES: Readonly<Record<WriteOutcome, { label: string; tone: Tone }>> = {
+  acknowledged: { label: 'Acknowledged', tone: 'good' },
+  unknown: { label: 'Outcome unknown', tone: 'idle' },
+  lost: { label: 'Acknowledged, then lost', tone: 'bad' },
+  duplicated: { label: 'Duplicated', tone: 'warn' },
 };
 
 const MAX_POD_LANES = 60;
@@ -44,9 +51,26 @@ export function runLanes({ steps, timeline, violation }: RunResult): LaneGroup[]
   const total = timeline.pods.length;
   return [
     { title: 'Faults and steps', lanes: steps.flatMap(stepLanes) },
+    { title: 'Writes', lanes: (timeline.writes ?? []).map(writesLane) },
     { title: 'Services', lanes: services },
     { title: total > pods.length ? `Pods (${pods.length} of ${total})` : 'Pods', lanes: pods },
   ].filter(({ lanes }) => lanes.length > 0);
+}
+
+function writesLane({ name, spans }: NonNullable<RunTimeline['writes']>[number]): Lane {
+  const total = (...outcomes: WriteOutcome[]): number =>
+    spans.reduce((sum, { outcome, count }) => sum + (outcomes.includes(outcome) ? count : 0), 0);
+  const acknowledged = total('acknowledged', 'lost', 'duplicated');
+  return {
+    label: name,
+    detail: total('lost') > 0 ? `${total('lost')} of ${acknowledged} lost` : `${acknowledged} acknowledged`,
+    bars: spans.map(({ startMs, endMs, outcome, count }) => ({
+      startMs,
+      endMs,
+      ...WRITE_OUTCOMES[outcome],
+      text: `${count} ${outcome}`,
+    })),
+  };
 }
 
 function stepLanes({ type, name, isFault, spans }: StepResult): Lane[] {

@@ -19,7 +19,7 @@ type Problems = Check['problems'];
 
 const MIN_COUNT_WITHIN_MS = 600_000;
 
-/** Returns a check for one run, or undefined for an invariant that checks requests instead of states. */
+/** Returns a check for one run, or undefined for an invariant that checks requests or Jobs instead of states. */
 export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Scenario): Check | undefined {
   const { objects } = world;
   const check = (problems: Problems, limitMs = 0, mode: Check['mode'] = 'always'): Check => ({
@@ -44,6 +44,7 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
       return check(() => world.work?.repeated ?? []);
     case 'effect-count':
       return check(() => wrongCounts(spec, world, (count) => count > (spec.max ?? Infinity)));
+    case 'jobs-succeed':
     case 'error-rate':
     case 'request-outcomes':
       return undefined;

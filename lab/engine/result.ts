@@ -141,6 +141,28 @@ export interface ClusterSnapshot {
   readonly exits: readonly ContainerExit[];
 }
 
+export interface RunEvent {
+  /** When it was last seen, to a second. Negative during setup. */
+  readonly atMs: number;
+  readonly type: string;
+  readonly reason: string;
+  /** Such as `Pod default/web`. */
+  readonly object: string;
+  readonly message: string;
+  readonly count: number;
+}
+
+/** The last lines that one start of a container has printed. */
+export interface ContainerLog {
+  /** `namespace/name`. */
+  readonly pod: string;
+  readonly container: string;
+  readonly restartCount: number;
+  readonly text: string;
+  /** Why the last read failed. `text` is then empty, or from an earlier read. */
+  readonly error?: string;
+}
+
 /** The result of a run, in the simulation or on lab machines. */
 export interface RunResult {
   readonly scenario: string;
@@ -151,6 +173,9 @@ export interface RunResult {
   readonly timeline: RunTimeline;
   /** Only the simulation measures Services. */
   readonly services?: readonly ServiceMeasurement[];
+  /** Only runs on machines have Events and logs. */
+  readonly events?: readonly RunEvent[];
+  readonly logs?: readonly ContainerLog[];
   /** Absent if the run passed. */
   readonly violation?: Violation;
   /** For a failure: the faults, their consequences and the violated check, in chronological order. */

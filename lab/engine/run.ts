@@ -6,7 +6,7 @@ import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Scenario } from '../scenarios/scenario.ts';
+import { appliedObjects, type Scenario } from '../scenarios/scenario.ts';
 import type { Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { errorRateViolation } from './error-rate.ts';
@@ -14,6 +14,7 @@ import { unfinishedExec } from './exec-step.ts';
 import { explain, formatMs } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
 import { builtInCheck, finalCheck } from './invariants.ts';
+import { JobWatch } from './jobs.ts';
 import { Monitor } from './monitor.ts';
 import { planSchedule } from './plan.ts';
 import { withRequestOutcomes } from './request-outcomes.ts';
@@ -30,6 +31,8 @@ const STABLE_POLLS = 2;
 const SETUP_MS = 600_000;
 /** Without a `converges` invariant, the run waits at most this long for the cluster to recover. */
 const RECOVERY_MS = 60_000;
+/** With `jobs-succeed`, the recovery waits at most this long for its Jobs. */
+const JOBS_MS = 30_000;
 /** Other objects depend on these kinds, so they are applied first. */
 const FIRST_KINDS = [
   'Namespace',
@@ -46,6 +49,8 @@ export interface RunOptions {
   readonly invariants?: readonly Invariant[];
   /** Ids of planned steps to leave out. */
   readonly skip?: readonly string[];
+  /** Jobs that did not succeed give warnings, even without the invariant `jobs-succeed`. */
+  readonly warnsOfJobs?: boolean;
   /** Heals the faults and rejects with the signal's reason. */
   readonly signal?: AbortSignal;
   readonly onPhase?: (phase: 'faults' | 'recovery') => void;
@@ -59,6 +64,7 @@ export interface RunOptions {
  */
 export async function runScenario(world: LabWorld, options: RunOptions): Promise<RunResult> {
   const { scenario, seed, signal } = options;
+  const jobs = new JobWatch(world.objects, [...options.objects, ...appliedObjects(scenario.steps)]);
   const warnings = await applyManifests(world, options);
   const kinds = await world.client.kinds.refresh();
   const setupMs =
@@ -70,8 +76,9 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
   if (problem) options.onCheckpoint?.();
   const outcome = problem
     ? failedSetup(world, problem, setupMs)
-    : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds));
+    : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds, jobs));
   warnings.push(...outcome.warnings);
+  if (!outcome.violation && (options.warnsOfJobs || checksJobs(scenario))) warnings.push(...jobs.warnings());
   if (!scenario.invariants.some(({ type }) => type === 'work-once'))
     warnings.push(...new Set(world.work?.repeated.map(({ message }) => message)));
   for (const { service, spans } of outcome.timeline.services) {
@@ -123,6 +130,17 @@ export async function settle(
   return undefined;
 }
 
+function checksJobs({ invariants }: Scenario): boolean {
+  return invariants.some(({ type }) => type === 'jobs-succeed');
+}
+
+async function waitForJobs(jobs: JobWatch, { clock }: LabWorld, signal: AbortSignal): Promise<void> {
+  const deadline = clock.monotonic() + JOBS_MS;
+  // The index may not have the Job of the last step yet.
+  do await clock.sleep(POLL_MS, signal);
+  while (jobs.isAnyRunning && !signal.aborted && clock.monotonic() < deadline);
+}
+
 function failedSetup(world: LabWorld, problem: Problem, withinMs: number): Outcome {
   const message = `the manifests did not settle within ${formatMs(withinMs)}, before any fault: ${problem.message}`;
   const violation = { id: 'setup', invariant: 'converges', ...problem, message, sinceMs: 0, atMs: 0 };
@@ -165,7 +183,12 @@ class RunControl {
   };
 }
 
-async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable): Promise<Outcome> {
+async function runFaults(
+  world: LabWorld,
+  options: RunOptions,
+  kinds: KindTable,
+  jobs: JobWatch,
+): Promise<Outcome> {
   const { scenario, seed, invariants = [], skip = [], signal, onPhase, onCheckpoint } = options;
   const { clock, objects } = world;
   const { durationMs } = scenario;
@@ -180,7 +203,9 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   onPhase?.('faults');
   const stopClients = world.startClients?.();
   const builtIn = scenario.invariants.flatMap((spec) =>
-    [builtInCheck(spec, world, scenario) ?? [], finalCheck(spec, world) ?? []].flat(),
+    spec.type === 'jobs-succeed'
+      ? jobs.check(spec)
+      : [builtInCheck(spec, world, scenario) ?? [], finalCheck(spec, world) ?? []].flat(),
   );
   const monitor = new Monitor({ world, checks: [...builtIn, ...invariants], state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
@@ -206,6 +231,7 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   if (!run.signal.aborted) {
     onPhase?.('recovery');
     monitor.startRecovery();
+    if (checksJobs(scenario)) await waitForJobs(jobs, world, run.signal);
     await settle(world, RECOVERY_MS, run.signal);
     while (!run.signal.aborted && !monitor.isSatisfied) await clock.sleep(POLL_MS, run.signal);
   }

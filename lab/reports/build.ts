@@ -24,7 +24,8 @@ export function summaryOf({
 /** Leaves out the replay file and the recording. */
 function exampleOf(result: RunResult): RunResult {
   const { scenario, seed, endMs, steps, timeline, services, violation, explanation, warnings } = result;
-  return { scenario, seed, endMs, steps, timeline, services, violation, explanation, warnings };
+  const { events, logs } = result;
+  return { scenario, seed, endMs, steps, timeline, services, violation, explanation, warnings, events, logs };
 }
 
 type Heading = { readonly scenario: Scenario } & Pick<Report, 'world' | 'elapsedMs' | 'warnings'>;
@@ -61,6 +62,11 @@ export function buildReport(parts: Heading & Outcome): Report {
       divergence,
     })),
   };
+}
+
+/** The report for `--strict`, in which a warning is a failure. */
+export function strictReport(report: Report): Report {
+  return { ...report, passed: report.passed && report.warnings.length === 0 };
 }
 
 export function singleRunReport(result: RunResult, heading: Heading): Report {

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { render } from 'preact-render-to-string';
 import { THEME_CSS } from '../../dashboard/theme.ts';
 import { TIMELINE_CSS } from '../../dashboard/timeline/timeline.tsx';
+import { EVIDENCE_CSS } from './evidence-view.tsx';
 import type { Report } from './report.ts';
 import { ReportView } from './report-view.tsx';
 
@@ -10,7 +11,7 @@ export function htmlReport(report: Report): string {
   return htmlPage(
     `${report.passed ? 'PASS' : 'FAIL'} ${report.scenario}`,
     <ReportView report={report} />,
-    TIMELINE_CSS,
+    TIMELINE_CSS + EVIDENCE_CSS,
   );
 }
 

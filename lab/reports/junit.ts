@@ -1,5 +1,5 @@
 // Formats a report as JUnit XML, with one test case per seed.
-import { exampleTitle, hasFailed, type Report, type SeedReport } from './report.ts';
+import { exampleTitle, failsByWarnings, hasFailed, type Report, type SeedReport } from './report.ts';
 
 /** XML 1.0 cannot represent most control characters, even escaped. */
 export function escaped(text: string): string {
@@ -10,7 +10,8 @@ export function escaped(text: string): string {
 
 export function junitReport(report: Report): string {
   const { scenario, seeds, elapsedMs, warnings } = report;
-  const totals = `tests="${seeds.length}" failures="${seeds.filter(hasFailed).length}" time="${elapsedMs / 1_000}"`;
+  const failed = failsByWarnings(report) ? seeds : seeds.filter(hasFailed);
+  const totals = `tests="${seeds.length}" failures="${failed.length}" time="${elapsedMs / 1_000}"`;
   return junitDocument(
     scenario,
     totals,
@@ -37,12 +38,14 @@ export function junitDocument(
   ].join('\n');
 }
 
-function testCase({ scenario, failures }: Report, { seed, violation, divergence }: SeedReport): string {
+function testCase(report: Report, { seed, violation, divergence }: SeedReport): string {
+  const { scenario, failures, warnings } = report;
   const start = `    <testcase classname="${escaped(scenario)}" name="${escaped(`seed ${seed}`)}"`;
-  const message = (violation ?? divergence)?.message;
+  const message = failsByWarnings(report) ? warnings.join('; ') : (violation ?? divergence)?.message;
   if (message === undefined) return `${start}/>`;
   const group = failures.find(({ seeds }) => seeds.includes(seed));
   const lines = group ? [`${exampleTitle(group)}:`, ...group.example.explanation, group.repeat ?? ''] : [];
-  const attributes = `type="${escaped(violation?.invariant ?? 'nondeterminism')}" message="${escaped(message)}"`;
+  const type = violation?.invariant ?? (divergence ? 'nondeterminism' : 'warning');
+  const attributes = `type="${escaped(type)}" message="${escaped(message)}"`;
   return `${start}>\n      <failure ${attributes}>${escaped(lines.join('\n'))}</failure>\n    </testcase>`;
 }

@@ -1,10 +1,12 @@
-// Removes Secret values from the messages of a run on real machines, where an invariant can read and quote them.
+// Removes Secret values from the messages, Events and logs of a run on real machines.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Secret } from '../../schemas/secret.ts';
 import type { RunResult } from '../engine/result.ts';
 
 /** Shorter values occur in ordinary text. */
 const MIN_LENGTH = 4;
+/** The tokens of ServiceAccounts are in no Secret. */
+const JWT = /\beyJ[\w-]+\.[\w-]+\.[\w-]+/g;
 
 export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
   const spellings = (secrets as readonly Secret[])
@@ -16,14 +18,18 @@ export function redacted(result: RunResult, secrets: readonly KubeObject[]): Run
         encoded,
         ...(encoded.match(/.{16}/g) ?? []),
         JSON.stringify(text).slice(1, -1),
+        encodeURIComponent(text),
         ...text.split(/\s*\n\s*/),
       ];
     })
     .filter(({ length }) => length >= MIN_LENGTH)
     .sort((left, right) => right.length - left.length);
   const clean = (message: string): string =>
-    spellings.reduce((text, value) => text.replaceAll(value, '<redacted>'), message);
-  const { violation, explanation, warnings } = result;
+    spellings.reduce(
+      (text, value) => text.replaceAll(value, '<redacted>'),
+      message.replace(JWT, '<redacted>'),
+    );
+  const { violation, explanation, warnings, events, logs } = result;
   return {
     ...result,
     violation: violation && {
@@ -33,5 +39,7 @@ export function redacted(result: RunResult, secrets: readonly KubeObject[]): Run
     },
     explanation: explanation.map(clean),
     warnings: warnings.map(clean),
+    events: events?.map((event) => ({ ...event, message: clean(event.message) })),
+    logs: logs?.map((log) => ({ ...log, text: clean(log.text), error: log.error && clean(log.error) })),
   };
 }

@@ -4,9 +4,12 @@ import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { Timeline } from '../../dashboard/timeline/timeline.tsx';
 import { runLanes } from '../dashboard/lanes.ts';
 import type { RunResult } from '../engine/result.ts';
+import { Evidence } from './evidence-view.tsx';
 import {
+  caveatText,
   exampleTitle,
   type FailureReport,
+  failsByWarnings,
   failureTitle,
   hitsText,
   type Report,
@@ -16,16 +19,19 @@ import {
 
 export function ReportView({ report }: { readonly report: Report }): VNode {
   const { scenario, passed, world, elapsedMs, failures, warnings, passingExample } = report;
+  const caveat = caveatText(report);
+  const pass = caveat ? { tone: 'warn', word: 'PASS with warnings' } : { tone: 'good', word: 'PASS' };
+  const example = failures[0]?.example ?? passingExample;
   return (
     <main>
       <h1>
         {scenario}{' '}
-        <span class="badge" data-tone={passed ? 'good' : 'bad'}>
-          {passed ? 'PASS' : 'FAIL'}
+        <span class="badge" data-tone={passed ? pass.tone : 'bad'}>
+          {passed ? pass.word : 'FAIL'}
         </span>
       </h1>
       <p class="muted">
-        {`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdictText(report)} in ${timeLabel(elapsedMs)}`}
+        {`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${caveat}`}
       </p>
       {failures.map((failure) => (
         <Failure key={failure.example.seed} failure={failure} />
@@ -41,10 +47,11 @@ export function ReportView({ report }: { readonly report: Report }): VNode {
       {report.faults.length > 0 && <FaultTable report={report} />}
       {passingExample && (
         <section class="card">
-          <h2>{`Seed ${passingExample.seed} passed`}</h2>
+          <h2>{`Seed ${passingExample.seed} ${failsByWarnings(report) ? 'violated no invariant' : 'passed'}`}</h2>
           <RunTimeline run={passingExample} />
         </section>
       )}
+      {example && <Evidence run={example} />}
     </main>
   );
 }

@@ -1,5 +1,5 @@
 // The report of a scenario over one or more seeds. It is what `-o json` prints, and the source of all other formats.
-import type { Divergence, RunResult, Seed, Violation } from '../engine/result.ts';
+import type { ContainerLog, Divergence, RunResult, Seed, Violation } from '../engine/result.ts';
 import type { FaultTotal } from '../engine/summary.ts';
 
 export interface SeedReport {
@@ -24,6 +24,7 @@ export interface Report {
   readonly kind: 'Report';
   readonly scenario: string;
   readonly world: 'simulation' | 'machines';
+  /** With `--strict`, it is also false if all seeds passed with a warning. */
   readonly passed: boolean;
   readonly elapsedMs: number;
   readonly seeds: readonly SeedReport[];
@@ -40,6 +41,27 @@ const MAX_HITS_WIDTH = 64;
 export const hasFailed = ({ violation, divergence }: SeedReport): boolean => !!(violation || divergence);
 
 export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+export const failsByWarnings = ({ passed, seeds }: Report): boolean => !passed && !seeds.some(hasFailed);
+
+/** The end of the headline of a run on machines that violated nothing, but may not have tested what it should. */
+export function caveatText({ world, passed, seeds, warnings }: Report): string {
+  if (world !== 'machines' || warnings.length === 0 || seeds.some(hasFailed)) return '';
+  const count = pluralize(warnings.length, 'warning');
+  const caveat = passed
+    ? `with ${count}`
+    : `because --strict allows no warning, and it has ${warnings.length}`;
+  return `, ${caveat}: ${warnings[0]}${warnings.length > 1 ? '; …' : ''}`;
+}
+
+export function logTitle({ pod, container, restartCount }: ContainerLog): string {
+  return `Pod ${pod}, container ${container}${restartCount > 0 ? `, restart ${restartCount}` : ''}`;
+}
+
+/** The logs of the pods that the violation involves. */
+export function relatedLogs({ logs = [], violation }: RunResult): ContainerLog[] {
+  return logs.filter(({ pod, text }) => text && violation?.related.includes(`Pod ${pod}`));
+}
 
 export function verdictText({ seeds, passed }: Report): string {
   if (seeds.length === 1) return `seed ${seeds[0]!.seed} ${passed ? 'passed' : 'failed'}`;

@@ -1,11 +1,17 @@
 // The default faults and invariants, for runs that specify none.
 import type { ScenarioSpec } from './spec.ts';
 
-export const DEFAULT_INVARIANTS: ScenarioSpec['invariants'] = [
+export const DEFAULT_INVARIANTS: NonNullable<ScenarioSpec['invariants']> = [
   { type: 'service-available', maxGap: '60s' },
   { type: 'converges' },
   { type: 'drains-finish' },
   { type: 'work-once' },
+];
+
+/** On machines a Job runs a real program, so its result is a verdict. */
+export const MACHINE_INVARIANTS: ScenarioSpec['invariants'] = [
+  ...DEFAULT_INVARIANTS,
+  { type: 'jobs-succeed' },
 ];
 
 /** At most one node fails, so an application with replicas on two nodes can pass. */

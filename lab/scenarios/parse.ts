@@ -23,7 +23,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText } from '../../schemas/scalars.ts';
 import { map, type Read } from '../../schemas/shape.ts';
 import { chaosMeshScenario, isChaosMesh } from './chaos-mesh.ts';
-import { DEFAULT_INVARIANTS, DEFAULT_SPEC } from './defaults.ts';
+import { DEFAULT_INVARIANTS, DEFAULT_SPEC, MACHINE_INVARIANTS } from './defaults.ts';
 import {
   duration,
   flag,
@@ -45,6 +45,7 @@ import {
   type ProfileName,
   type Scenario,
   type Step,
+  type WorldName,
 } from './scenario.ts';
 import type { ScenarioSpec } from './spec.ts';
 import { type ReadFile, stepReader } from './step-schema.ts';
@@ -115,6 +116,7 @@ export const INVARIANT_FIELDS: Readonly<Record<InvariantSpec['type'], Fields>> =
   'drains-finish': { maxGapMs: optional(duration, '60s') },
   'disruption-budgets': {},
   'single-writer': {},
+  'jobs-succeed': {},
   'request-outcomes': {
     callers: optional(integer(1, 1_000), 10),
     intervalMs: optional(positiveDuration, '10s'),
@@ -128,7 +130,8 @@ interface ParsedFile {
   readonly spec: Omit<Scenario, 'name'> & { readonly faults: readonly Step[] };
 }
 
-function fileReader(readFile: ReadFile | undefined): Read<ParsedFile> {
+function fileReader(readFile: ReadFile | undefined, world: WorldName): Read<ParsedFile> {
+  const defaults = world === 'machines' ? MACHINE_INVARIANTS : DEFAULT_INVARIANTS;
   const steps = optional(listOf(stepReader(readFile)), []);
   const spec = record({
     cluster: optional(cluster, {}),
@@ -140,7 +143,7 @@ function fileReader(readFile: ReadFile | undefined): Read<ParsedFile> {
     streams: optional(streams),
     faults: steps,
     steps,
-    invariants: optional(listOf(variant({ name: optional(text) }, INVARIANT_FIELDS)), DEFAULT_INVARIANTS),
+    invariants: optional(listOf(variant({ name: optional(text) }, INVARIANT_FIELDS)), defaults),
   });
   return record({
     apiVersion: required(oneOf(HEADER.apiVersion)),
@@ -150,7 +153,7 @@ function fileReader(readFile: ReadFile | undefined): Read<ParsedFile> {
   });
 }
 
-function readScenario(value: unknown, options: ScenarioOptions): Scenario {
+function readScenario(value: unknown, options: ScenarioOptions, world: WorldName): Scenario {
   const findings = new Findings();
   const throwIfInvalid = (): void => {
     const { causes } = findings;
@@ -159,7 +162,7 @@ function readScenario(value: unknown, options: ScenarioOptions): Scenario {
   // For a document of another kind, report only the kind and not every field.
   if (isPlainObject(value) && value.kind) oneOf(HEADER.kind)(value.kind, 'kind', findings);
   throwIfInvalid();
-  const { metadata, spec } = fileReader(options.readFile)(value, '', findings);
+  const { metadata, spec } = fileReader(options.readFile, world)(value, '', findings);
   throwIfInvalid();
   const { faults, steps, cluster: layout, ...rest } = spec;
   const { nodes: replaced, profile } = options;
@@ -175,15 +178,20 @@ function readScenario(value: unknown, options: ScenarioOptions): Scenario {
   return scenario;
 }
 
+interface ScenarioDocument {
+  readonly document: Manifest;
+  readonly warnings: readonly string[];
+}
+
 /** The only document of a scenario file, or the scenario for its Chaos Mesh experiments. Errors: `BAD_REQUEST`. */
-export function scenarioDocument(source: string, file: string): Manifest {
+function scenarioDocument(source: string, file: string, world: WorldName): ScenarioDocument {
   const documents = orThrow(parseManifests(source, file));
   const [first, second] = documents;
   if (first && documents.every(isChaosMesh)) {
-    const { name, spec } = chaosMeshScenario(documents);
-    return { ...first, value: { ...HEADER, metadata: { name }, spec } };
+    const { name, spec, warnings } = chaosMeshScenario(documents, world);
+    return { document: { ...first, value: { ...HEADER, metadata: { name }, spec } }, warnings };
   }
-  if (first && !second) return first;
+  if (first && !second) return { document: first, warnings: [] };
   const line = second?.line ?? 1;
   const message = `${file}:${line}: a scenario file must contain exactly one document, of kind Scenario`;
   throw new TroupeError('BAD_REQUEST', message, { details: { file, line } });
@@ -200,10 +208,20 @@ export function parseScenario(
 ): Scenario {
   checkArgument(SCENARIO_OPTIONS, options, 'parseScenario: options');
   if (typeof source !== 'string')
-    return readScenario({ ...HEADER, metadata: { name: file }, spec: source }, options);
-  const document = scenarioDocument(source, file);
+    return readScenario({ ...HEADER, metadata: { name: file }, spec: source }, options, 'simulation');
+  return parseScenarioFile(source, file, options, 'simulation').scenario;
+}
+
+/** The world determines the default invariants, and the faults that Chaos Mesh experiments become. */
+export function parseScenarioFile(
+  source: string,
+  file: string,
+  options: ScenarioOptions,
+  world: WorldName,
+): ScenarioDocument & { readonly scenario: Scenario } {
+  const { document, warnings } = scenarioDocument(source, file, world);
   try {
-    return readScenario(document.value, options);
+    return { scenario: readScenario(document.value, options, world), document, warnings };
   } catch (error) {
     throw error instanceof TroupeError ? locate(error, document) : error;
   }

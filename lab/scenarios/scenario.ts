@@ -39,6 +39,9 @@ export interface ClusterLayout {
   readonly skipIdleTime?: boolean;
 }
 
+/** Where a scenario runs. */
+export type WorldName = 'simulation' | 'machines';
+
 export const PROFILE_NAMES = ['troupe', 'kubernetes'] as const;
 export type ProfileName = (typeof PROFILE_NAMES)[number];
 
@@ -301,6 +304,7 @@ export type InvariantSpec =
   | Check<'drains-finish', { readonly maxGapMs: number }>
   | Check<'disruption-budgets'>
   | Check<'single-writer'>
+  | Check<'jobs-succeed'>
   | Check<'request-outcomes', { readonly callers: number; readonly intervalMs: number }>
   /** `withinMs` counts from the end of the fault phase. */
   | Check<'converges', { readonly withinMs: number }>;

@@ -1,5 +1,6 @@
 // Chaos Mesh experiments as scenarios.
 import { parseScenario, runSeed } from '../../lab/index.ts';
+import { parseScenarioFile } from '../../lab/scenarios/parse.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import { app, PROBED } from './support/apps.ts';
 
@@ -67,4 +68,49 @@ test.each<[string, object, RegExp]>([
   ['PodChaos', { action: 'pod-kill', scheduler: {} }, /scheduler/],
 ])('%s with %j is refused at its line', (kind, spec, message) => {
   expect(() => parse(chaos(kind, spec))).toThrow(new RegExp(`^chaos.yaml:\\d+: .*${message.source}`));
+});
+
+describe('on machines', () => {
+  const convert = (spec: object) =>
+    parseScenarioFile(chaos('NetworkChaos', spec, 'shop'), 'chaos.yaml', {}, 'machines');
+  const target = { mode: 'all', selector: { labelSelectors: { app: 'db' } } };
+  const peers = { kind: 'Pod', namespace: 'shop', selector: 'app=db' };
+  const delay = { latency: '90ms', jitter: '0ms', correlation: '100' };
+  const loss = { loss: '12.5' };
+
+  test.each<[object, object[]]>([
+    [
+      { action: 'partition', target },
+      [{ type: 'partition', target: { kind: 'Pod' }, direction: 'out', peers }],
+    ],
+    [{ action: 'partition', direction: 'both' }, [{ type: 'network-loss', percent: 100, direction: 'both' }]],
+    [{ action: 'delay', delay, duration: '5s' }, [{ type: 'network-delay', delayMs: 90, durationMs: 5_000 }]],
+    [
+      { action: 'loss', loss, direction: 'from', target: { ...target, mode: 'one' } },
+      [{ percent: 12.5, direction: 'in', peers, peerCount: 1 }],
+    ],
+    [{ action: 'netem', mode: 'all', delay, loss }, [{ delayMs: 90 }, { percent: 12.5 }]],
+  ])('%j acts on packets', (spec, steps) => {
+    expect(convert(spec)).toMatchObject({ scenario: { steps }, warnings: [] });
+  });
+
+  test('jitter and correlated loss give warnings', () => {
+    const spec = { delay: { ...delay, jitter: '9ms' }, loss: { ...loss, correlation: '25' } };
+    expect(convert({ action: 'netem', mode: 'all', ...spec }).warnings).toEqual([
+      expect.stringContaining('spec.delay.jitter has no effect'),
+      expect.stringContaining('spec.loss.correlation has no effect'),
+    ]);
+  });
+
+  test.each<[object, RegExp]>([
+    [{ action: 'delay' }, /spec.delay: Required/],
+    [{ action: 'delay', delay, loss }, /spec.loss: .*netem/],
+    [{ action: 'loss', loss: { loss: '5%' } }, /spec.loss.loss: .*"5%"/],
+    [{ action: 'netem', delay, loss }, /spec.action: .*mode all/],
+    [{ action: 'bandwidth' }, /spec.action: Unsupported/],
+    [{ action: 'partition', target: { ...target, mode: 'fixed' } }, /spec.target.value/],
+    [{ action: 'partition', externalTargets: ['192.0.2.1'] }, /spec.externalTargets/],
+  ])('%j is refused at its line', (spec, message) => {
+    expect(() => convert(spec)).toThrow(new RegExp(`^chaos.yaml:\\d+: .*${message.source}`));
+  });
 });

@@ -2,14 +2,14 @@
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { pathOf } from '../../engine/objects.ts';
+import { isKind, pathOf } from '../../engine/objects.ts';
 import type { RunResult } from '../../engine/result.ts';
 import { type RunOptions, runScenario } from '../../engine/run.ts';
 import { withZones, ZONE_LABEL } from '../../engine/zones.ts';
-import { redacted } from '../../reports/redaction.ts';
 import { appliedObjects, type ClusterLayout } from '../../scenarios/scenario.ts';
 import { machineStates } from '../lab.ts';
 import type { LabPlan } from '../plan.ts';
+import { EvidenceCollector } from './evidence.ts';
 import type { MachineWorld } from './machine-world.ts';
 
 const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff'];
@@ -32,11 +32,32 @@ export function checkHealthy(plan: LabPlan): void {
 }
 
 export async function runOnMachines(world: MachineWorld, options: RunOptions): Promise<RunResult> {
-  const { objects } = world;
-  const secrets = new Set(objects.list('Secret'));
-  objects.onChange(({ object }) => object.kind === 'Secret' && secrets.add(object));
-  await labelNodes(world, options.scenario.cluster);
-  return redacted(await runScenario(world, options), [...secrets]);
+  const evidence = new EvidenceCollector(world);
+  const onPhase: RunOptions['onPhase'] = (phase) => {
+    evidence.markStart();
+    options.onPhase?.(phase);
+  };
+  try {
+    await labelNodes(world, options.scenario.cluster);
+    return await evidence.addTo(await runScenario(world, { ...options, onPhase, warnsOfJobs: true }));
+  } finally {
+    evidence.stop();
+  }
+}
+
+/** Call it before the run. Reports once each claim that is older than the run, when a new pod uses it. */
+export function onInheritedClaim({ objects }: MachineWorld, report: (claim: KubeObject) => void): () => void {
+  const bound = objects.list('PersistentVolumeClaim').filter(({ spec }) => spec?.volumeName);
+  const earlier = new Set([...bound, ...objects.list('Pod')].map(({ metadata }) => metadata.uid));
+  return objects.onChange(({ object }) => {
+    if (!isKind(object, 'Pod') || earlier.has(object.metadata.uid)) return;
+    for (const { persistentVolumeClaim: used } of object.spec?.volumes ?? []) {
+      const claim =
+        used &&
+        objects.get('PersistentVolumeClaim', `${object.metadata.namespace}/${used.claimName}`)?.object;
+      if (claim && earlier.delete(claim.metadata.uid)) report(claim);
+    }
+  });
 }
 
 /** Gives the nodes the labels of the layout, and its zones unless the lab has zones already. */

@@ -1,0 +1,80 @@
+// Follows the Jobs of a run's manifests and steps. It remembers a failure, because a Job's TTL can delete it at once.
+import type { KubeObject } from '../../schemas/object.ts';
+import type { InvariantSpec } from '../scenarios/scenario.ts';
+import type { Check, Problem } from './check.ts';
+import { hasCondition, isKind, type KindsByName, labelOf, type ObjectIndex, pathOf } from './objects.ts';
+
+type Job = KindsByName['Job'];
+
+export class JobWatch {
+  readonly #objects: ObjectIndex;
+  readonly #paths: ReadonlySet<string>;
+  /** The UIDs of the Jobs that had ended before the run. Applying them again does not run them. */
+  readonly #earlier: ReadonlySet<string | undefined>;
+  readonly #failures = new Map<string, Problem>();
+
+  /** Call it before the manifests are applied. */
+  constructor(objects: ObjectIndex, manifests: readonly KubeObject[]) {
+    const jobs = manifests.filter((object) => object?.kind === 'Job');
+    this.#objects = objects;
+    this.#paths = new Set(
+      jobs.map(({ metadata }) => `${metadata?.namespace || 'default'}/${metadata?.name}`),
+    );
+    this.#earlier = new Set(
+      this.#jobs()
+        .filter(hasEnded)
+        .map(({ metadata }) => metadata.uid),
+    );
+    objects.onChange(({ object }) => isKind(object, 'Job') && this.#note(object));
+  }
+
+  get isAnyRunning(): boolean {
+    return this.#jobs().some((job) => !hasEnded(job) && !job.spec?.suspend);
+  }
+
+  check({ id, name, type }: InvariantSpec): Check {
+    return {
+      id,
+      name: name ?? type,
+      mode: 'always',
+      limitMs: 0,
+      problems: () => [...this.#failures.values()],
+    };
+  }
+
+  /** For a run that passed: one warning for each Job that did not succeed in it. */
+  warnings(): string[] {
+    const failed = [...this.#failures.values()].map(
+      ({ message }) => `${message}. To fail the run, add the invariant jobs-succeed`,
+    );
+    const undecided = this.#jobs().flatMap((job) => {
+      if (this.#earlier.has(job.metadata.uid))
+        return `${labelOf(job)} had ended before the run, so it did not run again`;
+      return hasEnded(job) ? [] : `${labelOf(job)} did not finish, so its result is unknown`;
+    });
+    return [...failed, ...undecided];
+  }
+
+  #jobs(): Job[] {
+    return this.#objects.list('Job').filter((job) => this.#paths.has(pathOf(job)));
+  }
+
+  #note(job: Job): void {
+    const subject = labelOf(job);
+    const failed = job.status?.conditions?.find(({ type, status }) => type === 'Failed' && status === 'True');
+    if (
+      !failed ||
+      !this.#paths.has(pathOf(job)) ||
+      this.#earlier.has(job.metadata.uid) ||
+      this.#failures.has(subject)
+    )
+      return;
+    const pods = this.#objects.list('Pod').filter((pod) => this.#objects.controllersOf(pod).includes(job));
+    const message = `${subject} failed: ${failed.message ?? failed.reason}`;
+    this.#failures.set(subject, { subject, message, related: [subject, ...pods.map(labelOf)] });
+  }
+}
+
+function hasEnded(job: Job): boolean {
+  return hasCondition(job, 'Complete') || hasCondition(job, 'Failed');
+}

@@ -1,0 +1,95 @@
+// Collects the Events and logs of a run on machines, and the Secrets whose values its report must not contain.
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import type { Event } from '../../../schemas/event.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { labelOf } from '../../engine/objects.ts';
+import { lastLines } from '../../engine/output-tail.ts';
+import type { RunEvent, RunResult } from '../../engine/result.ts';
+import { redacted } from '../../reports/redaction.ts';
+import { type ObservedWorld, PodLogs } from './pod-logs.ts';
+
+const MAX_EVENTS = 1_000;
+const MAX_MESSAGE_LENGTH = 2_000;
+const RETRY_MS = 1_000;
+/** Timestamps of Events are rounded down to this. */
+const PRECISION_MS = 1_000;
+
+export class EvidenceCollector {
+  readonly #world: ObservedWorld;
+  readonly #stopping = sharedAbortController();
+  readonly #secrets: Set<KubeObject>;
+  readonly #logs: PodLogs;
+  /** By the Event's UID, with `atMs` on the wall clock. They are watched, because a restart of NATS loses them. */
+  readonly #events = new Map<string, RunEvent>();
+  #zeroMs: number | undefined;
+
+  /** Call it before the manifests are applied. */
+  constructor(world: ObservedWorld) {
+    const { signal } = this.#stopping;
+    this.#world = world;
+    this.#secrets = new Set(world.objects.list('Secret'));
+    this.#logs = new PodLogs(world, signal);
+    const unsubscribe = world.objects.onChange(
+      ({ object }) => object.kind === 'Secret' && this.#secrets.add(object),
+    );
+    signal.addEventListener('abort', unsubscribe);
+    void this.#watchEvents(world.clock.now() - PRECISION_MS);
+  }
+
+  /** Call it at time 0 of the timeline. */
+  markStart(): void {
+    this.#zeroMs ??= this.#world.clock.now();
+  }
+
+  /** Adds the Events and logs so far, and removes the values of Secrets. */
+  async addTo(result: RunResult): Promise<RunResult> {
+    const zeroMs = this.#zeroMs ?? this.#world.clock.now();
+    const logs = await this.#logs.read(result.violation?.related ?? []);
+    const events = [...this.#events.values()]
+      .map((event) => ({ ...event, atMs: Math.round(event.atMs - zeroMs) }))
+      .sort((left, right) => left.atMs - right.atMs);
+    return this.redact({ ...result, events, logs });
+  }
+
+  redact(result: RunResult): RunResult {
+    return redacted(result, [...this.#secrets]);
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  async #watchEvents(sinceMs: number): Promise<void> {
+    const { client, clock } = this.#world;
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      try {
+        for await (const { type, object } of client.watch('events', { signal })) {
+          if (type === 'ADDED' || type === 'MODIFIED') this.#note(object as Event, sinceMs);
+        }
+      } catch {
+        // A fault can take the API down. The next watch starts with the Events that exist then.
+      }
+      await clock.sleep(RETRY_MS, signal);
+    }
+  }
+
+  #note(event: Event, sinceMs: number): void {
+    const { metadata, type = 'Normal', reason = '', message = '', count = 1 } = event;
+    const { kind = '', namespace, name = '' } = event.involvedObject;
+    const atMs = Date.parse(event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp!);
+    if (atMs < sinceMs) return;
+    const key = metadata.uid ?? labelOf(event);
+    const object = labelOf({ kind, metadata: { namespace, name } });
+    this.#events.delete(key);
+    this.#events.set(key, {
+      atMs,
+      type,
+      reason,
+      object,
+      message: lastLines(message, MAX_MESSAGE_LENGTH),
+      count,
+    });
+    if (this.#events.size > MAX_EVENTS) this.#events.delete(this.#events.keys().next().value!);
+  }
+}

@@ -1,0 +1,170 @@
+// What makes `troupe lab run` fail or warn, and the Events and logs of its report.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Report } from '../../lab/reports/report.ts';
+import type { ScenarioSpec, StepSpec } from '../../lab/scenarios/spec.ts';
+import { object, service, workload } from '../sim/support/apps.ts';
+import { type SpecLab, startLab } from '../support/lab.ts';
+import { troupe } from '../support/real-cluster.ts';
+
+const work = mkdtempSync('/tmp/troupe-verdict-');
+let lab: SpecLab;
+
+jest.setTimeout(240_000);
+beforeAll(async () => {
+  lab = await startLab('--nodes', '1', '--image', 'busybox');
+});
+afterAll(async () => {
+  rmSync(work, { recursive: true });
+  expect(await lab?.remove()).toEqual([]);
+});
+
+const QUICK = { terminationGracePeriodSeconds: 1 };
+const shell = (script: string, more?: object) => ({
+  name: 'main',
+  image: 'busybox',
+  command: ['sh', '-c', script],
+  ...more,
+});
+const pod = (name: string, script = 'sleep 999', more?: object) => ({
+  ...object('v1', 'Pod', name, { ...QUICK, containers: [shell(script, more)] }),
+  metadata: { name, labels: { app: name } },
+});
+const job = (name: string, script: string, spec?: object) =>
+  object('batch/v1', 'Job', name, {
+    backoffLimit: 0,
+    template: { spec: { ...QUICK, restartPolicy: 'Never', containers: [shell(script)] } },
+    ...spec,
+  });
+
+async function run(objects: object[], given: ScenarioSpec, ...flags: string[]) {
+  const spec = { cluster: { nodes: 1, hosts: 1 }, endAfterSteps: true, setupTimeout: '2m', ...given };
+  const scenario = { apiVersion: 'lab.troupe.dev/v1', kind: 'Scenario', metadata: { name: 'verdict' }, spec };
+  writeFileSync(join(work, 'app.json'), JSON.stringify({ apiVersion: 'v1', kind: 'List', items: objects }));
+  writeFileSync(join(work, 'scenario.json'), JSON.stringify(scenario));
+  const inputs = ['-f', join(work, 'app.json'), '--scenario', join(work, 'scenario.json'), '--report', work];
+  const { code, stdout, stderr } = await troupe([
+    'lab',
+    'run',
+    '--name',
+    lab.name,
+    '--directory',
+    lab.plan.directory,
+    ...inputs,
+    ...flags,
+  ]);
+  if (code === 2) throw new Error(stderr);
+  const [json, html, junit] = ['report.json', 'report.html', 'junit.xml'].map((name) =>
+    readFileSync(join(work, name), 'utf8'),
+  );
+  const report = JSON.parse(json!) as Report;
+  return {
+    code,
+    stdout,
+    json,
+    html,
+    junit,
+    report,
+    result: report.failures[0]?.example ?? report.passingExample!,
+  };
+}
+
+test('a Job that fails after the last step fails the run with its log, although its TTL deletes it', async () => {
+  const check = job('check', 'sleep 4; echo "order $((3 + 4)) is lost"; exit 1', {
+    ttlSecondsAfterFinished: 0,
+  });
+  const { code, stdout, html, result } = await run([job('load', 'true')], {
+    steps: [{ type: 'apply', objects: [check] }],
+  });
+  expect([code, result.violation]).toMatchObject([
+    1,
+    { invariant: 'jobs-succeed', subject: 'Job default/check' },
+  ]);
+  for (const text of [stdout, html]) expect(text).toContain('order 7 is lost');
+});
+
+test('exec fails the run by its exit code, and the report has bounded logs and Events without Secrets', async () => {
+  const secret = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: 'key' },
+    stringData: { KEY: 'hunter22' },
+  };
+  const db = pod('db', 'seq 5000; echo "<b>$KEY"; sleep 999', { envFrom: [{ secretRef: { name: 'key' } }] });
+  const steps: StepSpec[] = [
+    { type: 'container-kill', target: 'db' },
+    { type: 'settle' },
+    { type: 'exec', target: 'db', command: ['true'] },
+    { type: 'exec', target: 'db', command: ['sh', '-c', 'echo "wrong $KEY" >&2; exit 3'] },
+  ];
+  const { code, stdout, json, html, junit, result } = await run([secret, db], { steps });
+  const message = 'sh in Pod default/db exited with code 3: wrong <redacted>';
+  expect([code, result.violation]).toMatchObject([1, { id: 'spec.steps[3]', message }]);
+  const text = expect.stringMatching(/^4802\n.*5000\n<b><redacted>$/s);
+  expect(result.logs).toEqual(
+    [0, 1].map((restartCount) => ({ pod: 'default/db', container: 'main', restartCount, text })),
+  );
+  expect(result.events).toContainEqual(
+    expect.objectContaining({ object: 'Pod default/db', reason: 'Started' }),
+  );
+  expect([stdout, json, html, junit].join()).not.toContain('hunter22');
+  expect(html).not.toContain('<b>');
+});
+
+test.each<[string, object, string]>([
+  ['absent', { target: 'other' }, 'select no pod'],
+  ['slow', { timeout: '1s' }, 'did not end within'],
+  ['interrupted', {}, 'the fault phase ended before it finished'],
+])('an exec step without an exit code fails the run: %s', async (name, fields, message) => {
+  const steps: StepSpec[] = [{ type: 'exec', target: name, command: ['sleep', '99'], ...fields }];
+  const { code, result } = await run([pod(name)], { duration: 'timeout' in fields ? '1m' : '2s', steps });
+  expect([code, result.violation?.message]).toEqual([1, expect.stringContaining(message)]);
+});
+
+test('a paused TCP server is an outage, although the kernel accepts its connections', async () => {
+  const ports = [{ port: 6379 }];
+  const objects = [
+    pod('cache', 'httpd -f -p 6379'),
+    { ...service('cache'), spec: { selector: { app: 'cache' }, ports } },
+  ];
+  const { result } = await run(objects, {
+    steps: [{ type: 'pod-pause', target: 'cache', duration: '1s' }],
+    invariants: [{ type: 'service-available', service: 'cache' }],
+  });
+  expect(result.violation).toMatchObject({ subject: 'Service default/cache' });
+});
+
+test('warnings are in the headline, and with --strict an inherited claim fails the next run', async () => {
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+  const mounted = shell('sleep 999', { volumeMounts: [{ name: 'data', mountPath: '/data' }] });
+  const set = workload(
+    'StatefulSet',
+    'set',
+    { volumeClaimTemplates: [{ metadata: { name: 'data' }, spec }] },
+    mounted,
+    QUICK,
+  );
+  const target = { kind: 'Pod', name: 'set-0' };
+  const steps: StepSpec[] = [
+    { type: 'clock-skew', target, offset: '1s', duration: '1s' },
+    { type: 'pod-kill', target, count: '50%' },
+  ];
+  const first = await run([set, job('endless', 'sleep 999')], { steps, invariants: [] });
+  expect(first.report.warnings).toEqual(
+    [/^clock-skew /, /^Job default\/endless did not finish/, /^pod-kill .* never hit/].map((text) =>
+      expect.stringMatching(text),
+    ),
+  );
+  expect([first.code, first.stdout]).toEqual([
+    0,
+    expect.stringMatching(/^PASS .* with 3 warnings: clock-skew/m),
+  ]);
+  expect(first.html).toContain('PASS with warnings');
+
+  const second = await run([set], {}, '--strict');
+  expect([second.code, second.stdout]).toEqual([1, expect.stringMatching(/^FAIL .*--strict.*data-set-0/m)]);
+  expect(second.junit).toMatch(/failures="1".*<failure type="warning"/s);
+  const removal = second.report.warnings[0]!.split(': troupe ')[1]!;
+  expect(await troupe(removal.split(' '))).toMatchObject({ code: 0 });
+  expect(await run([set], {}, '--strict')).toMatchObject({ code: 0, report: { warnings: [] } });
+});
