@@ -5,6 +5,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { clientOf } from '../client/index.ts';
 import type { Context } from '../daemon/context.ts';
+import { readManifestFiles, sourceOf } from '../daemon/manifest-files.ts';
 import type { Output } from '../daemon/reporting.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
@@ -14,13 +15,11 @@ import { silentTrace, systemClock, systemRandom } from '../messaging/system/inde
 import { isTraceparent } from '../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
-import { decodeText } from '../schemas/yaml/encoding.ts';
 import { UsageError, withoutSecrets } from './errors.ts';
 import type { Io, SourceText } from './io.ts';
 import type { CliWorld, Connection, ConnectOptions } from './session.ts';
 import { processInput } from './stdin.ts';
 
-const MANIFEST = /\.(ya?ml|json)$/;
 const CONNECT_TIMEOUT_MS = 5_000;
 /** The maximum size of one object. */
 const MAX_VALUE_BYTES = 1_048_576;
@@ -102,51 +101,7 @@ export async function files(path: string): Promise<{ name: string; bytes: Uint8A
 /** Reads the manifest files that one `-f` names. */
 export async function sources(path: string, recursive: boolean): Promise<SourceText[]> {
   if (path === '-') return [sourceOf('STDIN', await standardInput())];
-  const found = await stat(path).catch((cause: NodeJS.ErrnoException) => {
-    if (cause.code === 'ENOENT') throw new UsageError(`the path "${path}" does not exist`);
-    throw new UsageError(`the path "${path}" cannot be accessed: ${cause.code}`);
-  });
-  const files = found.isDirectory() ? await listManifestFiles(path, recursive) : [path];
-  if (files.length === 0) {
-    const text = 'error reading';
-    throw new UsageError(`${text} [${path}]: recognized file extensions are [.json .yaml .yml]`);
-  }
-  return Promise.all(files.map(async (name) => sourceOf(name, await readBytes(name))));
-}
-
-/** Decodes the text lazily, so that a file in the wrong encoding does not prevent the others from being read. */
-function sourceOf(name: string, bytes: Uint8Array): SourceText {
-  return {
-    name,
-    get text() {
-      return decodeText(bytes, name);
-    },
-  };
-}
-
-async function listManifestFiles(directory: string, recursive: boolean): Promise<string[]> {
-  const entries = await readdir(directory, { withFileTypes: true });
-  const files: string[] = [];
-  for (const entry of entries.sort((left, right) => (left.name < right.name ? -1 : 1))) {
-    const path = join(directory, entry.name);
-    if (entry.isDirectory()) {
-      if (recursive) files.push(...(await listManifestFiles(path, true)));
-    } else if (MANIFEST.test(entry.name)) files.push(path);
-  }
-  return files;
-}
-
-async function readBytes(path: string): Promise<Uint8Array> {
-  const { size } = await stat(path);
-  if (size > MAX_MANIFEST_BYTES) {
-    const text = `the file has ${size} bytes; the limit is ${MAX_MANIFEST_BYTES}`;
-    throw new TroupeError('TOO_LARGE', `error parsing ${path}: ${text}`);
-  }
-  try {
-    return await readFile(path);
-  } catch (cause) {
-    throw new UsageError(`open ${path}: ${(cause as NodeJS.ErrnoException).code}`);
-  }
+  return readManifestFiles(path, recursive);
 }
 
 async function standardInput(): Promise<Uint8Array> {
