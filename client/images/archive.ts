@@ -11,7 +11,7 @@ import { type Entry, extract, pack } from 'tar-stream';
 import { isPlainObject } from '../../schemas/json.ts';
 import { LocalError } from '../local-error.ts';
 import { type ArchiveFile, type ArchiveFiles, dockerArchitectures, ociArchitectures } from './contents.ts';
-import { nameDockerImages, nameOciImages } from './names.ts';
+import { type NamedItem, nameDockerImages, nameOciImages } from './names.ts';
 
 const OCI_LAYOUT = 'oci-layout';
 const OCI_INDEX = 'index.json';
@@ -32,6 +32,10 @@ const COMPRESSIONS = {
 export interface ImageArchive {
   /** The architectures of each image, by its full name. */
   readonly images: ReadonlyMap<string, readonly string[]>;
+  readonly files: ArchiveFiles;
+  /** The entries of `index.json` if `isOci`, or else of `manifest.json`. */
+  readonly named: readonly NamedItem[];
+  readonly isOci: boolean;
   /** Yields the archive as an uncompressed tar file. Each call reads it again. */
   read(): AsyncIterable<Uint8Array>;
 }
@@ -51,12 +55,12 @@ export async function openImageArchive({ path, source, tag }: ArchiveOptions): P
     const files = await scan(entriesOf(path, isGzip));
     // As in containerd, the OCI layout decides in an archive that has both forms.
     const file = files.has(OCI_LAYOUT) ? OCI_INDEX : DOCKER_MANIFEST;
-    const { images, index } = imagesIn(file, files, tag);
+    const { index, ...contents } = imagesIn(file, files, tag);
     // The file is opened at the first `next`, because tar-stream drops an entry that arrives before its reader.
     async function* read(): AsyncGenerator<Uint8Array> {
       yield* withFile(entriesOf(path, isGzip), file, JSON.stringify(index));
     }
-    return { images, read };
+    return { ...contents, files, read };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const reason = REASONS[code ?? message] ?? (/^Invalid tar header/.test(message) ? NOT_TAR : message);
@@ -122,7 +126,12 @@ async function scan(entries: AsyncIterable<Entry>): Promise<ArchiveFiles> {
       throw new Error('it has too many files');
     if (linkname) links.set(name, posix.join(type === 'symlink' ? posix.dirname(name) : '', linkname));
     else
-      files.set(name, { digest: `sha256:${hash.digest('hex')}`, isCompressed: !!compressionOf(start), json });
+      files.set(name, {
+        digest: `sha256:${hash.digest('hex')}`,
+        size,
+        isCompressed: !!compressionOf(start),
+        json,
+      });
   }
   // `docker save` stores a layer that several images share once, and links to it.
   for (const [name, target] of links) if (files.has(target)) files.set(name, files.get(target)!);
@@ -149,7 +158,7 @@ function imagesIn(file: string, files: ArchiveFiles, tag: string | undefined) {
     }
   }
   const items = named.map(({ item }) => item);
-  return { images, index: isOci ? { ...(json as object), manifests: items } : items };
+  return { images, named, isOci, index: isOci ? { ...(json as object), manifests: items } : items };
 }
 
 function parseJson(content: string): unknown {

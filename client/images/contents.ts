@@ -5,6 +5,7 @@ import { isPlainObject } from '../../schemas/json.ts';
 export interface ArchiveFile {
   /** Of its content, as `sha256:…`. */
   readonly digest: string;
+  readonly size: number;
   readonly isCompressed: boolean;
   /** The content of a small JSON file. */
   readonly json?: unknown;

@@ -5,7 +5,7 @@ import { parseImageName } from '../../schemas/pod/image-name.ts';
 const CONTAINERD_NAME = 'io.containerd.image.name';
 /** Either a whole name or only a tag. */
 const OCI_NAME = 'org.opencontainers.image.ref.name';
-const UNNAMED =
+export const UNNAMED =
   'its image has no name: give it one with --tag NAME:TAG, or with the option tag of importImage';
 
 type Item = Readonly<Record<string, unknown>>;

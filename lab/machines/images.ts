@@ -1,7 +1,9 @@
 // The lab's image registry: docker-registry on the switch, reachable from every machine. Its images are built locally
-// from Debian packages. Machines have no external network access, so it mirrors all registries.
+// from Debian packages, or come from users' archives. Machines have no external network access, so it mirrors all
+// registries.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { openArchives, pushArchive } from '../registry/archives.ts';
 import { pushImage } from '../registry/image.ts';
 import { buildBusybox, buildNginx, buildPause } from '../registry/images.ts';
 import { packageCache } from '../registry/mirror.ts';
@@ -10,7 +12,16 @@ import { gatewayOf, type LabPlan, labPaths, REGISTRY_PORT, registryUrl, SWITCH }
 
 /** The images that the registry can serve in addition to the pause image. */
 export const LAB_IMAGES = ['busybox', 'nginx'] as const;
-export type LabImage = (typeof LAB_IMAGES)[number];
+/** One of `LAB_IMAGES`, or the path of an OCI or Docker image archive. */
+export type LabImage = string;
+
+const archivesIn = (images: readonly LabImage[]): string[] =>
+  images.filter((image) => !LAB_IMAGES.some((name) => name === image));
+
+/** Checks the archives before a lab starts, and resolves to the full names of their images. Errors: `BAD_REQUEST`. */
+export async function checkImages(images: readonly LabImage[]): Promise<string[]> {
+  return (await openArchives(archivesIn(images))).flatMap((archive) => [...archive.images.keys()]);
+}
 
 /** The command line of the switch's unit. */
 export function registryUnit(plan: LabPlan): string[] {
@@ -24,7 +35,7 @@ export function registryUnit(plan: LabPlan): string[] {
   return registryProgram(configuration);
 }
 
-/** Builds the images and pushes them to the running registry. Errors: `SETUP`, `UNAVAILABLE`. */
+/** Builds or reads the images, and pushes them to the running registry. Errors: `BAD_REQUEST`, `SETUP`, `UNAVAILABLE`. */
 export async function serveImages(
   plan: LabPlan,
   images: readonly LabImage[],
@@ -34,7 +45,12 @@ export async function serveImages(
   const work = join(labPaths(plan.directory).machine(SWITCH), 'work');
   await pushImage(url, 'pause', '3.6', await buildPause(work));
   if (images.includes('busybox')) await pushImage(url, 'library/busybox', 'latest', await buildBusybox(work));
-  if (!images.includes('nginx')) return;
-  const nginx = await buildNginx(work, { cache: packageCache(), progress });
-  await pushImage(url, 'library/nginx', 'latest', nginx);
+  if (images.includes('nginx')) {
+    const nginx = await buildNginx(work, { cache: packageCache(), progress });
+    await pushImage(url, 'library/nginx', 'latest', nginx);
+  }
+  for (const archive of await openArchives(archivesIn(images))) {
+    progress(`importing ${[...archive.images.keys()].join(', ')}`);
+    await pushArchive(url, archive);
+  }
 }

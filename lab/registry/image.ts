@@ -6,12 +6,12 @@ import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import { TroupeError } from '../../schemas/errors.ts';
 import { tarOfDirectory, tarOfFiles } from './tar.ts';
+import { pushBlob, pushManifest } from './uploads.ts';
 
 export const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
 const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
 const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar+gzip';
 const EPOCH = '1970-01-01T00:00:00Z';
-const REQUEST_TIMEOUT_MS = 30_000;
 
 /** The defaults for the image's containers, with the field names of the OCI image specification. */
 export interface ImageConfig {
@@ -130,15 +130,9 @@ export async function pushImage(
   tag: string,
   image: Image,
 ): Promise<string> {
-  for (const blob of [image.layer, image.config]) await pushBlob(registry, repository, blob);
-  const response = await registryRequest(
-    'PUT',
-    new URL(`/v2/${repository}/manifests/${tag}`, registry),
-    201,
-    image.manifest,
-    MANIFEST_TYPE,
-  );
-  const digest = response.headers.get('docker-content-digest');
+  for (const blob of [image.layer, image.config])
+    await pushBlob(registry, repository, digestOf(blob), [blob]);
+  const digest = await pushManifest(registry, repository, tag, MANIFEST_TYPE, image.manifest);
   if (digest !== image.digest) {
     throw new TroupeError(
       'SETUP',
@@ -146,39 +140,4 @@ export async function pushImage(
     );
   }
   return image.digest;
-}
-
-async function pushBlob(registry: string, repository: string, blob: Buffer): Promise<void> {
-  const digest = digestOf(blob);
-  const existing = await registryRequest(
-    'HEAD',
-    new URL(`/v2/${repository}/blobs/${digest}`, registry),
-    undefined,
-  );
-  if (existing.status === 200) return;
-  const started = await registryRequest('POST', new URL(`/v2/${repository}/blobs/uploads/`, registry), 202);
-  const upload = new URL(started.headers.get('location') ?? '', registry);
-  upload.searchParams.set('digest', digest);
-  await registryRequest('PUT', upload, 201, blob, 'application/octet-stream');
-}
-
-async function registryRequest(
-  method: string,
-  url: URL,
-  expected: number | undefined,
-  body?: Buffer,
-  contentType?: string,
-): Promise<Response> {
-  const headers = contentType === undefined ? undefined : { 'content-type': contentType };
-  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
-  const response = await fetch(url, { method, headers, body: body && new Uint8Array(body), signal }).catch(
-    (cause: unknown) => {
-      throw new TroupeError('UNAVAILABLE', `registry ${url.origin} is not responding`, { cause });
-    },
-  );
-  const text = await response.text();
-  if (expected !== undefined && response.status !== expected) {
-    throw new TroupeError('SETUP', `${method} ${url.pathname}: ${response.status} ${text.slice(0, 200)}`);
-  }
-  return response;
 }

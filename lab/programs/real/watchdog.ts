@@ -3,8 +3,8 @@
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 
-function watch(script: string, argument: string): () => void {
-  const shell = spawn('/bin/sh', ['-c', `read -r line; ${script}`, 'troupe-watchdog', argument], {
+function watch(script: string, ...args: string[]): () => void {
+  const shell = spawn('/bin/sh', ['-c', `read -r line; ${script}`, 'troupe-watchdog', ...args], {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
@@ -20,3 +20,6 @@ export const killAtEnd = (group: number): (() => void) => watch('kill -s KILL --
 /** The same for a directory. It is removed twice, because a process can write to it until it is killed. */
 export const removeAtEnd = (directory: string): (() => void) =>
   watch('rm -rf -- "$1"; sleep 1; rm -rf -- "$1"', directory);
+
+/** The same for a command that cleans up. */
+export const runAtEnd = (...command: string[]): (() => void) => watch('exec "$@"', ...command);
