@@ -1,5 +1,5 @@
 // `troupe/lab`: runs manifests and users' kinds under faults in a deterministic simulation, and operators and
-// NATS programs behind proxies that inject faults.
+// NATS programs behind proxies that inject faults. `startLab` tests real software on real machines.
 export type {
   ClusterSnapshot,
   Divergence,
@@ -32,6 +32,19 @@ export type {
   SampleTools,
 } from './explore/options.ts';
 export type { Exploration, ExploreChart, ExploreFailure, ExplorePath } from './explore/result.ts';
+export { startLab } from './machines/testing/start-lab.ts';
+export type {
+  Lab,
+  LabFault,
+  LabForward,
+  LabForwardOptions,
+  LabOptions,
+  WriteRecord,
+  Writes,
+  WritesOptions,
+  WritesResult,
+} from './machines/testing/types.ts';
+export { WritesError } from './machines/testing/write-comparison.ts';
 export type { NatsFaultType } from './nats/faults.ts';
 export type { NatsTestOptions } from './nats/options.ts';
 export type { NatsDifference, NatsEvent, NatsReport, NatsRunResult } from './nats/result.ts';

@@ -254,7 +254,7 @@ export async function readManifests({ paths, recursive = false, sources }: Input
   return parseSources(all);
 }
 
-function parseSources(all: readonly Source[]) {
+export function parseSources(all: readonly Source[]) {
   const warnings = all.flatMap((source) => source.warnings ?? []);
   const isLab = ({ value }: Manifest): boolean => (value as KubeObject).apiVersion === LAB_API_VERSION;
   const parsed = all.map((source) => parse(source, (warning) => warnings.push(warning)));

@@ -1,0 +1,45 @@
+// Validates the options of `startLab`, `lab.forward` and `lab.writes`.
+import { arrayOf, fields, integer, mandatory, must, ofType, text } from '../../../schemas/options.ts';
+import { MAX_LAB_HOSTS, MAX_LAB_NODES } from '../plan.ts';
+import type { LabForwardOptions, LabOptions, WritesOptions } from './types.ts';
+
+export const LAB_OPTIONS = fields<LabOptions>({
+  nodes: integer(1, MAX_LAB_NODES),
+  hosts: integer(1, MAX_LAB_HOSTS),
+  images: arrayOf(text),
+  manifests: must('a path, YAML text, an object or an array of these', (value) =>
+    [value].flat().every((one) => one && ['string', 'object'].includes(typeof one) && !(one instanceof URL)),
+  ),
+  setupTimeoutMs: integer(1),
+  report: text,
+  seed: integer(0),
+  signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
+  onProgress: ofType('function'),
+});
+
+export const FORWARD_TARGET = must(
+  'service/NAME, pod/NAME or KIND/NAMESPACE/NAME',
+  (value) => typeof value === 'string' && /^(service|pod)(\/[\w.-]+){1,2}$/.test(value),
+);
+
+export const LAB_FORWARD_OPTIONS = fields<LabForwardOptions>({
+  port: must(
+    'the number or name of a port',
+    (port) =>
+      typeof port === 'string' || (Number.isInteger(port) && Number(port) > 0 && Number(port) < 65_536),
+  ),
+  from: must(
+    'node/NAME, pod/NAME or pod/NAMESPACE/NAME',
+    (value) => typeof value === 'string' && /^(node|pod(\/[\w-]+)?)\/[\w.-]+$/.test(value),
+  ),
+});
+
+export const WRITES_OPTIONS = fields<WritesOptions>({
+  add: mandatory(ofType('function')),
+  read: mandatory(ofType('function')),
+  name: text,
+  concurrency: integer(1, 1_000),
+  intervalMs: integer(0),
+  timeoutMs: integer(1),
+  waitMs: integer(1),
+});

@@ -1,0 +1,154 @@
+// The lab that `startLab` returns. It owns the test's steps, forwarded ports and writers, and stops them with the lab.
+import type { Client } from '../../../client/index.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { BUILT_IN } from '../../../schemas/kinds.ts';
+import { checkArgument, refuse, text } from '../../../schemas/options.ts';
+import { Monitor } from '../../engine/monitor.ts';
+import type { Violation } from '../../engine/result.ts';
+import { ClusterState } from '../../engine/state.ts';
+import type { Scenario } from '../../scenarios/scenario.ts';
+import type { StepSpec } from '../../scenarios/spec.ts';
+import type { LabPlan } from '../plan.ts';
+import type { EvidenceCollector } from '../scenario/evidence.ts';
+import type { LeaseClient } from '../scenario/lease-client.ts';
+import type { MachineWorld } from '../scenario/machine-world.ts';
+import { Forwarder } from './forwarder.ts';
+import { WRITES_OPTIONS } from './options.ts';
+import { writeTestReport } from './test-report.ts';
+import { TestSteps, violationAt } from './test-steps.ts';
+import type {
+  Lab,
+  LabFault,
+  LabForward,
+  LabForwardOptions,
+  LabOptions,
+  Writes,
+  WritesOptions,
+} from './types.ts';
+import { type CheckerContext, WriteChecker } from './write-checker.ts';
+
+interface LabParts {
+  readonly plan: LabPlan;
+  readonly leases: LeaseClient;
+  readonly world: MachineWorld;
+  readonly evidence: EvidenceCollector;
+  /** It has no steps. */
+  readonly scenario: Scenario;
+  readonly options: LabOptions;
+  readonly warnings: string[];
+  remove(): Promise<void>;
+}
+
+export class RunningLab implements Lab {
+  readonly name: string;
+  readonly directory: string;
+  readonly client: Client;
+  readonly #parts: LabParts;
+  readonly #running = sharedAbortController();
+  readonly #context: CheckerContext;
+  readonly #seed: number;
+  readonly #monitor: Monitor;
+  readonly #steps: TestSteps;
+  readonly #forwarder: Forwarder;
+  readonly #checkers: WriteChecker[] = [];
+  readonly #violations: Violation[] = [];
+  #stopped: Promise<void> | undefined;
+
+  constructor(parts: LabParts) {
+    const { plan, leases, world, evidence, scenario, options, warnings } = parts;
+    const { clock } = world;
+    const startedAt = clock.monotonic();
+    const elapsedMs = (): number => clock.monotonic() - startedAt;
+    const state = (): ClusterState => new ClusterState(world, BUILT_IN, elapsedMs());
+    const onViolation = (violation: Violation): void => void this.#violations.push(violation);
+    const onError = (error: unknown): void => void warnings.push(`the timeline is incomplete: ${error}`);
+    const { signal } = this.#running;
+    evidence.markStart();
+    this.name = plan.name;
+    this.directory = plan.directory;
+    this.client = world.client;
+    this.#parts = parts;
+    this.#context = { clock, elapsedMs, signal };
+    this.#seed = options.seed ?? 1;
+    this.#monitor = new Monitor({ world, checks: [], state, onViolation, onError });
+    this.#steps = new TestSteps({ world, scenario, seed: this.#seed, elapsedMs, state, signal, onViolation });
+    this.#forwarder = new Forwarder({ plan, leases, objects: world.objects, clock });
+    // A later call of `stop` gets the error.
+    options.signal?.addEventListener('abort', () => void this.stop().catch(() => {}), { signal });
+  }
+
+  async forward(target: string, options: LabForwardOptions = {}): Promise<LabForward> {
+    this.#running.signal.throwIfAborted();
+    return this.#forwarder.listen(target, options);
+  }
+
+  inject(fault: StepSpec): Promise<LabFault> {
+    return this.#steps.inject(fault);
+  }
+
+  run(step: StepSpec): Promise<void> {
+    return this.#steps.run(step);
+  }
+
+  writes(options: WritesOptions): Writes {
+    this.#running.signal.throwIfAborted();
+    checkArgument(WRITES_OPTIONS, options, 'writes: options');
+    const checkers = this.#checkers;
+    const { name = checkers.length === 0 ? 'writes' : `writes-${checkers.length + 1}` } = options;
+    if (checkers.some((other) => other.name === name))
+      refuse('writes: options.name', `"${name}" is already in use`);
+    const checker = new WriteChecker(name, options, this.#context);
+    checkers.push(checker);
+    return checker;
+  }
+
+  async report(directory: string): Promise<void> {
+    this.#running.signal.throwIfAborted();
+    checkArgument(text, directory, 'report: directory');
+    await this.#writeReport(directory);
+  }
+
+  stop(): Promise<void> {
+    this.#stopped ??= this.#stop();
+    return this.#stopped;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  /** The report then has the Events and logs that explain the failure. */
+  stopAfterFailedSetup(message: string): Promise<void> {
+    this.#violations.push(violationAt(0, 'setup', 'converges', message));
+    return this.stop();
+  }
+
+  async #stop(): Promise<void> {
+    const { options, remove } = this.#parts;
+    this.#running.abort(new TroupeError('UNAVAILABLE', 'the lab is stopped'));
+    try {
+      this.#monitor.stop();
+      const [unseen] = await this.#steps.unseenErrors();
+      if (options.report) await this.#writeReport(options.report);
+      // An error of `stop` would hide that of a check which has failed.
+      if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;
+    } finally {
+      await this.#forwarder.close();
+      await remove();
+    }
+  }
+
+  #writeReport(directory: string): Promise<void> {
+    const { evidence, warnings } = this.#parts;
+    return writeTestReport(directory, evidence, {
+      seed: this.#seed,
+      endMs: Math.round(this.#context.elapsedMs()),
+      steps: this.#steps,
+      checkers: this.#checkers,
+      timeline: this.#monitor.timeline,
+      violations: this.#violations,
+      warnings,
+    });
+  }
+}

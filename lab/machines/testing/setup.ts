@@ -1,0 +1,145 @@
+// Creates the machines of `startLab`, applies the manifests, and removes everything again if a stage fails.
+import { randomBytes } from 'node:crypto';
+import { fullImageName } from '../../../client/images/names.ts';
+import { defaultStateDirectory } from '../../../daemon/context.ts';
+import { findServer } from '../../../daemon/nats-server/index.ts';
+import type { Progress } from '../../../daemon/reporting.ts';
+import { programPath } from '../../../daemon/supervision/roles.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { locate } from '../../../schemas/manifest.ts';
+import { formatMs } from '../../engine/explanation.ts';
+import { applyManifests, settle } from '../../engine/run.ts';
+import { prepareDirectory } from '../../explore/report-files.ts';
+import { runAtEnd } from '../../programs/real/watchdog.ts';
+import { parseScenario } from '../../scenarios/parse.ts';
+import type { Scenario } from '../../scenarios/scenario.ts';
+import { createLab } from '../creation.ts';
+import { startLab as startMachines } from '../lab.ts';
+import { EvidenceCollector } from '../scenario/evidence.ts';
+import { LeaseClient } from '../scenario/lease-client.ts';
+import { labelNodes, onFailedPull } from '../scenario/machine-run.ts';
+import { MachineWorld } from '../scenario/machine-world.ts';
+import { type LabInputs, readLabInputs } from './inputs.ts';
+import { RunningLab } from './running-lab.ts';
+import type { Lab, LabOptions } from './types.ts';
+
+const SETUP_MS = 180_000;
+/** The longest that a scenario allows. A test ends its own faults. */
+const DURATION = '168h';
+
+export async function setUpLab(options: LabOptions): Promise<Lab> {
+  const { nodes = 3, hosts = 1, signal = new AbortController().signal } = options;
+  const inputs = await readLabInputs(options);
+  if (options.report) await prepareDirectory(options.report);
+  signal.throwIfAborted();
+  const clock = systemClock();
+  const progress = progressOf(options);
+  const scenario = parseScenario(
+    { cluster: { nodes, hosts }, duration: DURATION, invariants: [] },
+    'startLab',
+  );
+  const { plan, leases } = await createTemporaryLab(nodes, hosts, clock);
+  let world: MachineWorld | undefined;
+  let evidence: EvidenceCollector | undefined;
+  const remove = async (): Promise<void> => {
+    await using _leases = leases;
+    await using _world = world;
+    evidence?.stop();
+  };
+  try {
+    await startMachines(plan, inputs.images, { clock, progress, signal });
+    world = await MachineWorld.open(plan, leases, clock, signal);
+    evidence = new EvidenceCollector(world);
+    await labelNodes(world, scenario.cluster);
+    const warnings = [...inputs.warnings, ...(await apply(world, scenario, inputs))];
+    const failure = inputs.objects.length > 0 ? await setupFailure(world, inputs, options) : undefined;
+    signal.throwIfAborted();
+    const lab = new RunningLab({ plan, leases, world, evidence, scenario, options, warnings, remove });
+    if (!failure) return lab;
+    await lab.stopAfterFailedSetup(failure.message);
+    throw failure;
+  } catch (error) {
+    await remove();
+    signal.throwIfAborted();
+    throw error;
+  }
+}
+
+/** The lease server removes the lab if this process dies. Until that server is started, a watchdog does. */
+async function createTemporaryLab(nodes: number, hosts: number, clock: Clock) {
+  const { env, execPath } = process;
+  const name = `test-${randomBytes(4).toString('hex')}`;
+  const directory = defaultStateDirectory(name, env);
+  const natsServer = env.NATS_SERVER && findServer(env);
+  const topology = { nodes, hosts, nats: 1, segments: 1, isShared: false };
+  const cancelWatchdog = runAtEnd(
+    execPath,
+    programPath(),
+    'lab',
+    'down',
+    '--name',
+    name,
+    '--directory',
+    directory,
+  );
+  try {
+    const plan = await createLab({ name, cluster: name, directory, natsServer, ...topology }, clock);
+    return { plan, leases: new LeaseClient(plan, true) };
+  } finally {
+    cancelWatchdog();
+  }
+}
+
+function progressOf({ onProgress }: LabOptions): Progress {
+  let last: string | undefined;
+  const log = (text?: string): void => {
+    if (text !== undefined && text !== last) onProgress?.(text);
+    last = text;
+  };
+  return {
+    log,
+    step(text) {
+      log(text);
+      return { update: log, done: log };
+    },
+  };
+}
+
+/** Resolves to the warnings of the API. An error names the file and line. */
+function apply(
+  world: MachineWorld,
+  scenario: Scenario,
+  { objects, manifests }: LabInputs,
+): Promise<string[]> {
+  return applyManifests(world, { scenario, objects }).catch((error: unknown) => {
+    if (!(error instanceof TroupeError)) throw error;
+    const manifest = manifests[Number(error.details.objectIndex)];
+    throw manifest ? locate(error, manifest) : error;
+  });
+}
+
+/** Waits until the manifests have settled, or a pod needs an image that the lab does not have. */
+async function setupFailure(
+  world: MachineWorld,
+  { imageNames }: LabInputs,
+  { setupTimeoutMs = SETUP_MS, signal, onProgress }: LabOptions,
+): Promise<TroupeError | undefined> {
+  onProgress?.('waiting for the manifests to settle');
+  const missing = new AbortController();
+  const stopWatching = onFailedPull(world, (image) => {
+    if (imageNames.includes(fullImageName(image))) return;
+    const known = imageNames.length > 0 ? `. It has ${imageNames.join(', ')}` : '';
+    missing.abort(
+      new TroupeError('SETUP', `the lab has no image "${image}": add its archive to options.images${known}`),
+    );
+  });
+  const problem = await settle(world, setupTimeoutMs, AbortSignal.any([missing.signal, signal ?? []].flat()));
+  stopWatching();
+  if (!problem) return missing.signal.reason;
+  return new TroupeError(
+    'TIMEOUT',
+    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${problem.message}`,
+  );
+}

@@ -1,0 +1,123 @@
+// Presents a test as one run of a scenario, so that it gets the report of `troupe lab run`, and saves its writes.
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { explain } from '../../engine/explanation.ts';
+import type { RunResult, RunTimeline, StepResult, Violation, WriteOutcome } from '../../engine/result.ts';
+import { singleRunReport } from '../../reports/build.ts';
+import { htmlReport } from '../../reports/html-report.tsx';
+import { junitReport } from '../../reports/junit.ts';
+import type { EvidenceCollector } from '../scenario/evidence.ts';
+import { type TestSteps, violationAt } from './test-steps.ts';
+import type { WriteChecker } from './write-checker.ts';
+
+const MAX_LANE_SPANS = 5_000;
+
+export interface TestRecord {
+  readonly seed: number;
+  readonly endMs: number;
+  readonly steps: Pick<TestSteps, 'scenario' | 'results' | 'warnings'>;
+  readonly checkers: readonly WriteChecker[];
+  readonly timeline: RunTimeline;
+  readonly violations: readonly Violation[];
+  readonly warnings: readonly string[];
+}
+
+export async function writeTestReport(
+  directory: string,
+  evidence: EvidenceCollector,
+  test: TestRecord,
+): Promise<void> {
+  const { scenario } = test.steps;
+  const run = resultOf(test);
+  const history = historyText(test.checkers, (warnings) => evidence.redact({ ...run, warnings }).warnings);
+  const result = await evidence.addTo(run);
+  const report = singleRunReport(result, {
+    scenario,
+    world: 'machines',
+    elapsedMs: test.endMs,
+    warnings: [],
+  });
+  await mkdir(directory, { recursive: true });
+  await writeFile(join(directory, 'report.html'), htmlReport(report));
+  await writeFile(join(directory, 'report.json'), `${JSON.stringify(report, undefined, 2)}\n`);
+  await writeFile(join(directory, 'junit.xml'), junitReport(report));
+  await writeFile(join(directory, 'history.json'), `${history}\n`);
+}
+
+/** The error of a driver can quote a Secret, such as the password in its URL. */
+function historyText(
+  checkers: readonly WriteChecker[],
+  redact: (texts: string[]) => readonly string[],
+): string {
+  const writes = checkers.map(({ name, verdict, history }) => ({ name, check: verdict, history }));
+  const errors = [
+    ...new Set(
+      writes.flatMap(({ check, history }) => [check, ...history].flatMap((one) => one?.error ?? [])),
+    ),
+  ];
+  const redacted = new Map(redact(errors).map((text, index) => [errors[index], text]));
+  const file = { apiVersion: 'lab.troupe.dev/v1', kind: 'History', writes };
+  return JSON.stringify(file, (key, value) => (key === 'error' ? redacted.get(value) : value));
+}
+
+export function resultOf(test: TestRecord): RunResult {
+  const { seed, endMs, checkers, timeline } = test;
+  const steps = test.steps.results(endMs);
+  const violation = violationOf(test);
+  const lanes = checkers.map((checker) => laneOf(checker, endMs));
+  return {
+    scenario: test.steps.scenario.name,
+    seed,
+    endMs,
+    steps,
+    timeline: {
+      ...structuredClone(timeline),
+      writes: lanes.map(({ name, spans }) => ({ name, spans: spans.slice(0, MAX_LANE_SPANS) })),
+      isTruncated: timeline.isTruncated || lanes.some(({ spans }) => spans.length > MAX_LANE_SPANS),
+    },
+    violation,
+    explanation: violation ? explain(steps, violation) : [],
+    warnings: [...test.warnings, ...test.steps.warnings, ...(violation ? [] : gapsOfPass(steps, checkers))],
+  };
+}
+
+/** A failed check comes first. Writes that were not checked come last, because any failure ends a test early. */
+function violationOf({ checkers, violations, endMs }: TestRecord): Violation | undefined {
+  const failed = checkers.flatMap(({ name, verdict }) =>
+    verdict?.error === undefined ? [] : violationAt(verdict.atMs, name, 'acknowledged-writes', verdict.error),
+  );
+  const unchecked = checkers.flatMap(({ name, verdict }) =>
+    verdict
+      ? []
+      : violationAt(endMs, name, 'acknowledged-writes', `${name}: the test has not finished a check()`),
+  );
+  return [...failed, ...violations, ...unchecked][0];
+}
+
+function gapsOfPass(steps: readonly StepResult[], checkers: readonly WriteChecker[]): string[] {
+  const faults = steps.filter(({ isFault }) => isFault);
+  if (faults.length === 0) return ['the test has injected no fault'];
+  const checkedAtMs = Math.max(
+    ...checkers.map(({ verdict }) => verdict!.atMs),
+    ...steps.flatMap(({ type, spans }) => (type === 'exec' ? spans.map(({ endMs }) => endMs) : [])),
+  );
+  return faults
+    .filter(({ spans }) => spans.some(({ startMs }) => startMs >= checkedAtMs))
+    .map(({ type, stepId }) => `no check() or exec step ran after ${type} (${stepId})`);
+}
+
+function laneOf({ name, history, verdict }: WriteChecker, nowMs: number) {
+  const { lost = [], duplicated = [] } = verdict?.result ?? {};
+  const anomalies = new Map<number, WriteOutcome>();
+  for (const n of lost) anomalies.set(n, 'lost');
+  for (const n of duplicated) anomalies.set(n, 'duplicated');
+  const spans: { startMs: number; endMs: number; outcome: WriteOutcome; count: number }[] = [];
+  for (const { n, startMs, endMs = nowMs, outcome: recorded } of history) {
+    const outcome = anomalies.get(n) ?? recorded;
+    if (spans.at(-1)?.outcome !== outcome) spans.push({ startMs, endMs, outcome, count: 0 });
+    const span = spans.at(-1)!;
+    span.endMs = Math.max(span.endMs, endMs);
+    span.count += 1;
+  }
+  return { name, spans };
+}

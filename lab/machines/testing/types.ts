@@ -1,0 +1,141 @@
+// The public types of `startLab`.
+import type { Client } from '../../../client/index.ts';
+import type { FaultType } from '../../scenarios/scenario.ts';
+import type { StepSpec } from '../../scenarios/spec.ts';
+
+export interface LabOptions {
+  /** The lab has this many nodes, which are named n1, n2 and so on. Default: 3. */
+  readonly nodes?: number;
+  /** The lab has this many hosts, which are named h1, h2 and so on. Default: 1. */
+  readonly hosts?: number;
+  /**
+   * Pods can use the images in these OCI or Docker archives. The lab builds `busybox` and `nginx` itself, if they are
+   * listed here or the manifests use them. Default: none.
+   */
+  readonly images?: readonly string[];
+  /**
+   * The lab applies these manifests and waits until they have settled. Each is the path of a file or directory, YAML or
+   * JSON text, or an object. Default: none.
+   */
+  readonly manifests?: string | object | readonly (string | object)[];
+  /** The manifests have this long to settle. Default: 180,000. */
+  readonly setupTimeoutMs?: number;
+  /** The lab writes its report to this directory when it stops. Default: none. */
+  readonly report?: string;
+  /** The seed picks among the targets that match a fault. Default: 1. */
+  readonly seed?: number;
+  /** Aborting it stops the lab, also while it starts. Default: none. */
+  readonly signal?: AbortSignal;
+  /** Gets each line of progress while the lab starts. Default: none. */
+  readonly onProgress?: (text: string) => void;
+}
+
+export interface Lab extends AsyncDisposable {
+  /** The name for `troupe lab --name` and `troupe --cluster`. */
+  readonly name: string;
+  readonly directory: string;
+  readonly client: Client;
+  /**
+   * Listens on a local TCP port, and connects its clients to `service/NAME` or `pod/NAME`. Outside the default
+   * namespace, write `KIND/NAMESPACE/NAME`. Errors: `BAD_REQUEST`, `NOT_FOUND`.
+   */
+  forward(target: string, options?: LabForwardOptions): Promise<LabForward>;
+  /**
+   * Injects a fault of a scenario, and resolves when it is in force. Errors: `INVALID`, `NOT_FOUND` if it hits nothing,
+   * `SETUP`.
+   */
+  inject(fault: StepSpec & { readonly type: FaultType }): Promise<LabFault>;
+  /** Runs any step of a scenario to its end, and rejects if it fails. Each fault in it needs its `duration`. */
+  run(step: StepSpec): Promise<void>;
+  /** Starts writing the numbers 1, 2, 3 and so on. Errors: `BAD_REQUEST`. */
+  writes(options: WritesOptions): Writes;
+  /** Writes `report.html`, `report.json`, `junit.xml` and `history.json` for the test so far. */
+  report(directory: string): Promise<void>;
+  /** Removes the lab with all its data. Idempotent. */
+  stop(): Promise<void>;
+}
+
+export interface LabForwardOptions {
+  /** Connections go to the port with this number or name. Default: the target's only TCP port. */
+  readonly port?: number | string;
+  /**
+   * Connections start in the network of this `node/NAME` or `pod/NAME`. Default: a node that is neither off nor cut off
+   * when the connection starts, and if possible one that does not run the target.
+   */
+  readonly from?: string;
+}
+
+export interface LabForward {
+  readonly host: string;
+  readonly port: number;
+  /** Stops listening, and closes the connections. */
+  close(): Promise<void>;
+}
+
+export interface LabFault {
+  /** What it has hit, such as `n2` or `default/db-0`. */
+  readonly targets: readonly string[];
+  /** Resolves when the fault has ended, after its `duration` or by `heal`. */
+  readonly healed: Promise<void>;
+  /** Ends the fault. It does not wait for pods to recover. Idempotent. */
+  heal(): Promise<void>;
+}
+
+type StoredNumber = number | bigint | string;
+type StoredNumbers = Iterable<StoredNumber> | AsyncIterable<StoredNumber>;
+
+export interface WritesOptions {
+  /** Stores one number, and is required. The write is acknowledged when the promise resolves. */
+  readonly add: (n: number) => PromiseLike<unknown>;
+  /** Returns all stored numbers in any order, and is required. They may be decimal strings or bigints. */
+  readonly read: () => StoredNumbers | PromiseLike<StoredNumbers>;
+  /** Reports and errors show this name. Default: `writes`, then `writes-2` and so on. */
+  readonly name?: string;
+  /** This many writers call `add` at the same time. Default: 1. */
+  readonly concurrency?: number;
+  /** Each writer waits this long after a write. Default: 10. */
+  readonly intervalMs?: number;
+  /** A writer waits this long for `add`, and then goes on to the next number. Default: 5,000. */
+  readonly timeoutMs?: number;
+  /** `acknowledged` waits this long for the next acknowledgement, and `check` for a read. Default: 60,000. */
+  readonly waitMs?: number;
+}
+
+export interface Writes {
+  /** Every write so far, in the order of their numbers. */
+  readonly history: readonly WriteRecord[];
+  /** Resolves when `count` writes that start after this call are acknowledged. Errors: `TIMEOUT`. */
+  acknowledged(count: number): Promise<void>;
+  /** Starts no more writes, and resolves when those under way have ended or timed out. */
+  stop(): Promise<void>;
+  /**
+   * Stops writing, reads, and compares. Errors: a `WritesError` for lost, duplicated or never-sent numbers,
+   * `UNAVAILABLE` without an acknowledged write, `TIMEOUT` without a read, and `BAD_REQUEST` for a wrong `add` or
+   * `read`.
+   */
+  check(): Promise<WritesResult>;
+}
+
+/** Times are milliseconds on the report's timeline. */
+export interface WriteRecord {
+  readonly n: number;
+  readonly startMs: number;
+  /** Absent while the write is under way. */
+  readonly endMs?: number;
+  /** An unknown write may be present or absent. */
+  readonly outcome: 'acknowledged' | 'unknown';
+  readonly error?: string;
+}
+
+export interface WritesResult {
+  /** How many writes were acknowledged before the read started. */
+  readonly acknowledged: number;
+  /** How many other writes were sent. */
+  readonly unknown: number;
+  /** The acknowledged numbers that were not read. All three lists are sorted. */
+  readonly lost: readonly number[];
+  /** The numbers that were sent once, and read more often. */
+  readonly duplicated: readonly number[];
+  /** The numbers that were read, but never passed to `add`. */
+  readonly neverSent: readonly number[];
+}

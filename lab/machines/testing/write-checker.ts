@@ -1,0 +1,250 @@
+// Writes numbers through a test's own driver, and checks them with a final read.
+//
+// If the promise of a write resolved before a read started, that read must return its number. This also holds for a
+// promise that resolved after its writer had stopped waiting. Every other write is unknown, and may be present or
+// absent. No number is sent twice, so none may be read twice.
+import type { Clock } from '../../../messaging/ports.ts';
+import { retry } from '../../../messaging/retry.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { checkArgument, integer } from '../../../schemas/options.ts';
+import { formatMs } from '../../engine/explanation.ts';
+import { lastLines } from '../../engine/output-tail.ts';
+import type { WriteRecord, Writes, WritesOptions, WritesResult } from './types.ts';
+import { compareWrites, describeAnomalies, WritesError } from './write-comparison.ts';
+
+const MAX_WRITES = 500_000;
+const MAX_READ = 4 * MAX_WRITES;
+const MAX_ERROR_LENGTH = 500;
+/** A driver without a connection often fails at once. */
+const RETRY_MS = 100;
+
+export interface CheckerContext {
+  readonly clock: Clock;
+  readonly elapsedMs: () => number;
+  /** Aborted when the lab stops. */
+  readonly signal: AbortSignal;
+}
+
+export interface CheckRecord {
+  readonly atMs: number;
+  readonly result?: WritesResult;
+  readonly error?: string;
+}
+
+/** A mistake in `add` or `read`, which is not retried. */
+class CallbackError extends TroupeError {
+  constructor(message: string) {
+    super('BAD_REQUEST', message);
+  }
+}
+
+export class WriteChecker implements Writes {
+  readonly name: string;
+  /** The first check that failed, or else the last one. */
+  verdict: CheckRecord | undefined;
+  readonly #options: WritesOptions;
+  readonly #context: CheckerContext;
+  readonly #timeoutMs: number;
+  readonly #waitMs: number;
+  readonly #records: WriteRecord[] = [];
+  readonly #listeners = new Set<(n: number) => void>();
+  readonly #writing = sharedAbortController();
+  readonly #writers: Promise<unknown>;
+  #failure: TroupeError | undefined;
+
+  constructor(name: string, options: WritesOptions, context: CheckerContext) {
+    this.name = name;
+    this.#options = options;
+    this.#context = context;
+    this.#timeoutMs = options.timeoutMs ?? 5_000;
+    this.#waitMs = options.waitMs ?? 60_000;
+    context.signal.addEventListener('abort', () => this.#writing.abort());
+    this.#writers = Promise.all(Array.from({ length: options.concurrency ?? 1 }, () => this.#keepWriting()));
+  }
+
+  get history(): readonly WriteRecord[] {
+    return [...this.#records];
+  }
+
+  async acknowledged(count: number): Promise<void> {
+    checkArgument(integer(1), count, 'acknowledged: count');
+    const { signal } = this.#writing;
+    const earlier = this.#records.length;
+    let seen = 0;
+    let wake = (): void => {};
+    const listener = (n: number): void => {
+      if (n <= earlier) return;
+      seen += 1;
+      wake();
+    };
+    this.#listeners.add(listener);
+    let isProgressing = true;
+    while (isProgressing && seen < count)
+      isProgressing = await this.#endsWithin(
+        new Promise<void>((done) => (wake = done)),
+        this.#waitMs,
+        signal,
+      );
+    this.#listeners.delete(listener);
+    if (this.#failure) throw this.#failure;
+    if (seen >= count) return;
+    const progress = `${this.name}: ${seen} of ${count} writes were acknowledged`;
+    if (signal.aborted) throw new TroupeError('UNAVAILABLE', `${progress} before writing stopped`);
+    throw new TroupeError(
+      'TIMEOUT',
+      `${progress}, and none for ${formatMs(this.#waitMs)}${this.#lastError()}`,
+    );
+  }
+
+  async stop(): Promise<void> {
+    this.#writing.abort();
+    await this.#writers;
+  }
+
+  async check(): Promise<WritesResult> {
+    let result: WritesResult | undefined;
+    const record = (error?: string): void => {
+      if (this.verdict?.error === undefined) this.verdict = { atMs: this.#now(), result, error };
+    };
+    try {
+      await this.stop();
+      if (this.#failure) throw this.#failure;
+      if (this.#acknowledgedNumbers().length === 0) {
+        const reason = `none of ${this.#records.length} writes was acknowledged, so nothing was tested`;
+        throw new TroupeError('UNAVAILABLE', `${this.name}: ${reason}${this.#lastError()}`);
+      }
+      result = await this.#readAndCompare();
+      const anomalies = describeAnomalies(result);
+      if (anomalies) throw new WritesError(`${this.name}: ${anomalies}`, result);
+      record();
+      return result;
+    } catch (error) {
+      record((error as Error).message);
+      throw error;
+    }
+  }
+
+  async #keepWriting(): Promise<void> {
+    const { clock } = this.#context;
+    const { signal } = this.#writing;
+    const { intervalMs = 10 } = this.#options;
+    // `add` may use the object that `lab.writes` is about to return.
+    await clock.sleep(0, signal);
+    while (!signal.aborted) {
+      if (this.#records.length >= MAX_WRITES)
+        return this.#fail(`more than ${MAX_WRITES} writes: raise intervalMs`);
+      const { outcome } = await this.#writeNext();
+      await clock.sleep(outcome === 'unknown' ? Math.max(intervalMs, RETRY_MS) : intervalMs, signal);
+    }
+  }
+
+  async #writeNext(): Promise<WriteRecord> {
+    const records = this.#records;
+    const n = records.length + 1;
+    const started = { n, startMs: this.#now(), outcome: 'unknown' } as const;
+    records.push(started);
+    const end = (fields: Partial<WriteRecord>): void => {
+      records[n - 1] = { ...started, endMs: this.#now(), ...fields };
+    };
+    const write = async (): Promise<void> => {
+      const pending = this.#options.add(n);
+      if (typeof pending?.then !== 'function')
+        return this.#fail('add must return a promise that resolves when the write is acknowledged');
+      await pending;
+      end({ outcome: 'acknowledged' });
+      for (const listener of this.#listeners) listener(n);
+    };
+    const ended = write().catch((error: unknown) => end({ error: errorText(error) }));
+    await this.#endsWithin(ended, this.#timeoutMs);
+    if (records[n - 1] === started)
+      end({ error: `no reply within ${formatMs(this.#now() - started.startMs)}` });
+    return records[n - 1]!;
+  }
+
+  async #readAndCompare(): Promise<WritesResult> {
+    const { clock, signal } = this.#context;
+    const endsAt = clock.monotonic() + this.#waitMs;
+    let patienceMs = this.#timeoutMs;
+    const retryIf = (error: unknown): boolean => !(error instanceof CallbackError);
+    return retry({ clock, delayMs: RETRY_MS, withinMs: this.#waitMs, retryIf }, signal, async () => {
+      const acknowledged = this.#acknowledgedNumbers();
+      const read = this.#read();
+      const leftMs = Math.max(RETRY_MS, endsAt - clock.monotonic());
+      if (await this.#endsWithin(read, Math.min(patienceMs, leftMs)))
+        return compareWrites(this.#records.length, acknowledged, await read);
+      // The read may hang on a dead connection, or only be slow.
+      patienceMs *= 2;
+      throw new Error('no reply');
+    }).catch((cause: unknown) => {
+      signal.throwIfAborted();
+      if (!retryIf(cause)) throw cause;
+      const reason = `no read succeeded within ${formatMs(this.#waitMs)}; last error: ${errorText(cause)}`;
+      throw new TroupeError('TIMEOUT', `${this.name}: ${reason}`, { cause });
+    });
+  }
+
+  async #read(): Promise<number[]> {
+    const refusal = (reason: string) => new CallbackError(`${this.name}: read ${reason}`);
+    const items = await this.#options.read();
+    const isList =
+      typeof items === 'object' && items && (Symbol.iterator in items || Symbol.asyncIterator in items);
+    if (!isList || Buffer.isBuffer(items))
+      throw refusal('must return an array or another iterable of numbers');
+    const numbers: number[] = [];
+    for await (const item of items) {
+      const isInteger = ['number', 'bigint', 'string'].includes(typeof item) && /^-?\d+$/.test(`${item}`);
+      if (!isInteger)
+        throw refusal(`must return integers, but item ${numbers.length} is ${describeItem(item)}`);
+      if (numbers.push(Number(item)) > MAX_READ) throw refusal(`returned more than ${MAX_READ} items`);
+    }
+    return numbers;
+  }
+
+  /** Resolves to true if the promise settles before the time is up and the signal is aborted. */
+  #endsWithin(promise: Promise<unknown>, ms: number, signal = this.#context.signal): Promise<boolean> {
+    return new Promise((resolve) => {
+      const finish = (hasEnded: boolean) => (): void => {
+        timer.cancel();
+        signal.removeEventListener('abort', giveUp);
+        resolve(hasEnded);
+      };
+      const giveUp = finish(false);
+      const timer = this.#context.clock.after(ms, giveUp);
+      signal.addEventListener('abort', giveUp);
+      promise.then(finish(true), finish(true));
+      if (signal.aborted) giveUp();
+    });
+  }
+
+  #fail(reason: string): void {
+    this.#failure ??= new CallbackError(`${this.name}: ${reason}`);
+    this.#writing.abort();
+  }
+
+  #acknowledgedNumbers(): number[] {
+    return this.#records.filter(({ outcome }) => outcome === 'acknowledged').map(({ n }) => n);
+  }
+
+  #lastError(): string {
+    const last = this.#records.findLast(({ error }) => error !== undefined);
+    return last ? `; last error: ${last.error}` : '';
+  }
+
+  #now(): number {
+    return Math.round(this.#context.elapsedMs());
+  }
+}
+
+function errorText(error: unknown): string {
+  const { message, code } = Object(error) as { message?: unknown; code?: unknown };
+  const text = [message, code, error].find((one) => typeof one === 'string' && one !== '');
+  return lastLines(String(text ?? 'an error without a message'), MAX_ERROR_LENGTH);
+}
+
+/** Does not quote data, which could be secret. */
+function describeItem(item: unknown): string {
+  if (typeof item === 'string')
+    return item === '' ? 'an empty string' : 'a string with other characters than digits';
+  return Object(item) === item ? 'an object: map each row to its number' : String(item);
+}

@@ -1,0 +1,182 @@
+// `startLab` on one lab of two nodes: image archives, forwarded ports under faults, steps, writes and the report.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
+import { type Lab, startLab, WritesError } from '../../lab/index.ts';
+import { buildBusybox } from '../../lab/registry/images.ts';
+import type { Report } from '../../lab/reports/report.ts';
+import { dockerArchive, ociArchive } from '../support/image-archives.ts';
+import { labLeftovers } from '../support/lab.ts';
+import { askStore, numberStore, openStore, StoreConnection } from '../support/number-store.ts';
+
+const PASSWORD = 'correct-horse-battery';
+const work = mkdtempSync(join(tmpdir(), 'troupe-lab-api-'));
+const pod = (name: string) => ({ kind: 'Pod', name });
+let lab: Lab;
+
+jest.setTimeout(300_000);
+beforeAll(async () => {
+  const image = await buildBusybox(work);
+  const images = [join(work, 'docker.tar.gz'), join(work, 'oci.tar')];
+  writeFileSync(images[0]!, gzipSync(await dockerArchive(image, ['first:1', 'store:latest'])));
+  writeFileSync(images[1]!, await ociArchive(image, 'registry.example/team/store:2'));
+  const secret = `apiVersion: v1\nkind: Secret\nmetadata: { name: db }\nstringData: { password: ${PASSWORD} }`;
+  writeFileSync(join(work, 'secret.yaml'), secret);
+  const stores = [
+    ...numberStore('a', 'n1', 'store'),
+    ...numberStore('b', 'n2', 'registry.example/team/store:2'),
+  ];
+  lab = await startLab({ nodes: 2, images, manifests: [work, ...stores], report: join(work, 'out') });
+});
+afterAll(async () => {
+  await lab?.stop().catch(() => {});
+  rmSync(work, { recursive: true });
+});
+
+/** Gives a packet that should not arrive the time to do so. */
+const listen = () => lab.run({ type: 'wait', duration: '1s' });
+
+test.each(['service/a', 'service/default/a-pods', 'pod/a'])(
+  '%s is reached from each side',
+  async (target) => {
+    for (const from of [undefined, 'node/n1', 'node/n2', 'pod/a', 'pod/default/b']) {
+      const forward = await lab.forward(target, { from, port: from && 'store' });
+      expect([from, await askStore(forward, 'add reached 1')]).toEqual([from, 'ok']);
+      await forward.close();
+    }
+  },
+);
+
+test('the server sees the address of the pod in which a connection starts', async () => {
+  const { status } = await lab.client.resource('pods').get('b');
+  expect(await askStore(await lab.forward('pod/a', { from: 'pod/b' }), 'peers')).toContain(
+    `${status!.podIP}:`,
+  );
+});
+
+test('a half-closed connection delivers all bytes, and a closed port resets', async () => {
+  const { host, port } = await lab.forward('pod/a');
+  const payload = '0123456789'.repeat(1_000_000);
+  expect((await text(connect(port, host).end(`echo\n${payload}`))) === `hello\n${payload}`).toBe(true);
+  expect(await new StoreConnection(await lab.forward('pod/a', { port: 1 })).next()).toBe('ECONNRESET');
+});
+
+test.each([
+  ['node/n1', 'node/n2', { target: 'n1' }],
+  ['node/n2', 'pod/b', { target: pod('a'), peers: pod('b') }],
+])('in a partition, %s is served and %s hears nothing until it heals', async (near, far, sides) => {
+  const nearPort = await lab.forward('service/a', { from: near });
+  const served = await openStore(nearPort);
+  const cutOff = await openStore(await lab.forward('service/a', { from: far }));
+  const fault = await lab.inject({ type: 'partition', ...sides });
+  cutOff.socket.write('add cut 1\n');
+  expect([await served.ask('add cut 2'), await askStore(nearPort, 'add cut 3')]).toEqual(['ok', 'ok']);
+  await listen();
+  expect(cutOff.heard).toEqual([]);
+  await fault.heal();
+  expect(await cutOff.next()).toBe('ok');
+});
+
+test('ports and faults work while the control plane is down', async () => {
+  const outage = await lab.inject({ type: 'store-outage' });
+  const connection = await openStore(await lab.forward('service/b', { from: 'pod/a' }));
+  const pause = await lab.inject({ type: 'pod-pause', target: 'b' });
+  expect(pause.targets).toEqual(['default/b']);
+  connection.socket.write('add paused 1\n');
+  await listen();
+  expect(connection.heard).toEqual([]);
+  await Promise.all([pause.heal(), pause.heal(), outage.heal()]);
+  expect(await connection.next()).toBe('ok');
+  await lab.run({ type: 'settle' });
+});
+
+test('a node stays cordoned until the last of its drains is healed', async () => {
+  const budget = { minAvailable: 2, selector: {} };
+  await lab.client.resource('poddisruptionbudgets').create({ metadata: { name: 'all' }, spec: budget });
+  const drain = () => lab.inject({ type: 'node-drain', target: 'n2' });
+  const cordons = [];
+  for (const fault of [await drain(), await drain()]) {
+    await fault.heal();
+    cordons.push((await lab.client.resource('nodes').get('n2')).spec?.unschedulable);
+  }
+  expect(cordons).toEqual([true, undefined]);
+});
+
+test.each<[string, () => Promise<unknown>]>([
+  ['no Service default/c', () => lab.forward('service/c')],
+  ['no running node/h1', () => lab.forward('pod/a', { from: 'node/h1' })],
+  ['options.from: must be node/NAME', () => lab.forward('pod/a', { from: 'n1' })],
+  ['which declares 7000 (store)', () => lab.forward('service/a', { port: 80 })],
+  ['select nothing', () => lab.inject({ type: 'pod-pause', target: 'c' })],
+  ['select nothing', () => lab.run({ type: 'serial', steps: [{ type: 'pod-kill', target: 'c' }] })],
+  ['hit nothing: it found no peer', () => lab.inject({ type: 'partition', target: pod('a'), peers: 'c' })],
+  ['hit nothing', () => lab.inject({ type: 'container-kill', target: 'a', container: 'other' })],
+  [
+    'no packet',
+    async () => (await lab.inject({ type: 'network-loss', target: 'a', peers: 'b', percent: 100 })).heal(),
+  ],
+  ['target.name: Unsupported value: "n3"', () => lab.inject({ type: 'node-kill', target: 'n3' })],
+  ['only troupe sim run supports watch-break', () => lab.inject({ type: 'watch-break' })],
+  ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
+  ['duration: set it', () => lab.run({ type: 'node-kill' })],
+  ['exited with code 3', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', 'exit 3'] })],
+])('rejects with "%s"', async (message, call) => {
+  await expect(call()).rejects.toThrow(message);
+});
+
+test('a power cut is silent on every side, and loses only the writes that were not synced', async () => {
+  const forward = await lab.forward('service/a');
+  const writesWith = (verb: string) =>
+    lab.writes({
+      name: verb,
+      intervalMs: 100,
+      waitMs: 180_000,
+      add: (n) =>
+        n === 1
+          ? Promise.reject(new Error(`denied: ${PASSWORD}`))
+          : askStore(forward, `${verb} ${verb} ${n}`),
+      read: async () => (await askStore(forward, `read ${verb}`)).split(' ').filter(Boolean),
+    });
+  const ports = await Promise.all(
+    ['pod/a', 'node/n1', 'node/n2'].map((from) => lab.forward('pod/a', { from })),
+  );
+  const idle = await Promise.all(ports.map(openStore));
+  const synced = writesWith('sync');
+  await synced.acknowledged(5);
+  await synced.stop();
+  const unsynced = writesWith('add');
+  await unsynced.acknowledged(5);
+  const cut = await lab.inject({ type: 'node-kill', target: pod('a') });
+  await listen();
+  expect([cut.targets, idle.flatMap(({ heard }) => heard)]).toEqual([['n1'], []]);
+  await cut.heal();
+  expect([await idle[0]!.next(), await idle[1]!.next()]).toEqual(['ECONNRESET', 'ECONNRESET']);
+  expect(await synced.check()).toMatchObject({ lost: [] });
+  await expect(unsynced.check()).rejects.toThrow(WritesError);
+  await lab.run({ type: 'settle' });
+  for (const port of ports) expect(await askStore(port, 'add again 1')).toBe('ok');
+});
+
+test('stop ends a fault, writes the report without Secrets, and leaves nothing', async () => {
+  await lab.inject({ type: 'node-pause', target: 'n2' });
+  await lab.stop();
+  const read = (name: string) => readFileSync(join(work, 'out', name), 'utf8');
+  const { violation, timeline } = (JSON.parse(read('report.json')) as Report).failures[0]!.example;
+  expect(violation!.message).toMatch(/^add: \d+ of \d+ acknowledged writes lost/);
+  const hasLoss = timeline.writes!.map(({ name, spans }) => [
+    name,
+    spans.some(({ outcome }) => outcome === 'lost'),
+  ]);
+  expect(Object.fromEntries(hasLoss)).toEqual({ sync: false, add: true });
+  expect(read('report.html')).toContain(violation!.message);
+  expect(JSON.parse(read('history.json')).writes[0].history.slice(0, 2)).toMatchObject([
+    { n: 1, outcome: 'unknown', error: 'denied: <redacted>' },
+    { n: 2, outcome: 'acknowledged' },
+  ]);
+  await expect(lab.inject({ type: 'node-kill' })).rejects.toThrow('the lab is stopped');
+  const machines = ['n1', 'n2'].map((name) => join(lab.directory, name));
+  expect(await labLeftovers(lab.name, lab.directory, machines)).toEqual([]);
+});
