@@ -18,8 +18,8 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Turn } from './send-order.ts';
 
 export class WriteAttempts {
-  /** An attempt whose outcome had to be stored was rejected without that. */
-  private hasUnstoredRejection = false;
+  /** The rejection of an attempt whose outcome had to be stored, and was not. */
+  private unstoredRejection: TroupeError | undefined;
   private readonly clock: Clock;
   /** The wall-clock and the monotonic time before the first attempt. */
   private readonly sentAt: number;
@@ -51,7 +51,7 @@ export class WriteAttempts {
 
   /** True if more attempts cannot lead to a definite outcome. */
   get isUnresolvable(): boolean {
-    return this.hasUnstoredRejection && this.attempts.mayBeApplied;
+    return this.unstoredRejection !== undefined && this.attempts.mayBeApplied;
   }
 
   get mayBeApplied(): boolean {
@@ -95,6 +95,9 @@ export class WriteAttempts {
     if (!(error instanceof TroupeError)) return error;
     const outcome = this.attempts.outcomeOf(error);
     if (outcome === 'rejected') return withoutFinal(error);
+    // Of overlapping attempts, `error` is the first failure, which need not be the one that has ended the write.
+    if (outcome === 'unknown' && this.unstoredRejection && (isNotApplied(error) || error.code === 'TIMEOUT'))
+      return unknownOutcome(this.unstoredRejection);
     if (outcome !== 'notApplied') return this.attempts.errorFor(error);
     // A stale stamp is not a rejection of the request: the caller's next attempt gets a new stamp.
     return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
@@ -111,17 +114,17 @@ export class WriteAttempts {
     if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
     if (!this.attempts.mayBeApplied) {
       this.sinceRevision = this.session.revision;
-      this.hasUnstoredRejection = false;
+      this.unstoredRejection = undefined;
       return reply;
     }
     const elapsedMs = this.clock.monotonic() - this.startedAt;
     if (revision !== undefined && predatesRequest(error, this.sentAt, elapsedMs)) {
       this.sinceRevision = Math.max(this.sinceRevision, revision);
-      this.hasUnstoredRejection = false;
+      this.unstoredRejection = undefined;
       return reply;
     }
     const isRejection = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
-    if (isRejection && (isRetry || this.hasKey)) this.hasUnstoredRejection = true;
+    if (isRejection && (isRetry || this.hasKey)) this.unstoredRejection = error;
     throw isRejection ? unknownOutcome(error) : error;
   }
 }
