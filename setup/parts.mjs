@@ -1,4 +1,4 @@
-// Divides `npm run test:system` into parts, each of which should take at most 25 minutes on two cores. Each is a job of
+// Divides `npm run test:system` into parts, each of which should take at most 25 minutes on two cores. Each is a nightly job of
 // .github/workflows/ci.yml. Pure.
 
 const named = (folder, words) => new RegExp(`^specs/${folder}/(${words.split(' ').join('|')})[.-]`);
@@ -9,17 +9,19 @@ const PARTS = {
   ports: /^specs\/(conformance|kernel)\//,
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
-  lab: named('system', 'lab explore-types faults operator-faults sim-command sim-nats sim-nats-verdicts'),
+  chaos: named('system', 'chaos'),
+  'lab-network': named('system', 'lab-network lab-edge lab-wireguard lab-members'),
+  lab: named('system', 'lab'),
+  'lab-programs': named('system', 'explore-types operator-faults sim'),
   docker: named('system', 'docker'),
   members: named('system', 'members? hosts bad-week'),
   data: named(
     'system',
     'advice data-lifecycle backup scheduled-backup store stored aged-store cleaner key-rotation retention',
   ),
-  nodes: named(
-    'system',
-    'up node agent lifecycle machines join run-a-service large-scale restore-nodes restore-undo emulator',
-  ),
+  'node-faults': named('system', 'node-bad-day faults'),
+  nodes: named('system', 'node agent machines join emulator'),
+  clusters: named('system', 'up lifecycle run-a-service large-scale restore-nodes restore-undo'),
   pods: named(
     'system',
     'pod csi images? nginx registry registries runtime volume loop storage hidden nested dns eviction workloads',

@@ -1,4 +1,5 @@
-# Runs the first tier of tests and each part of the second in parallel. Each command installs its own dependencies.
+# A pull request or a push to main runs only the gate. The other jobs run nightly, for a tag and on request.
+# Each command installs its own dependencies.
 name: CI
 
 on:
@@ -6,62 +7,26 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # It includes the development dependencies, because some of them are bundled into the package.
-  audit:
+  gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 5
-    container: node:20-bookworm
-    steps:
-      - uses: actions/checkout@v4
-      - run: npm audit --package-lock-only --include=dev --audit-level=moderate
-
-  test:
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - { command: bash .ci/run, minutes: 45 }
-          - { command: "npm run test:released -- --all", minutes: 35 }
-          # Without KVM, it emulates every instruction.
-          - { command: "npm ci && npm run test:machine -- debian-13", minutes: 150 }
-          # The parts of setup/parts.mjs. Each has 25 minutes, and 10 to install and build.
-          - { command: "npm run test:system -- --part=simulation", minutes: 35 }
-          - { command: "npm run test:system -- --part=unit", minutes: 35 }
-          - { command: "npm run test:system -- --part=ports", minutes: 35 }
-          - { command: "npm run test:system -- --part=faults", minutes: 35 }
-          - { command: "npm run test:system -- --part=exclusive", minutes: 35 }
-          - { command: "npm run test:system -- --part=lab", minutes: 35 }
-          - { command: "npm run test:system -- --part=docker", minutes: 35 }
-          - { command: "npm run test:system -- --part=members", minutes: 35 }
-          - { command: "npm run test:system -- --part=data", minutes: 35 }
-          - { command: "npm run test:system -- --part=nodes", minutes: 35 }
-          - { command: "npm run test:system -- --part=pods", minutes: 35 }
-          - { command: "npm run test:system -- --part=pods --containerd-2", minutes: 35 }
-          - { command: "npm run test:system -- --part=api", minutes: 35 }
-          - { command: "npm run test:system -- --part=nats", minutes: 35 }
-          - { command: "npm run test:system -- --part=package", minutes: 35 }
-          - { command: "npm run test:system -- --part=actors", minutes: 35 }
-          # Without `nats`, this part runs on Debian 13's nats-server 2.10.
-          - { command: "npm run test:system -- --part=nats-version", minutes: 35 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.11.17 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.12.15 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 35, nats: 2.14.5 }
-    name: ${{ matrix.command }} ${{ matrix.nats }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.minutes }}
+    timeout-minutes: 45
     # The specs need root on Debian 12. containerd's overlayfs cannot use the container's own, so /tmp is a volume.
+    # A lab machine cannot move processes out of the root of a private cgroup namespace, so the job uses the runner's.
     container:
       image: node:20-bookworm
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host
       volumes:
         - /tmp
         - /lib/modules:/lib/modules:ro
@@ -71,7 +36,76 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # With micromamba, the specs install Helm, Prometheus and Traefik, and .ci/run the current LTS of Node.js.
+      # With this module, the traffic between pods passes the FORWARD chain.
+      - run: apt-get update && apt-get install --yes kmod && modprobe br_netfilter
+      # With micromamba, the specs install kubectl, Helm, Prometheus and Traefik, and .ci/run the current LTS of Node.js.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: bash .ci/run
+
+  # It includes the development dependencies, because some of them are bundled into the package.
+  audit:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    container: node:20-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm audit --package-lock-only --include=dev --audit-level=moderate
+
+  test:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { command: "npm run test:released -- --all", minutes: 50 }
+          # Without KVM, it emulates every instruction.
+          - { command: "npm ci && npm run test:machine -- debian-13", minutes: 150 }
+          # The parts of setup/parts.mjs. Each has 25 minutes, 10 to install and build, and a margin for a slow runner.
+          - { command: "npm run test:system -- --part=simulation", minutes: 50 }
+          - { command: "npm run test:system -- --part=unit", minutes: 50 }
+          - { command: "npm run test:system -- --part=ports", minutes: 50 }
+          - { command: "npm run test:system -- --part=faults", minutes: 50 }
+          - { command: "npm run test:system -- --part=exclusive", minutes: 50 }
+          - { command: "npm run test:system -- --part=lab", minutes: 50 }
+          - { command: "npm run test:system -- --part=lab-network", minutes: 50 }
+          - { command: "npm run test:system -- --part=lab-programs", minutes: 50 }
+          - { command: "npm run test:system -- --part=chaos", minutes: 50 }
+          - { command: "npm run test:system -- --part=docker", minutes: 50 }
+          - { command: "npm run test:system -- --part=members", minutes: 50 }
+          - { command: "npm run test:system -- --part=data", minutes: 50 }
+          - { command: "npm run test:system -- --part=nodes", minutes: 50 }
+          - { command: "npm run test:system -- --part=node-faults", minutes: 50 }
+          - { command: "npm run test:system -- --part=clusters", minutes: 50 }
+          - { command: "npm run test:system -- --part=pods", minutes: 50 }
+          - { command: "npm run test:system -- --part=pods --containerd-2", minutes: 50 }
+          - { command: "npm run test:system -- --part=api", minutes: 50 }
+          - { command: "npm run test:system -- --part=nats", minutes: 50 }
+          - { command: "npm run test:system -- --part=package", minutes: 50 }
+          - { command: "npm run test:system -- --part=actors", minutes: 50 }
+          # Without `nats`, this part runs on Debian 13's nats-server 2.10.
+          - { command: "npm run test:system -- --part=nats-version", minutes: 50 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.11.17 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.12.15 }
+          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.14.5 }
+    name: ${{ matrix.command }} ${{ matrix.nats }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ matrix.minutes }}
+    # The container and the first steps are those of the gate.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init --cgroupns=host
+      volumes:
+        - /tmp
+        - /lib/modules:/lib/modules:ro
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes kmod && modprobe br_netfilter
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -13,6 +13,7 @@ test('each spec file, also a later one, is in exactly one job of the workflow [l
   const later = ['system', 'exclusive', 'unit', 'sim', 'new-folder'].map(
     (one) => `specs/${one}/later.spec.ts`,
   );
+  later.push('specs/system/chaos-later.spec.ts');
   const files = [...(inNode('tree.mjs', 'filesUnder', ROOT, 'specs') as string[]), ...later].filter((path) =>
     path.endsWith('.spec.ts'),
   );
