@@ -7,19 +7,21 @@ import { dirname, join } from 'node:path';
 
 const KUBERNETES = 'kubernetes-server=1.34';
 const KUBERNETES_NODE = 'kubernetes-node=1.34';
+/** The programs of `.ci/run` have exact versions, so that a new release cannot change its result. */
 const PACKAGES = {
+  kubectl: 'kubernetes-client=1.34.3',
   helm: 'kubernetes-helm=4',
   traefik: 'traefik=3',
   // Debian's build has no Kubernetes service discovery.
-  prometheus: 'prometheus=2',
+  prometheus: 'prometheus=2.34.0',
   // Debian's build cannot serve S3.
   rclone: 'rclone=1',
   'docker-compose': 'docker-compose=5',
   etcd: 'etcd=3',
   coredns: 'coredns=1',
-  'node-20': 'nodejs=20',
+  'node-20': 'nodejs=20.20.2',
   'node-22': 'nodejs=22',
-  'node-26': 'nodejs=26',
+  'node-26': 'nodejs=26.10.0',
   'kube-apiserver': KUBERNETES,
   'kube-scheduler': KUBERNETES,
   'kube-controller-manager': KUBERNETES,

@@ -1,8 +1,10 @@
 // Downloads programs that the system specs need in newer versions than Debian 12 has: kubectl, containerd, and
-// nats-server, whose Debian 12 version can leave a bucket's replicas diverged after a partition. They come from Debian
-// unstable, with the server and keys of the machine's own apt sources. apt uses temporary lists and caches, and the
-// programs are unpacked into node_modules/.cache, so nothing is installed. nats-server 2.10 comes from Debian 13 in
-// the same way.
+// nats-server, whose Debian 12 version can leave a bucket's replicas diverged after a partition. They are copied into
+// node_modules/.cache, so nothing is installed.
+//
+// kubectl comes from conda-forge, which keeps every version, and nats-server 2.10 from Debian 13. Neither has containerd
+// 2 or a later nats-server, so those come from Debian 14, whose versions can change until its release. apt uses the
+// server and keys of the machine's own sources, with temporary lists and caches.
 import {
   chmodSync,
   existsSync,
@@ -24,52 +26,70 @@ import { run } from './run.mjs';
 const TIMEOUT_MS = 90_000;
 const APT = '/etc/apt';
 
-/** `name` is also the package name. `setting` is the environment variable that selects the user's own binary. */
-const PROGRAMS = [
-  {
-    name: 'nats-server',
-    path: 'usr/sbin/nats-server',
-    ask: ['--version'],
-    least: [2, 11],
-    setting: 'NATS_SERVER',
-  },
-  {
-    name: 'kubectl',
-    path: 'usr/bin/kubectl',
-    ask: ['version', '--client'],
-    least: [1, 30],
-    setting: 'KUBECTL',
-  },
-  {
-    name: 'containerd',
-    path: 'usr/bin/containerd',
-    companion: 'containerd-shim-runc-v2',
-    ask: ['--version'],
-    least: [2, 0],
-    setting: 'CONTAINERD_2',
-  },
-];
-
 /**
- * Ensures that recent enough programs are in `node_modules/.cache`. Resolves to an error message, or to undefined. A
- * program is skipped if its variable, such as NATS_SERVER or KUBECTL, is set.
+ * `tested` lists the minor versions with which the specs have passed. `setting` is the environment variable that selects
+ * the user's own binary, of any version.
  */
-export function ensureNewerPrograms(root) {
-  return ensure(PROGRAMS, 'sid', join(root, 'node_modules/.cache'));
+const NATS_SERVER = {
+  name: 'nats-server',
+  path: 'usr/sbin/nats-server',
+  ask: ['--version'],
+  tested: ['2.15'],
+  setting: 'NATS_SERVER',
+};
+const CONTAINERD = {
+  name: 'containerd',
+  path: 'usr/bin/containerd',
+  companion: 'containerd-shim-runc-v2',
+  ask: ['--version'],
+  tested: ['2.1'],
+  setting: 'CONTAINERD_2',
+};
+const KUBECTL = { name: 'kubectl', ask: ['version', '--client'], tested: ['1.34'], setting: 'KUBECTL' };
+
+/** Ensures that tested versions are in `node_modules/.cache`. Resolves to an error message, or to undefined. */
+export async function ensureNewerPrograms(root) {
+  const cache = join(root, 'node_modules/.cache');
+  const problems = await Promise.all([
+    ensure([NATS_SERVER, CONTAINERD], 'forky', cache),
+    ensureKubectl(cache),
+  ]);
+  return problems.filter(Boolean).join('; ') || undefined;
+}
+
+/** Resolves to `NAME VERSION` for each program that `ensureNewerPrograms` or its variable provides. */
+export function newerVersions(root) {
+  return Promise.all(
+    [NATS_SERVER, CONTAINERD, KUBECTL].map(async (program) => {
+      const path = process.env[program.setting] || join(root, 'node_modules/.cache', program.name);
+      return `${program.name} ${(await versionOf(path, program)).version ?? '(missing)'}`;
+    }),
+  );
+}
+
+async function ensureKubectl(cache) {
+  if (!(await isMissing(KUBECTL, cache))) return undefined;
+  const conda = join(import.meta.dirname, 'conda.mjs');
+  const { code, output } = await run(process.execPath, [conda, 'kubectl'], { quiet: true });
+  if (code !== 0) return output.trim();
+  // Node.js may print warnings before the path.
+  const path = output.split('\n').at(-1);
+  const problem = await versionProblem(path, KUBECTL);
+  if (problem === undefined) copyToCache(path, cache, KUBECTL);
+  return problem;
 }
 
 /** Resolves to the `path` of NATS_SERVER or else of Debian 13's nats-server, and to `why` it is missing, if it is. */
 export async function ensureStableServer(root) {
   const cache = join(root, 'node_modules/.cache/trixie');
-  const server = { ...PROGRAMS.find(({ name }) => name === 'nats-server'), least: [2, 10] };
+  const server = { ...NATS_SERVER, tested: ['2.10'] };
   const why = await ensure([server], 'trixie', cache);
   return { path: process.env.NATS_SERVER || join(cache, server.name), why };
 }
 
 async function ensure(programs, suite, cache) {
   const missing = [];
-  for (const program of programs.filter(({ setting }) => !process.env[setting]))
-    if (!(await isNewer(join(cache, program.name), program))) missing.push(program);
+  for (const program of programs) if (await isMissing(program, cache)) missing.push(program);
   if (missing.length === 0) return undefined;
   const names = missing.map(({ name }) => name).join(' and ');
   const done = step(`fetching ${names} from Debian ${suite}`);
@@ -120,9 +140,10 @@ async function fetchInto(directory, programs, suite) {
   if (download.code !== 0 || archives.length < programs.length)
     return aptCause({ update: update.output, install: download.output });
   for (const archive of archives) await run('dpkg', ['-x', archive, '.'], runOptions);
-  for (const program of programs)
-    if (!(await isNewer(join(directory, program.path), program)))
-      return `${program.name} of ${suite} does not run here or is older`;
+  for (const program of programs) {
+    const problem = await versionProblem(join(directory, program.path), program);
+    if (problem !== undefined) return problem;
+  }
   return undefined;
 }
 
@@ -156,9 +177,20 @@ function codename() {
   return (/^VERSION_CODENAME="?([\w-]+)/m.exec(text) || [])[1];
 }
 
-async function isNewer(path, { ask, least }) {
-  if (!existsSync(path)) return false;
-  const { output } = await run(path, ask, { quiet: true, boundMs: 10_000 });
-  const [, major, minor] = (/[v ](\d+)\.(\d+)\./.exec(output) || []).map(Number);
-  return major > least[0] || (major === least[0] && minor >= least[1]);
+async function isMissing(program, cache) {
+  if (process.env[program.setting]) return false;
+  return (await versionProblem(join(cache, program.name), program)) !== undefined;
+}
+
+async function versionProblem(path, program) {
+  const { name, tested } = program;
+  const { version, output } = await versionOf(path, program);
+  if (version === undefined) return `${name} does not run here: ${output.trim()}`;
+  if (tested.some((minor) => version.startsWith(`${minor}.`))) return undefined;
+  return `${name} ${version} is unknown: setup/newer-programs.mjs lists ${tested.join(' and ')} as tested`;
+}
+
+async function versionOf(path, { ask }) {
+  const { code, output } = await run(path, ask, { quiet: true, boundMs: TIMEOUT_MS });
+  return { version: code === 0 ? /[v ](\d+\.\d+\.\d+)/.exec(output)?.[1] : undefined, output };
 }

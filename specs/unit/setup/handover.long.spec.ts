@@ -253,6 +253,22 @@ test('an unavailable newer nats-server counts as a failure, and the specs still 
   );
 });
 
+test.each([
+  ['2.15.9', 0, 'fetching nats-server from Debian forky: done'],
+  ['2.16.0', 1, 'nats-server 2.16.0 is unknown'],
+  ['2.150.0', 1, 'nats-server 2.150.0 is unknown'],
+])('a downloaded program must have a tested minor version: %s', async (version, status, text) => {
+  const programs = {
+    'bin/apt-get': '#!/bin/sh\ntouch nats-server.deb\n',
+    'bin/dpkg': `#!/bin/sh\ncp -a '${root}/usr' .\n`,
+    'usr/sbin/nats-server': `#!/bin/sh\necho nats-server: v${version}\n`,
+  };
+  await write({ ...programs, [JEST]: jestStub(PASSING, 0) });
+  for (const path of Object.keys(programs)) await chmod(join(root, path), 0o755);
+  await rm(join(root, NEWER_SERVER));
+  expect(bootstrap('test:system')).toMatchObject({ status, stderr: expect.stringContaining(text) });
+});
+
 test('`npm test` fails for a slow short spec, unless it is near the limit or the whole run is slow', async () => {
   const runWith = async (usualMs: number, slowMs: number) => {
     const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs: slowMs }];
