@@ -2,7 +2,16 @@
 // and run nothing. The syntax must also work on old Node.js versions, because the version check is here.
 
 const NEEDED_NODE = [20, 11];
-export const COMMANDS = ['demo', 'check', 'test', 'test:core', 'test:package', 'test:system', 'bench'];
+export const COMMANDS = [
+  'demo',
+  'check',
+  'test',
+  'test:core',
+  'test:containers',
+  'test:package',
+  'test:system',
+  'bench',
+];
 
 /** Returns an error message if this Node.js version is too old, or undefined. */
 export function nodeProblem(version) {

@@ -1,6 +1,6 @@
 // Divides the specs that need only Node between the two suites. A spec is long if its file is named `*.long.spec.ts`,
 // or if its title or that of an enclosing `describe` has the tag. TROUPE_SPEC_LENGTH selects `short` or `long` specs.
-// Without it, both run.
+// Without it, both run. `npm run test:containers` also leaves out the tagged specs of its files.
 const { readFileSync } = require('node:fs');
 
 const LONG_TAG = '[long]';

@@ -6,12 +6,14 @@
 //   then specs/system. specs/kernel runs beside them in an emulated machine. `--part=NAME` runs a part of parts.mjs.
 //   A whole run ends by repeating some specs on another nats-server.
 // - `npm run test:core` and `npm run test:package`: the parts of that which selections.json lists.
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+// - `npm run test:containers`: its files there, one at a time, from the installed package (see gate-machine.mjs).
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { TOOLS } from './build.mjs';
 import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
+import { runOnGateMachine } from './gate-machine.mjs';
 import { hasLongSpecs, LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
 import { ensureNewerPrograms, ensureStableServer } from './newer-programs.mjs';
 import { filesOfPart, PART_NAMES, VERSIONS_PART } from './parts.mjs';
@@ -21,6 +23,7 @@ import { filesUnder } from './tree.mjs';
 
 /** Time limits for all jest runs of a suite. They only catch hangs. */
 const NODE_TIMEOUT_MS = 20 * 60_000;
+const CONTAINERS_TIMEOUT_MS = 25 * 60_000;
 const SYSTEM_TIMEOUT_MS = PART_NAMES.length * 25 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const MIN_TIMEOUT_MS = 1_000;
@@ -57,6 +60,8 @@ const TYPE_FLAGS = [
 const TYPE_ENV = { GOGC: '400' };
 /** data-lifecycle.spec.ts otherwise waits ten minutes for real timers. */
 const CORE_ENV = { YOUNG: '1' };
+/** sandbox-guide.spec.ts otherwise has 20 tenants. */
+const CONTAINERS_ENV = { SANDBOXES: '3' };
 const PART_FLAG = '--part=';
 const CONTAINERD_2_FLAG = '--containerd-2';
 const SELECTIONS = 'setup/selections.json';
@@ -90,6 +95,7 @@ export async function runNodeSuite(root, args) {
 export const BUILT_SUITES = {
   'test:system': runSystemSuite,
   'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core'), { variables: CORE_ENV }),
+  'test:containers': runContainerSuite,
   'test:package': (root, args) => runSlowerSpecs(root, args, selection(root, 'package')),
 };
 
@@ -98,11 +104,30 @@ function containerd2Variables(root) {
   const program = resolve(root, process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
   if (process.env.CONTAINERD_2 && !existsSync(program)) throw new SetupProblem(`${program} does not exist`);
   const folder = join(root, 'node_modules/.cache/containerd-2');
-  rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  for (const suffix of ['', '-shim-runc-v2'])
-    symlinkSync(program + suffix, join(folder, `containerd${suffix}`));
+  for (const suffix of ['', '-shim-runc-v2']) {
+    // Another run may be using the link, so it is replaced atomically.
+    const draft = join(folder, `draft-${process.pid}`);
+    symlinkSync(program + suffix, draft);
+    renameSync(draft, join(folder, `containerd${suffix}`));
+  }
   return { PATH: `${folder}:${process.env.PATH}`, TROUPE_SPEC_CONTAINERD: '2' };
+}
+
+async function runContainerSuite(root, args) {
+  const files = selection(root, 'containers');
+  const why = await ensureNewerPrograms(root);
+  if (why !== undefined) throw new SetupProblem(why);
+  const specs = await jest(root, {
+    folders: [...new Set(files.map(folderOf))],
+    length: 'short',
+    options: ['--runInBand', ...files.map((path) => `--testMatch=**/${path}`)],
+    args,
+    env: { ...CONTAINERS_ENV, ...containerd2Variables(root) },
+    endsAt: performance.now() + CONTAINERS_TIMEOUT_MS,
+    start: runOnGateMachine,
+  });
+  return report([], [specs], args);
 }
 
 function runSystemSuite(root, given) {

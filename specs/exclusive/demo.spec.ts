@@ -3,7 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { expectDemoSteps } from '../support/demo.ts';
+import { kubectl } from '../support/kubectl.ts';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';
+import { INSTALLATION } from '../support/tested-package.ts';
 
 const demoDirectories = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
 
@@ -12,13 +14,17 @@ test('the demo shows each step, and leaves the machine unchanged', async () => {
   const { code, stdout, stderr } = await troupe(['demo']);
   expect({ code, output: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, output: '' });
   expectDemoSteps(stdout, 'real');
+  if (INSTALLATION) {
+    expect(stdout).toMatch(/containerd\W+v?2\./);
+    expect(String(execFileSync('iptables', ['-S', 'FORWARD']))).toBe('-P FORWARD DROP\n');
+  }
   expect(stdout).toMatch(/^the machine is unchanged: .*\n\nTry next:/m);
   const directory = /a cluster is up: .* in (\S+)$/m.exec(stdout)![1]!;
   expect(await leftovers(directory)).toEqual([]);
   expect(demoDirectories()).toEqual(before);
 }, 180_000);
 
-test('Ctrl-C during the demo cleans up everything', async () => {
+test('Ctrl-C during the demo cleans up everything [long]', async () => {
   const before = demoDirectories();
   let interrupt: (signal: NodeJS.Signals) => void = () => {};
   const exited = troupe(['demo'], (kill) => {
@@ -36,7 +42,7 @@ test('Ctrl-C during the demo cleans up everything', async () => {
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);
 
-test('--keep leaves the cluster running with a dashboard and a kubeconfig, and down removes it', async () => {
+test('--keep leaves the cluster running with a dashboard and a kubeconfig, and down removes it [long]', async () => {
   const { code, stdout } = await troupe(['demo', '--keep']);
   const directory = /down --directory (\S+) --volumes$/m.exec(stdout)?.[1] ?? '';
   try {
@@ -54,7 +60,7 @@ test('--keep leaves the cluster running with a dashboard and a kubeconfig, and d
     const kubeconfig = /KUBECONFIG=(\S+)/.exec(stdout)![1]!;
     const hint = /kubectl (.*)/.exec(stdout)![1]!.split(' ');
     const flags = ['--kubeconfig', kubeconfig, '--cache-dir', ''];
-    expect(String(execFileSync('kubectl', [...flags, ...hint]))).toBe('deployment.apps/web scaled\n');
+    expect(String(execFileSync(kubectl, [...flags, ...hint]))).toBe('deployment.apps/web scaled\n');
     const [, origin, token] = /(http:\S+)#\/conversation\S+token=(\S+)/.exec(stdout)!;
     const headers = { authorization: `Bearer ${token}` };
     const actor = await fetch(`${origin}api/actor?key=services.default.web`, { headers });

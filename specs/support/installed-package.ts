@@ -5,6 +5,7 @@ import { cp, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/prom
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { INSTALLATION } from './tested-package.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const NPM_FLAGS = ['--prefer-offline', '--no-audit', '--no-fund'];
@@ -71,7 +72,8 @@ async function installFromGit(work: string): Promise<string> {
 /** In a run of the suite, the first installation is saved in TROUPE_SPEC_SHARED, and later spec files copy it. */
 async function installFromCheckout(work: string): Promise<string> {
   const tarball = async () => join(work, (await readdir(work)).find((name) => name.endsWith('.tgz'))!);
-  const saved = process.env.TROUPE_SPEC_SHARED && join(process.env.TROUPE_SPEC_SHARED, 'installed');
+  const shared = process.env.TROUPE_SPEC_SHARED;
+  const saved = INSTALLATION ?? (shared && join(shared, 'installed'));
   if (saved && existsSync(saved)) {
     await run(work, 'cp', '-a', `${saved}/.`, '.');
     return tarball();

@@ -18,8 +18,9 @@ import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { slowdown } from './load.ts';
+import { PACKAGE } from './tested-package.ts';
 
-export const MAIN = path.join(process.cwd(), 'dist', 'bin', 'main.js');
+export const MAIN = path.join(PACKAGE, 'dist', 'bin', 'main.js');
 const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 1_000;
 

@@ -1,10 +1,11 @@
 // One interface for the clusters of `troupe up` and of `startCluster`, and an application that uses most of a cluster.
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { type Client, type ClusterOptions, startCluster } from '../../index.ts';
+import type { Client, ClusterOptions } from '../../index.ts';
 import type { SimulatedNode } from '../../library/simulated-node.ts';
 import { kubectl } from './kubectl.ts';
 import { leftovers, startMirror, startRealCluster, troupe } from './real-cluster.ts';
+import { testedLibrary } from './tested-package.ts';
 
 type Runtime = 'simulated' | 'containerd';
 
@@ -43,6 +44,7 @@ export async function startWithUp(runtime: Runtime): Promise<WholeCluster> {
 }
 
 export async function startWithLibrary(runtime: Runtime): Promise<WholeCluster> {
+  const { startCluster } = await testedLibrary();
   const directory = await mkdtemp('/tmp/troupe-spec-');
   const mirror = runtime === 'containerd' ? await startMirror() : undefined;
   const options: ClusterOptions = {

@@ -75,7 +75,7 @@ beforeAll(async () => {
   await useServers('127.0.0.53');
   await machine.run(`gcc -o clients/glibc client.c; musl-gcc -static -o clients/musl client.c
     ip link add eth0 type veth peer eth1; ip address add 192.0.2.1/24 dev eth0
-    ip link set eth0 up; ip link set eth1 up; ip route add default via 192.0.2.254
+    ip link set eth0 up; ip link set eth1 up; ip route add default via 192.0.2.254; iptables -P FORWARD DROP
     mkdir -p /run/systemd/resolve; printf 'nameserver 127.0.0.3\\nsearch .\\n' > /run/systemd/resolve/resolv.conf
     touch /run/systemd/resolve/stub-resolv.conf; mount --bind resolv.conf /etc/resolv.conf
     '${process.execPath}' upstreams.cjs > upstreams.log 2>&1 &

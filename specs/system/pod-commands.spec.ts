@@ -11,11 +11,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { text } from 'node:stream/consumers';
-import { type Cluster, CommandTimeoutError, connect } from '../../index.ts';
+import type { Cluster } from '../../index.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { dockerArchive } from '../support/image-archives.ts';
 import { waitLimit } from '../support/load.ts';
 import { MAIN, startRealCluster, until } from '../support/real-cluster.ts';
+import { testedLibrary } from '../support/tested-package.ts';
 import { startWithLibrary } from '../support/whole-cluster.ts';
 
 jest.setTimeout(180_000);
@@ -26,6 +27,7 @@ const sh = (script: string) => ['sh', '-c', script];
 
 async function startWithConnect() {
   const cluster = await startRealCluster({ runtime: 'containerd' });
+  const { connect } = await testedLibrary();
   const client = await connect({ contextFile: `${cluster.directory}/context.json` });
   return { client, directory: cluster.directory, remove: () => client.close().then(() => cluster.remove()) };
 }
@@ -144,7 +146,7 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
     const error = await pod
       .run(sh(`trap ${trap} HUP; echo begun; sleep 4321; sleep 4321; true`), { timeoutMs: 5_000 })
       .catch((one) => one);
-    expect(error).toBeInstanceOf(CommandTimeoutError);
+    expect(error).toBeInstanceOf((await testedLibrary()).CommandTimeoutError);
     expect(error.stdout).toBe('begun\n');
     await until(
       'the command is gone',

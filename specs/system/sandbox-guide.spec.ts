@@ -4,7 +4,6 @@ import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { buildBusybox } from '../../lab/registry/images.ts';
@@ -12,6 +11,7 @@ import { freePort } from '../../messaging/nats-server/process.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { dockerArchive } from '../support/image-archives.ts';
 import { leftovers, MAIN, startMirror, troupe, until } from '../support/real-cluster.ts';
+import { MODULES, PACKAGE } from '../support/tested-package.ts';
 
 const GUIDE = readFileSync('docs/guides/sandbox.md', 'utf8');
 const TENANTS = Array.from({ length: Number(process.env.SANDBOXES ?? 20) }, (_, at) =>
@@ -35,8 +35,8 @@ beforeAll(async () => {
   directory = `${project}/state`;
   port = await freePort('127.0.0.1');
   await mkdir(`${project}/node_modules`);
-  await symlink(resolve('.'), `${project}/node_modules/troupe`);
-  await symlink(resolve('node_modules/xstate'), `${project}/node_modules/xstate`);
+  await symlink(PACKAGE, `${project}/node_modules/troupe`);
+  await symlink(`${MODULES}/xstate`, `${project}/node_modules/xstate`);
   await writeFile(`${project}/sandbox.tar`, await dockerArchive(await buildBusybox(project), ['sandbox:1']));
   await writeFile(`${project}/sandbox.ts`, block('defineKind'));
   await build({
@@ -102,7 +102,7 @@ test('the requests print what their comments say', async () => {
   expect(await shell(block('curl'))).toBe(`${comments.join('')}\n`);
 }, 180_000);
 
-test('the download of a named pipe ends', async () => {
+test('the download of a named pipe ends [long]', async () => {
   await run('ada', 'mkfifo pipe');
   await expect(call('GET', 'ada/pipe')).rejects.toThrow('timeout');
 }, 180_000);
