@@ -3,6 +3,7 @@
 // See docs/decisions/0045-bundling.md.
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { REQUIRE, writeChunks } from './bundle-chunks.mjs';
 import { copyDeclarations } from './bundle-declarations.mjs';
 import { bundleLibrary } from './bundle-library.mjs';
 import { licenses } from './bundle-licenses.mjs';
@@ -23,10 +24,6 @@ const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
 
 /** The command loads these from node_modules on first use, so that a user's update reaches it too. */
 const INSTALLED = /^(yaml|protobufjs|@grpc)(\/|$)/;
-
-/** Bundled CommonJS dependencies of the command call `require`. */
-const REQUIRE =
-  "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
 
 /**
  * esbuild puts everything that an index.ts exports into each command that imports it. This plugin gives each importer
@@ -132,18 +129,23 @@ async function bundleCommand(root, build, { specifiers }) {
     code: deferredLink(`require('${name}')`),
   }));
   const outdir = join(root, 'dist/bin');
-  const { metafile } = await build({
-    entryPoints: {
+  const entryPoints = {
       main: 'cli/main.ts',
       'sim-worker': 'cli/sim/sim-worker.ts',
       'type-reader': 'lab/explore/types/type-reader.ts',
       'task-worker': 'daemon/worker/task-worker.ts',
       ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
-    },
+    };
+  const { metafile, outputFiles } = await build({
+    entryPoints,
     outdir,
     splitting: true,
     format: 'esm',
-    banner: { js: REQUIRE },
+    write: false,
+    define: { 'import.meta.dirname': '__dirname' },
+    // A CommonJS file has no `import.meta`, so any other use fails the build.
+    supported: { 'import-meta': false },
+    logOverride: { 'empty-import-meta': 'error' },
     plugins: [
       NARROW_INDEXES,
       bundledValidators('../lib/vendor'),
@@ -152,6 +154,7 @@ async function bundleCommand(root, build, { specifiers }) {
       TELEMETRY_MODULES,
     ],
   });
+  writeChunks(root, { metafile, outputFiles }, Object.values(entryPoints));
   chmodSync(join(outdir, 'main.js'), 0o755);
   for (const [name, path] of Object.entries(EXAMPLES)) {
     const file = join(root, 'dist', `${path}.js`);
