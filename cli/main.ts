@@ -1,9 +1,14 @@
 #!/usr/bin/env node
+import { dirname } from 'node:path';
 // The entry point of the `troupe` command: calls run() with the real process and sets the exit code.
 import { VERSION } from '../schemas/version.ts';
+import { useCompileCache } from './compile-cache.ts';
 
 const argv = process.argv.slice(2);
 const [command, flag, directory, mode, ...rest] = argv;
+
+// `troupe sim` loads users' modules, which do not belong in the package's cache.
+if (!argv.includes('sim')) useCompileCache(dirname(import.meta.dirname));
 
 // The supervisor lives as long as its cluster, so it avoids loading the rest of the CLI.
 if (command === 'up' && flag === '--directory' && mode === '--supervise' && rest.length === 0) {

@@ -20,7 +20,9 @@ const STARTS = {
 export const REQUIRE =
   "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
 
-const LOADER = 'const __files = {}, __chunk = (file, name) => (__files[file] ??= require(file))[name]();';
+/** The files share their own table, because `troupe sim` removes entries from Node's when it reloads users' modules. */
+const LOADER = `const __files = (globalThis[Symbol.for("troupe.chunks")] ??= {});
+const __chunk = (file, name) => (__files[file] ??= require(file))[name]();`;
 const ONCE = 'const __once = (run, exported) => () => (exported ??= run());';
 
 /** These match esbuild's output without white space, in which a line can end between any two names. */

@@ -25,6 +25,8 @@ const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
 /** The command loads these from node_modules on first use, so that a user's update reaches it too. */
 const INSTALLED = /^(yaml|protobufjs|@grpc)(\/|$)/;
 
+const NAMED_IMPORT = /^(import|export) \{[^}]*\} from '.*\/index\.ts'/gm;
+
 /**
  * esbuild puts everything that an index.ts exports into each command that imports it. This plugin gives each importer
  * its own copy of a kernel layer's index, with only the files whose exports it mentions.
@@ -39,7 +41,9 @@ const NARROW_INDEXES = {
       return filter.test(file) ? { path: file, suffix, pluginData: importer } : undefined;
     });
     build.onLoad({ filter }, ({ path, pluginData: importer }) => {
-      const words = new Set(readFileSync(importer, 'utf8').match(/\w+/g));
+      const text = readFileSync(importer, 'utf8');
+      const imports = text.includes('import * as') ? text : (text.match(NAMED_IMPORT)?.join() ?? text);
+      const words = new Set(imports.match(/\w+/g));
       const isUsed = (name) => !name.includes('type ') && words.has(name.trim());
       const exports = [...readFileSync(path, 'utf8').matchAll(/export \{([^}]*)\} from '.*';/g)];
       const used = exports.filter(([, names]) => names.split(',').some(isUsed));
@@ -66,7 +70,8 @@ export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
   const { build: buildWith, stop } = await import('esbuild');
   const build = (options) => buildWith({ ...SHARED, absWorkingDir: root, ...options });
-  for (const folder of ['bin', 'lib']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
+  for (const folder of ['bin', 'lib', '.compile-cache'])
+    rmSync(join(root, 'dist', folder), { recursive: true, force: true });
   const buildCompact = (options) => build({ ...COMPACT, ...options });
   const vendor = await bundleLibrary(root, buildCompact);
   const [inCommand, inPage] = await Promise.all([
@@ -130,12 +135,12 @@ async function bundleCommand(root, build, { specifiers }) {
   }));
   const outdir = join(root, 'dist/bin');
   const entryPoints = {
-      main: 'cli/main.ts',
-      'sim-worker': 'cli/sim/sim-worker.ts',
-      'type-reader': 'lab/explore/types/type-reader.ts',
-      'task-worker': 'daemon/worker/task-worker.ts',
-      ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
-    };
+    main: 'cli/main.ts',
+    'sim-worker': 'cli/sim/sim-worker.ts',
+    'type-reader': 'lab/explore/types/type-reader.ts',
+    'task-worker': 'daemon/worker/task-worker.ts',
+    ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
+  };
   const { metafile, outputFiles } = await build({
     entryPoints,
     outdir,

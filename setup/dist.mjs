@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { filesUnder, sourceRoots } from './tree.mjs';
 
 const COMPILED = /\.(js|js\.map|d\.ts)$/;
-/** Written by bundle.mjs. */
-const BUNDLED = /^(bin|lib|web)\//;
+/** Written by bundle.mjs, or cleared by it. */
+const BUNDLED = /^(bin|lib|web|\.compile-cache)\//;
 
 /** Only its bundle is shipped. */
 const PAGE = 'dashboard/app/';
