@@ -1,7 +1,8 @@
 // A benchmark cluster with one real node. The registry, host, containerd and agent are separate processes.
 // Disposing of it removes everything.
 import { join } from 'node:path';
-import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
+import { removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import { connectCri } from '../actors/node/drivers/runtime/cri/cri.ts';
 import { type Client, clientOf } from '../client/index.ts';
 import { nodeResourceNames } from '../daemon/state/state-directory.ts';

@@ -19,6 +19,7 @@ import { keepCredentialRenewed } from './join/renewal.ts';
 import { startSigningHandlers } from './signing/signing-handlers.ts';
 import { type ClusterPlan, readPlan, statePaths } from './state/state-directory.ts';
 import { startTracing } from './tracing/start.ts';
+import { untilAborted, waitAtMost } from './waits.ts';
 import { workerThread } from './worker/worker-thread.ts';
 
 /** The time limit for handing over shards. After it, another host takes them over anyway. */
@@ -143,18 +144,6 @@ function hostStoreOptions({
   return paths && plan?.privateServer
     ? { freeDiskBytes: diskGauge(paths.nats, clock) }
     : { isStoreExternal: true };
-}
-
-export function untilAborted(signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
-}
-
-/** Resolves when `work` settles or after `ms`, whichever comes first. Leaves no timer running. */
-export async function waitAtMost(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
-  const done = new AbortController();
-  const settled = work.catch(() => {}).finally(() => done.abort());
-  await Promise.race([settled, clock.sleep(ms, done.signal)]);
 }
 
 async function connectHost(options: HostProcessOptions): Promise<ConnectedWorld> {

@@ -1,5 +1,5 @@
 // Rolls back a failed or interrupted `troupe up`. It undoes only the changes of that start, and keeps earlier state.
-import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';
@@ -14,7 +14,7 @@ import {
 import { removeStateFiles, stateFiles } from './state/state-files.ts';
 import { roleProcesses, serverProcesses } from './supervision/roles.ts';
 import { hasInstalledUnit, removeUnit, stopUnit } from './supervision/systemd-unit.ts';
-import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
+import type { StopOptions } from './take-down.ts';
 
 /** Takes the pid of the supervisor that the failed start spawned, if it got that far. */
 export type Rollback = (supervisor: number | undefined) => Promise<void>;
@@ -33,6 +33,7 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
     else if (!wasRunning) await stopUnit(paths.directory);
     // A concurrent `troupe up` now supervises this directory, so there is nothing to roll back.
     if (roleProcesses(paths.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
+    const { stopCluster, terminateRoles } = await import('./take-down.ts');
     if (supervisor !== undefined && !wasRunning)
       await (hadContainers ? terminateRoles : stopCluster)(options);
     if (context) await saveContext(paths.context, context);

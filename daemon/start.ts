@@ -1,7 +1,6 @@
 // Starts a cluster on this computer: writes the plan, spawns a background supervisor, and waits until the node is
 // Ready. A failed start is rolled back.
 
-import { hostname } from 'node:os';
 import { durabilityLine } from '../messaging/nats/index.ts';
 import type { Clock, Durability } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
@@ -14,6 +13,7 @@ import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { isReplicated, ownEntry, readMembership, removedError } from './members/list.ts';
 import { recoverStoreChange } from './members/store-change.ts';
 import { canSyncAlways, checkCanServeLeafNodes } from './nats-server/index.ts';
+import { computerName } from './node/computer-name.ts';
 import { directoryFlag } from './printed-command.ts';
 import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
@@ -238,15 +238,6 @@ export function buildClusterPlan(options: PlanOptions, previous: ClusterPlan | u
 /** Returns the pid of the supervisor of `directory`, if it is running. */
 export function supervisorPid(directory: string): number | undefined {
   return roleProcesses(statePaths(directory).directory).find(({ role }) => role === 'up')?.pid;
-}
-
-/** Returns this computer's hostname as a valid object name. */
-export function computerName(): string {
-  const name = hostname()
-    .toLowerCase()
-    .replace(/[^a-z0-9.-]/g, '-')
-    .replace(/^[^a-z0-9]+|[^a-z0-9]+$/g, '');
-  return name || 'node';
 }
 
 async function durabilityOf(

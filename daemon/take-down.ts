@@ -3,12 +3,12 @@
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
 import type { TerminatingPod } from '../actors/node/agent/pod/node-shutdown.ts';
+import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
 import {
   failInterruptedPods,
   persistentVolumes,
   REMOVAL_GRACE_SECONDS,
   type RemovalOptions,
-  realNodePaths,
   removeRealNode,
   terminateHungContainerd,
   terminateRealPods,

@@ -8,7 +8,7 @@ import { apiAuthoritySecret } from '../../daemon/gateway/certificates.ts';
 import { collectStreamBuffers, limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
 import { joinedName } from '../../daemon/join/join.ts';
-import { computerName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/node/computer-name.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';

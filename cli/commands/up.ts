@@ -4,7 +4,6 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { REMOVAL_GRACE_SECONDS } from '../../actors/node/agent/real/real-removal.ts';
 import {
   type Context,
   DEFAULT_CLUSTER,
@@ -25,9 +24,7 @@ import { storedCluster } from '../../daemon/store/checkpoint.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { isAlive, roleProcesses } from '../../daemon/supervision/roles.ts';
-import { runSupervisor } from '../../daemon/supervision/supervisor.ts';
 import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/supervision/systemd-unit.ts';
-import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -37,7 +34,6 @@ import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
 import { hasJoinToken, readJoinToken } from '../join/token-source.ts';
-import { joinAndStart } from '../members/join.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { declareAudit } from '../up/audit-flags.ts';
@@ -148,13 +144,15 @@ export const command: CommandDefinition<UpFlags> = {
     const { directory } = statePaths(
       flags.directory ?? defaultStateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
     );
-    if (flags.supervise)
+    if (flags.supervise) {
+      const { runSupervisor } = await import('../../daemon/supervision/supervisor.ts');
       return runSupervisor({
         directory,
         clock: session.clock,
         signal: session.io.signal,
         out: session.io.stderr,
       });
+    }
     if (flags.systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = readPlan(statePaths(directory));
@@ -165,7 +163,13 @@ export const command: CommandDefinition<UpFlags> = {
     const start = (given: UpFlags) =>
       startFromFlags(session, { directory, cluster, keys, ...mergeFlags(given, previous), progress });
     const up = await (token
-      ? joinAndStart(session, { token, directory, flags, progress, start })
+      ? (await import('../members/join.ts')).joinAndStart(session, {
+          token,
+          directory,
+          flags,
+          progress,
+          start,
+        })
       : start(flags));
     if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
     const locationFlag = directoryFlag(directory, session.io.env);
@@ -319,6 +323,8 @@ async function foreground(
   signal: AbortSignal,
 ): Promise<number> {
   const { io, clock } = session;
+  const { REMOVAL_GRACE_SECONDS } = await import('../../actors/node/agent/real/real-removal.ts');
+  const { stopCluster } = await import('../../daemon/take-down.ts');
   const log = up.paths.log('up');
   // A process manager follows SIGTERM with SIGKILL, which would leave the cluster running.
   let maxGraceSeconds: number | undefined;

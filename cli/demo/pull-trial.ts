@@ -1,5 +1,5 @@
 // Pulls the demo's images before its first pod. A pod would retry a failed pull for minutes.
-import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import {
   containerdPaths,
   DEFAULT_SANDBOX_IMAGE,

@@ -4,9 +4,8 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { startJoined } from '../../daemon/join/start.ts';
+import { computerName } from '../../daemon/node/computer-name.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
-import { computerName } from '../../daemon/start.ts';
 import { type PlanSettings, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { UsageError } from '../errors.ts';
@@ -70,6 +69,7 @@ export async function runJoinCommand(
   };
   await checkRuntime(plan);
   const name = flags.name ?? previous?.joined?.name ?? defaultName(role);
+  const { startJoined } = await import('../../daemon/join/start.ts');
   const started = await startJoined({
     token,
     connection: connection ?? (flags.forget?.includes('server') ? 'forget' : undefined),

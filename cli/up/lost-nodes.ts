@@ -1,7 +1,7 @@
 // After a restore into an empty store, the Nodes of other machines may never return. Offers to leave them out.
 import { defaultStateDirectory } from '../../daemon/context.ts';
+import { computerName } from '../../daemon/node/computer-name.ts';
 import { contextFlag, directoryFlag, shellWord } from '../../daemon/printed-command.ts';
-import { computerName } from '../../daemon/start.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
 import {

@@ -2,7 +2,7 @@
 import { shortagesOf } from '../../actors/node/agent/eviction/thresholds.ts';
 import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { evictionThresholdsOf, type NodeDefaults } from '../../actors/node/agent/real/node-defaults.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { statePaths } from '../state/state-directory.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, warning } from './check.ts';

@@ -1,7 +1,7 @@
 // Checks the container runtime: that a private containerd can start containers, or that a running one answers.
 import { existsSync } from 'node:fs';
 import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { runningContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { selectOciRuntimes } from '../../actors/node/drivers/runtime/containerd/oci-runtimes.ts';

@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import {
+  accountKeys,
   accountTrust,
   buildTrustConfig,
   credsText,
@@ -86,7 +87,7 @@ export async function prepareTrust(
   const seeds = loadOrCreateSeeds(paths);
   const trustConfig = withStoredAccounts(
     paths,
-    await buildTrustConfig(seeds, cluster, await storedRevocations([paths], seeds, cluster)),
+    await buildTrustConfig(seeds, cluster, storedRevocations([paths], seeds)),
   );
   moveStore(paths, trustConfig.account);
   const admin = await issueAdministrator(paths, seeds);
@@ -125,12 +126,8 @@ function withStoredAccounts(paths: ServerPaths, config: TrustConfig): TrustConfi
 }
 
 /** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
-async function storedRevocations(
-  servers: readonly ServerPaths[],
-  seeds: Seeds,
-  cluster: string,
-): Promise<Revocations> {
-  const { account } = await buildTrustConfig(seeds, cluster);
+function storedRevocations(servers: readonly ServerPaths[], seeds: Seeds): Revocations {
+  const account = accountKeys(seeds).Cluster;
   const files = servers
     .map(({ accounts }) => join(accounts, `${account}.jwt`))
     .filter((file) => existsSync(file));
@@ -241,11 +238,7 @@ export async function issueTrust(
   const signer = serverPaths(keys);
   const seeds = loadOrCreateSeeds(signer);
   const serverDirectories = servers.map(({ directory }) => serverPaths(directory));
-  const trustConfig = await buildTrustConfig(
-    seeds,
-    cluster,
-    await storedRevocations(serverDirectories, seeds, cluster),
-  );
+  const trustConfig = await buildTrustConfig(seeds, cluster, storedRevocations(serverDirectories, seeds));
   for (const { directory, host } of servers) {
     const paths = serverPaths(directory);
     prepareDirectory(paths);

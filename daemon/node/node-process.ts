@@ -10,10 +10,11 @@ import { watchAddress } from '../../actors/node/agent/real/address-watch.ts';
 import { type NodeConfig, overrideConfig } from '../../actors/node/agent/real/node-config.ts';
 import { type RealNode, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
-import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { joinWorld } from '../../actors/node/agent/registration/joined-world.ts';
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
+import { loadCriProtocol } from '../../actors/node/drivers/runtime/cri/cri.ts';
 import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';
 import { EventRecorder, KERNEL_LIMITS } from '../../actors/resources/index.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
@@ -26,7 +27,6 @@ import { logProblems } from '../checks/preflight.ts';
 import { realProbe } from '../checks/probe.ts';
 import { connectWithContext } from '../connect.ts';
 import { type Context, loadContext } from '../context.ts';
-import { untilAborted, waitAtMost } from '../host-process.ts';
 import { keepCredentialRenewed } from '../join/renewal.ts';
 import { storeDirectoryId } from '../state/directory-id.ts';
 import { lockDirectory } from '../state/directory-lock.ts';
@@ -40,6 +40,7 @@ import {
   type StateDirectory,
 } from '../state/state-directory.ts';
 import { startTracing } from '../tracing/start.ts';
+import { untilAborted, waitAtMost } from '../waits.ts';
 import { serveSuspension } from './agent-suspension.ts';
 import { type NodeConnection, nodeConnection } from './node-connection.ts';
 import { driversOf, type SimulatedComputer, simulatedComputer } from './simulated-computer.ts';
@@ -92,6 +93,8 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   clearReadyMarker(paths);
   const { cluster } = await nodeConnection({ ...options, paths });
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });
+  // A host that started together with this process is not ready yet.
+  if ((options.runtime ?? readPlan(paths)?.runtime) !== 'simulated') loadCriProtocol();
   const shouldDrain = () => options.drain === true && options.signal.aborted;
   let newAddress: string | undefined;
   try {

@@ -2,9 +2,10 @@
 // and its plan names the bridge and cgroups of the original.
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
+import { provisionedVolumes } from '../../actors/node/drivers/storage/real-locations.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isSameFile, lastServerDirectory } from './former-path.ts';
 import { type ClusterPlan, nodeResourceNames, type StateDirectory, statePaths } from './state-directory.ts';
@@ -35,7 +36,7 @@ export function checkLocation(
   if (!origin) return;
   const isCopied = existsSync(origin.node);
   // The volumes in `--volume-directory` keep their paths in a move. A store in memory knows no earlier volume.
-  const hasVolumes = persistentVolumes(paths.node).some((path) =>
+  const hasVolumes = provisionedVolumes(realNodePaths(paths.node).persistent).some((path) =>
     path.startsWith(`${paths.node}/`) ? !isEphemeral : isCopied,
   );
   const hasContainers = plan?.criSocket

@@ -23,7 +23,7 @@ import type { Permissions } from '../permissions.ts';
 import { subjectsOf } from '../subjects.ts';
 import { applicationApiClaims } from './application-api.ts';
 import { PRIVATE_API } from './private-api.ts';
-import { derivedSeed, isKeyPair, privateKeyOf, withNativeCrypto } from './user-key.ts';
+import { derivedSeed, isKeyPair, isSignature, privateKeyOf, withNativeCrypto } from './user-key.ts';
 
 /** The keys that sign JWTs, as NKey seeds. A rotation replaces them together. */
 export interface SigningSeeds {
@@ -117,7 +117,7 @@ export function newSigningSeeds(): Required<SigningSeeds> {
 }
 
 export function newUser(): UserKeys {
-  const keys = createUser();
+  const keys = withNativeCrypto(createUser());
   return { publicKey: keys.getPublicKey(), seed: seedOf(keys) };
 }
 
@@ -248,7 +248,9 @@ export function accountTrust(accountJwt: string): string {
 
 /** Reads the revocations from an account JWT. */
 export function revocationsIn(accountJwt: string): Revocations {
-  return decode<Account>(accountJwt).nats.revocations ?? {};
+  // The library is slow, but also knows the older format, and names what is wrong with a JWT.
+  const read = isSignedByIssuer(accountJwt) ? claimsIn : decode;
+  return read<Account>(accountJwt).nats.revocations ?? {};
 }
 
 /**
@@ -333,6 +335,15 @@ export function readCreds(text: string, where: string): CredsInfo & { jwt: strin
 /** Decodes the claims without verifying the signature, which the servers do. */
 function claimsIn<T = User>(jwt: string): ReturnType<typeof decode<T>> {
   return JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString());
+}
+
+function isSignedByIssuer(jwt: string): boolean {
+  const end = jwt.lastIndexOf('.');
+  try {
+    return isSignature(Buffer.from(jwt.slice(end + 1), 'base64url'), jwt.slice(0, end), claimsIn(jwt).iss);
+  } catch {
+    return false;
+  }
 }
 
 function jwtPermissions({ publish, subscribe }: Permissions): Partial<User> {

@@ -1,6 +1,6 @@
 // Handles NKeys with Node's crypto. The NATS client's JavaScript implementation blocks the process for 30 ms on each
 // connection or signature, which is a hundred times longer.
-import { createPrivateKey, createPublicKey, hkdfSync, type KeyObject, sign } from 'node:crypto';
+import { createPrivateKey, createPublicKey, hkdfSync, type KeyObject, sign, verify } from 'node:crypto';
 import type { KeyPair } from '@nats-io/jwt';
 
 const BASE32 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
@@ -31,7 +31,7 @@ export function withNativeCrypto(pair: KeyPair): KeyPair {
 }
 
 function publicBytes(key: KeyObject): Buffer {
-  return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32);
+  return Buffer.from(createPublicKey(key).export({ format: 'jwk' }).x!, 'base64url');
 }
 
 /** The seed of an account (`A`) or a user (`U`), which everyone with the same secret and purpose derives. */
@@ -57,6 +57,13 @@ function encodeKey(prefix: readonly number[], key: Buffer): string {
 /** Signs the server's nonce, and returns the signature in base64. */
 export function signNonce(key: KeyObject, text: string): string {
   return sign(null, Buffer.from(text), key).toString('base64');
+}
+
+/** Whether the owner of the public key signed the text. Throws if the key is invalid. */
+export function isSignature(signature: Uint8Array, text: string, publicKey: string): boolean {
+  const x = decodeBase32(publicKey).subarray(1, 33).toString('base64url');
+  const key = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
+  return verify(null, Buffer.from(text), key, signature);
 }
 
 function decodeBase32(text: string): Buffer {

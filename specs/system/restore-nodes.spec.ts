@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { run } from '../../cli/run.ts';
 import { ANSWER_LIMITS } from '../../cli/up/lost-nodes.ts';
 import { processWorld } from '../../cli/world.ts';
-import { computerName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/node/computer-name.ts';
 import { injectLimits } from '../support/limits.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 

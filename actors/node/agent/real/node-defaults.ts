@@ -11,7 +11,7 @@ import { containerdPaths, type RuntimeDefaults } from '../../drivers/runtime/con
 import { DEFAULT_EVICTION_HARD, isDiskSpace, type Threshold } from '../eviction/thresholds.ts';
 import { NODE_FILE } from '../registration/node-checkpoint.ts';
 import type { NodeConfig } from './node-config.ts';
-import { realNodePaths } from './real-removal.ts';
+import { realNodePaths } from './real-paths.ts';
 
 const FILE = 'defaults.json';
 const VERSION = 1;

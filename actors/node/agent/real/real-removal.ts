@@ -1,7 +1,6 @@
 // Removes a real node from its computer: its pods and private containerd (or only its pods, in an existing containerd),
 // then the pod network and cgroups. Idempotent, and works from any state.
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { removePodNetwork } from '../../drivers/network/real-network.ts';
@@ -28,6 +27,7 @@ import { LABEL } from '../scope.ts';
 import { tearDownVolumes } from '../storage/teardown.ts';
 import { removeDnsProcess } from './dns-process.ts';
 import { defaultAddress, ipv4Routes } from './real-computer.ts';
+import { realNodePaths } from './real-paths.ts';
 
 /** The longest grace period of a pod whose node is removed, unless the caller sets another. */
 export const REMOVAL_GRACE_SECONDS = 5;
@@ -48,23 +48,6 @@ export interface RealNodeLocation {
 export interface RemovalOptions extends RealNodeLocation, ShutdownOptions {
   readonly nodeIp?: string;
   readonly keepImages?: boolean;
-}
-
-/** The subdirectories of a node's directory. */
-export function realNodePaths(directory: string) {
-  return {
-    containerd: join(directory, 'containerd'),
-    cni: join(directory, 'cni'),
-    files: join(directory, 'agent'),
-    volumes: join(directory, 'volumes'),
-    persistent: join(directory, 'persistent'),
-    registry: join(directory, 'plugins_registry'),
-    kubelet: {
-      seccomp: join(directory, 'agent/seccomp'),
-      podLogs: join(directory, 'agent/logs'),
-      containerLogs: join(directory, 'agent/log-links'),
-    },
-  };
 }
 
 /** Idempotent. Removes containers and addresses, but keeps the agent's files and the data of persistent volumes. */

@@ -58,7 +58,8 @@ import {
   settleNodeDefaults,
 } from './node-defaults.ts';
 import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
-import { type RealNodeLocation, realNodePaths, resumePausedPods } from './real-removal.ts';
+import { realNodePaths } from './real-paths.ts';
+import { type RealNodeLocation, resumePausedPods } from './real-removal.ts';
 import { computerDns } from './real-resolver.ts';
 import { superviseContainerd } from './supervised-containerd.ts';
 

@@ -14,7 +14,7 @@ import { runProgram } from '../../drivers/runtime/programs.ts';
 import { watchSilence } from '../runtime/runtime-health.ts';
 import type { NodeConfig } from './node-config.ts';
 import type { NodeDefaults } from './node-defaults.ts';
-import { realNodePaths } from './real-removal.ts';
+import { realNodePaths } from './real-paths.ts';
 
 const FIRST_RESTART_MS = 100;
 const MAX_RESTART_MS = 10_000;

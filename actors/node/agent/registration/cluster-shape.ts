@@ -4,12 +4,13 @@ import { hedgedRequest } from '../../../../client/hedged-request.ts';
 import { CLIENT_LIMITS } from '../../../../client/limits.ts';
 import { decodeReply } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
-import { exponential, onCodes, retryUntilAborted } from '../../../../messaging/retry.ts';
+import { onCodes, retryUntilAborted } from '../../../../messaging/retry.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../resources/index.ts';
 
-const RETRY_DELAY = exponential(50, 1_000);
+/** Grows slowly, because a host that starts together with this agent replies within seconds. */
+const RETRY_DELAY = (attempt: number) => Math.min(50 + 10 * attempt, 1_000);
 const REQUEST_TIMEOUT_MS = 5_000;
 const EMPTY = new Uint8Array(0);
 

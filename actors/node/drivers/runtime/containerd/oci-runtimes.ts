@@ -54,8 +54,10 @@ async function installed(programs: Programs, name: string): Promise<Installed | 
   return { name, path, version: /^.*? v?(\d+(?:\.\d+)+)/.exec(stdout)?.[1] };
 }
 
+/** Does without `localeCompare`, whose first call loads the collation tables. */
 function isOlder({ version }: Installed, than: string): boolean {
-  return version !== undefined && version.localeCompare(than, 'en', { numeric: true }) < 0;
+  const padded = (text: string) => text.replace(/\d+/g, (number) => number.padStart(9, '0'));
+  return version !== undefined && padded(version) < padded(than);
 }
 
 function label({ name, version }: Installed): string {

@@ -293,13 +293,17 @@ interface Stubs {
 const PROTOS = ['cri', 'containerd-events', 'containerd-content', 'containerd-tasks'];
 let loaded: PackageDefinition | undefined;
 
-function openStubs(socket: string): Stubs {
+/** Loads gRPC and the .proto files on the first call. That is slow, so a process that is waiting anyway calls it early. */
+export function loadCriProtocol(): { definition: PackageDefinition; services: Services } {
   loaded ??= loadSync(
     PROTOS.map((name) => packageFile(`actors/node/drivers/runtime/${name}.proto`)),
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
-  const definition = loaded;
-  const services = loadPackageDefinition(definition) as unknown as Services;
+  return { definition: loaded, services: loadPackageDefinition(loaded) as unknown as Services };
+}
+
+function openStubs(socket: string): Stubs {
+  const { definition, services } = loadCriProtocol();
   const open = (Service: ServiceClientConstructor) =>
     new Service(`unix:${socket}`, credentials.createInsecure(), {
       'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
