@@ -28,11 +28,13 @@ interface Written {
   readonly spec?: { readonly replicas?: unknown };
 }
 
+/** The number of active drains by node. Several schedulers can share a world. */
+const drainsByWorld = new WeakMap<StepWorld, Map<string, number>>();
+
 export class ApiSteps {
   readonly #world: StepWorld;
   readonly #signal: AbortSignal;
-  /** The number of active drains by node. */
-  readonly #drains = new Map<string, number>();
+  readonly #drains: Map<string, number>;
   /** By label: the results of earlier steps, which the index of objects may not have yet. */
   readonly #written = new Map<string, Written>();
 
@@ -40,6 +42,8 @@ export class ApiSteps {
   constructor(world: StepWorld, signal: AbortSignal) {
     this.#world = world;
     this.#signal = signal;
+    this.#drains = drainsByWorld.get(world) ?? new Map();
+    drainsByWorld.set(world, this.#drains);
   }
 
   /** Resolves when the cluster has accepted the action. It does not wait for a rollout to finish. */
