@@ -19,7 +19,7 @@ export const STATE_ALIASES: Readonly<Record<string, ReadonlyMap<string, readonly
 };
 
 /** True for a fault of an application's traffic. A partition without peers cuts off a whole machine instead. */
-function isTrafficFault(step: TargetedStep): boolean {
+export function isTrafficFault(step: TargetedStep): boolean {
   return step.type.startsWith('network-') || ('peers' in step && step.peers !== undefined);
 }
 

@@ -8,7 +8,7 @@ const MIN_LENGTH = 4;
 /** The tokens of ServiceAccounts are in no Secret. */
 const JWT = /\beyJ[\w-]+\.[\w-]+\.[\w-]+/g;
 
-export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
+export function redactorOf(secrets: readonly KubeObject[]): (message: string) => string {
   const spellings = (secrets as readonly Secret[])
     .flatMap(({ data = {} }) => Object.values(data))
     .flatMap((encoded) => {
@@ -24,11 +24,15 @@ export function redacted(result: RunResult, secrets: readonly KubeObject[]): Run
     })
     .filter(({ length }) => length >= MIN_LENGTH)
     .sort((left, right) => right.length - left.length);
-  const clean = (message: string): string =>
+  return (message) =>
     spellings.reduce(
       (text, value) => text.replaceAll(value, '<redacted>'),
       message.replace(JWT, '<redacted>'),
     );
+}
+
+export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
+  const clean = redactorOf(secrets);
   const { violation, explanation, warnings, events, logs } = result;
   return {
     ...result,

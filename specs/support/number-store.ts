@@ -7,7 +7,7 @@ while read -r verb file n; do case $verb in
   add) echo $n >> /data/$file && echo ok ;;
   sync) echo $n >> /data/$file && sync /data/$file /data && echo ok ;;
   read) echo $(cat /data/$file 2>/dev/null) ;;
-  peers) echo $(netstat -tnW | grep ESTABLISHED) ;;
+  peers) echo $(netstat -tn | grep ESTABLISHED) ;;
   echo) exec cat ;;
 esac; done`;
 

@@ -19,6 +19,7 @@ import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
 import { APP_OPTIONS, EXPLORE_OPTIONS } from '../../lab/explore/options.ts';
+import { LAB_FORWARD_OPTIONS, LAB_OPTIONS, WRITES_OPTIONS } from '../../lab/machines/testing/options.ts';
 import { NATS_TEST_OPTIONS } from '../../lab/nats/options.ts';
 import { OPERATOR_OPTIONS } from '../../lab/operator/options.ts';
 import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
@@ -222,6 +223,13 @@ const SECTIONS: readonly Section[] = [
     ].map((name) => `lab/nats/options.ts ${name}`),
   },
   { title: 'testOperator', table: OPERATOR_OPTIONS, types: ['lab/operator/options.ts OperatorTestOptions'] },
+  { title: 'startLab', table: LAB_OPTIONS, types: ['lab/machines/testing/types.ts LabOptions'] },
+  {
+    title: 'lab.forward',
+    table: LAB_FORWARD_OPTIONS,
+    types: ['lab/machines/testing/types.ts LabForwardOptions'],
+  },
+  { title: 'lab.writes', table: WRITES_OPTIONS, types: ['lab/machines/testing/types.ts WritesOptions'] },
   { title: 'defineActor', table: ACTOR_OPTIONS, types: DEFINITION },
   {
     title: 'defineKind({ schema })',

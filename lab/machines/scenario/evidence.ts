@@ -5,7 +5,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { labelOf } from '../../engine/objects.ts';
 import { lastLines } from '../../engine/output-tail.ts';
 import type { RunEvent, RunResult } from '../../engine/result.ts';
-import { redacted } from '../../reports/redaction.ts';
+import { redacted, redactorOf } from '../../reports/redaction.ts';
 import { type ObservedWorld, PodLogs } from './pod-logs.ts';
 
 const MAX_EVENTS = 1_000;
@@ -53,6 +53,10 @@ export class EvidenceCollector {
 
   redact(result: RunResult): RunResult {
     return redacted(result, [...this.#secrets]);
+  }
+
+  redactor(): (message: string) => string {
+    return redactorOf([...this.#secrets]);
   }
 
   stop(): void {

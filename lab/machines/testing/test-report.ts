@@ -28,9 +28,8 @@ export async function writeTestReport(
   test: TestRecord,
 ): Promise<void> {
   const { scenario } = test.steps;
-  const run = resultOf(test);
-  const history = historyText(test.checkers, (warnings) => evidence.redact({ ...run, warnings }).warnings);
-  const result = await evidence.addTo(run);
+  const history = historyText(test.checkers, evidence.redactor());
+  const result = await evidence.addTo(resultOf(test));
   const report = singleRunReport(result, {
     scenario,
     world: 'machines',
@@ -45,19 +44,10 @@ export async function writeTestReport(
 }
 
 /** The error of a driver can quote a Secret, such as the password in its URL. */
-function historyText(
-  checkers: readonly WriteChecker[],
-  redact: (texts: string[]) => readonly string[],
-): string {
+function historyText(checkers: readonly WriteChecker[], redact: (text: string) => string): string {
   const writes = checkers.map(({ name, verdict, history }) => ({ name, check: verdict, history }));
-  const errors = [
-    ...new Set(
-      writes.flatMap(({ check, history }) => [check, ...history].flatMap((one) => one?.error ?? [])),
-    ),
-  ];
-  const redacted = new Map(redact(errors).map((text, index) => [errors[index], text]));
   const file = { apiVersion: 'lab.troupe.dev/v1', kind: 'History', writes };
-  return JSON.stringify(file, (key, value) => (key === 'error' ? redacted.get(value) : value));
+  return JSON.stringify(file, (key, value) => (key === 'error' && value ? redact(value) : value));
 }
 
 export function resultOf(test: TestRecord): RunResult {

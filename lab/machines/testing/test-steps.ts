@@ -13,6 +13,7 @@ import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { StepResult, Violation } from '../../engine/result.ts';
 import { Scheduler } from '../../engine/scheduler.ts';
 import type { ClusterState } from '../../engine/state.ts';
+import { isTrafficFault } from '../../engine/targets.ts';
 import type { LabWorld } from '../../engine/world.ts';
 import { checkScenario } from '../../scenarios/rules.ts';
 import { flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
@@ -202,7 +203,7 @@ export class TestSteps {
 
 /** The hits of such a fault are packets, which are counted when it ends. */
 function countsPackets(step: Step): boolean {
-  return step.type.startsWith('network-') || 'peers' in step;
+  return 'target' in step && isTrafficFault(step);
 }
 
 function requireHits(root: Step, scheduler: Scheduler): void {

@@ -85,9 +85,9 @@ type StoredNumber = number | bigint | string;
 type StoredNumbers = Iterable<StoredNumber> | AsyncIterable<StoredNumber>;
 
 export interface WritesOptions {
-  /** Stores one number, and is required. The write is acknowledged when the promise resolves. */
+  /** Stores one number. The write is acknowledged when the promise resolves. */
   readonly add: (n: number) => PromiseLike<unknown>;
-  /** Returns all stored numbers in any order, and is required. They may be decimal strings or bigints. */
+  /** Returns all stored numbers in any order. They may be decimal strings or bigints. */
   readonly read: () => StoredNumbers | PromiseLike<StoredNumbers>;
   /** Reports and errors show this name. Default: `writes`, then `writes-2` and so on. */
   readonly name?: string;

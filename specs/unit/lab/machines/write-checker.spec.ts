@@ -1,0 +1,173 @@
+// The checker of `lab.writes`, against stores that lose, repeat and invent numbers, and drivers that fail or hang.
+import fc from 'fast-check';
+import { resultOf } from '../../../../lab/machines/testing/test-report.ts';
+import type { WritesOptions } from '../../../../lab/machines/testing/types.ts';
+import { WriteChecker } from '../../../../lab/machines/testing/write-checker.ts';
+import { WritesError } from '../../../../lab/machines/testing/write-comparison.ts';
+import { defaultScenario } from '../../../../lab/scenarios/parse.ts';
+import { ManualClock } from '../../../../messaging/memory/index.ts';
+
+const hang = () => new Promise<never>(() => {});
+const refuse = () => Promise.reject(new Error('refused'));
+
+/** By default, the store is correct. */
+function start(options: Partial<WritesOptions> = {}, clock = new ManualClock()) {
+  const stored: number[] = [];
+  const lab = new AbortController();
+  const writes = new WriteChecker(
+    'db',
+    { add: async (n) => stored.push(n), read: () => stored, timeoutMs: 100, waitMs: 2_000, ...options },
+    { clock, elapsedMs: () => clock.monotonic(), signal: lab.signal },
+  );
+  return { clock, stored, writes, lab, check: () => clock.until(writes.check()) };
+}
+
+function reportOf(writes: WriteChecker, faultAtMs = 0) {
+  const spans = [{ startMs: faultAtMs, endMs: faultAtMs }];
+  const fault = {
+    id: 'f',
+    stepId: 'f',
+    type: 'node-kill',
+    isFault: true,
+    spans,
+    hits: 1,
+    hitCounts: { n1: 1 },
+  };
+  const steps = { scenario: defaultScenario(), warnings: [], results: () => [fault] };
+  const timeline = { pods: [], services: [], isTruncated: false };
+  return resultOf({
+    seed: 1,
+    endMs: 9_000,
+    steps,
+    checkers: [writes],
+    timeline,
+    violations: [],
+    warnings: [],
+  });
+}
+
+test('a check names exactly the anomalies of any history, and passes only without one', async () => {
+  const fate = fc.record({
+    reply: fc.constantFrom('ok', 'late', 'reject', 'throw', 'hang', 'during read'),
+    copies: fc.constantFrom(1, 1, 1, 1, 0, 2),
+  });
+  const world = fc.record({
+    fates: fc.array(fate, { minLength: 1, maxLength: 8 }),
+    invented: fc.constantFrom<number[]>([], [], [], [0], [-1, 9]),
+    encode: fc.constantFrom<(n: number) => number | string | bigint>(Number, String, BigInt),
+    badReads: fc.array(fc.constantFrom(hang, refuse), { maxLength: 2 }),
+    concurrency: fc.integer({ min: 1, max: 3 }),
+  });
+  const verdicts = new Set<string>();
+  const property = fc.asyncProperty(world, async ({ fates, invented, encode, badReads, concurrency }) => {
+    const clock = new ManualClock();
+    const waiting: (() => void)[] = [];
+    const rows = [...invented];
+    let reads = 0;
+    const add = (n: number): Promise<unknown> => {
+      const { reply, copies } = fates[n - 1]!;
+      if (n === fates.length) void writes.stop();
+      rows.unshift(...Array(copies).fill(n));
+      if (reply === 'throw') throw new Error('closed');
+      if (reply === 'during read') return new Promise<void>((resolve) => waiting.push(resolve));
+      return reply === 'hang'
+        ? hang()
+        : reply === 'reject'
+          ? refuse()
+          : clock.sleep(reply === 'ok' ? 5 : 300);
+    };
+    async function* read() {
+      // A read that breaks off has returned a row, which must not count.
+      if (reads < badReads.length) yield 1;
+      await badReads[reads++]?.();
+      for (const resolve of waiting) resolve();
+      await clock.sleep(1);
+      yield* rows.map((n) => encode(n));
+    }
+    const { writes, check } = start({ add, read, concurrency }, clock);
+    await clock.advance(5_000);
+    const outcome = await check().catch((error) => error);
+    const numbers = fates.map((_, index) => index + 1);
+    const acknowledged = numbers.filter((n) => ['ok', 'late'].includes(fates[n - 1]!.reply));
+    const lost = acknowledged.filter((n) => fates[n - 1]!.copies === 0);
+    const duplicated = numbers.filter((n) => fates[n - 1]!.copies === 2);
+    const counts = { acknowledged: acknowledged.length, unknown: fates.length - acknowledged.length };
+    const result = { ...counts, lost, duplicated, neverSent: invented };
+    const verdict =
+      acknowledged.length === 0
+        ? 'untested'
+        : [lost, duplicated, invented].flat().length
+          ? 'failed'
+          : 'passed';
+    verdicts.add(verdict);
+    expect(outcome).toMatchObject(
+      { untested: { code: 'UNAVAILABLE' }, failed: { result }, passed: result }[verdict],
+    );
+    expect([reportOf(writes).violation === undefined, clock.armed]).toEqual([verdict === 'passed', 0]);
+  });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
+  expect(verdicts.size).toBe(3);
+});
+
+test.each<[string, object]>([
+  ['no read succeeded within 2s; last error: no reply', { read: hang }],
+  ['no read succeeded within 2s; last error: refused', { read: refuse }],
+  ['nothing was tested; last error: no reply within 0.1s', { add: hang }],
+  ['nothing was tested; last error: an error without a message', { add: () => Promise.reject() }],
+  ['add must return a promise', { add: () => {} }],
+  ...[undefined, '123', 3, { rows: [1, 2, 3] }, Buffer.from([1, 2, 3])].map((all): [string, object] => [
+    'read must return an array',
+    { read: () => all },
+  ]),
+  ...[null, '', true, [1], { n: 1 }, Number.NaN, 1.5, '1x', '0x1'].map((item): [string, object] => [
+    'read must return integers, but item 2 is',
+    { read: () => [3, 2, item] },
+  ]),
+])('a check fails with "%s"', async (message, options) => {
+  const { clock, check, writes } = start(options);
+  await clock.advance(25);
+  await expect(check()).rejects.toThrow(message);
+  expect(reportOf(writes).violation!.message).toContain(message);
+});
+
+test('a read may take longer than a write', async () => {
+  const clock = new ManualClock();
+  const { check } = start({ read: () => clock.sleep(350).then(() => new Set([1, 2, 3])) }, clock);
+  await clock.advance(25);
+  expect(await check()).toMatchObject({ acknowledged: 3 });
+});
+
+test('acknowledged() counts only later writes, and waits for as long as they make progress', async () => {
+  const clock = new ManualClock();
+  const { writes } = start({ timeoutMs: 1_000, add: (n) => (n <= 6 ? clock.sleep(900) : refuse()) }, clock);
+  await clock.advance(1);
+  await clock.until(writes.acknowledged(4));
+  expect(writes.history).toHaveLength(5);
+  await expect(clock.until(writes.acknowledged(2))).rejects.toThrow(
+    'db: 1 of 2 writes were acknowledged, and none for 2s; last error: refused',
+  );
+});
+
+test('the end of the lab rejects what waits, and leaves no timer', async () => {
+  const { clock, writes, lab } = start({ add: (n) => (n === 1 ? Promise.resolve() : hang()), read: hang });
+  await clock.advance(25);
+  const waits = Promise.allSettled([writes.acknowledged(1), writes.check()]);
+  lab.abort();
+  expect([(await waits).map(({ status }) => status), clock.armed]).toEqual([['rejected', 'rejected'], 0]);
+});
+
+test('a report fails before a check, warns of a later fault, and keeps the first failed check', async () => {
+  const { clock, writes, stored, check } = start();
+  await clock.until(writes.acknowledged(5));
+  expect(reportOf(writes).violation!.message).toBe('db: the test has not finished a check()');
+  await check();
+  expect(reportOf(writes)).toMatchObject({ violation: undefined, warnings: [] });
+  expect(reportOf(writes, 5_000).warnings).toEqual(['no check() or exec step ran after node-kill (f)']);
+  const lost = stored.splice(1, 3);
+  await expect(check()).rejects.toThrow(WritesError);
+  stored.push(...lost);
+  await check();
+  const { violation, timeline } = reportOf(writes);
+  expect(violation!.message).toBe('db: 3 of 5 acknowledged writes lost (2-4)');
+  expect(timeline.writes![0]!.spans[1]).toEqual({ startMs: 10, endMs: 30, outcome: 'lost', count: 3 });
+});
