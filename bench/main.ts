@@ -8,6 +8,7 @@ import { fairness } from './fairness.ts';
 import { type Figure, formatFigure } from './figures.ts';
 import { goodput } from './goodput.ts';
 import { idleActors } from './idle-actors.ts';
+import { labStart } from './lab-start.ts';
 import { addressLoss } from './outages/address.ts';
 import { memberGrowth, memberLoss } from './outages/members.ts';
 import { replicaRestart, upgrade } from './outages/restarts.ts';
@@ -24,6 +25,7 @@ import { versusKubelet } from './versus-node/index.ts';
 
 const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<Figure>>> = {
   'cold-start': coldStart,
+  'lab-start': labStart,
   'versus-kubelet': versusKubelet,
   'versus-kubernetes': versusKubernetes,
   'versus-restate': () => versusRestate(1),
