@@ -60,8 +60,8 @@ const TYPE_FLAGS = [
 const TYPE_ENV = { GOGC: '400' };
 /** data-lifecycle.spec.ts otherwise waits ten minutes for real timers. */
 const CORE_ENV = { YOUNG: '1' };
-/** sandbox-guide.spec.ts otherwise has 20 tenants. */
-const CONTAINERS_ENV = { SANDBOXES: '3' };
+/** sandbox-guide.spec.ts otherwise has 20 tenants. With the factor, the demo's own timeout comes first, and names the step. */
+const CONTAINERS_ENV = { SANDBOXES: '3', TROUPE_SPEC_TIMEOUT_FACTOR: '2' };
 const PART_FLAG = '--part=';
 const CONTAINERD_2_FLAG = '--containerd-2';
 const SELECTIONS = 'setup/selections.json';
