@@ -11,6 +11,7 @@ const PARTS = {
   exclusive: /^specs\/exclusive\//,
   chaos: named('system', 'chaos'),
   'lab-network': named('system', 'lab-network lab-edge lab-wireguard lab-members'),
+  'lab-faults': named('system', 'lab-api lab-disks? lab-faults lab-image lab-run'),
   lab: named('system', 'lab'),
   'lab-programs': named('system', 'explore-types operator-faults sim'),
   docker: named('system', 'docker'),

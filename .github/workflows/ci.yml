@@ -71,6 +71,7 @@ jobs:
           - { command: "npm run test:system -- --part=exclusive", minutes: 50 }
           - { command: "npm run test:system -- --part=lab", minutes: 50 }
           - { command: "npm run test:system -- --part=lab-network", minutes: 50 }
+          - { command: "npm run test:system -- --part=lab-faults", minutes: 50 }
           - { command: "npm run test:system -- --part=lab-programs", minutes: 50 }
           - { command: "npm run test:system -- --part=chaos", minutes: 50 }
           - { command: "npm run test:system -- --part=docker", minutes: 50 }
