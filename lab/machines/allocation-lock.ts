@@ -7,19 +7,23 @@ const WAIT_SECONDS = 60;
 /** The lock is taken on a directory that always exists, so that no lock file is left behind. */
 const LOCK_PATH = '/run';
 
+export function withAllocationLock<T>(work: () => Promise<T>): Promise<T> {
+  return withLock(LOCK_PATH, 'another lab has held the address allocation lock', work);
+}
+
 /**
- * Runs `work` with the lock. flock(1) holds it while this process keeps the pipe open. Errors: `SETUP`, and those of
- * `work`.
+ * Runs `work` with the lock of a directory. flock(1) holds it while this process keeps the pipe open.
+ * Errors: `SETUP`, starting with `heldText`, and those of `work`.
  */
-export async function withAllocationLock<T>(work: () => Promise<T>): Promise<T> {
-  const args = ['--timeout', String(WAIT_SECONDS), LOCK_PATH, 'sh', '-c', 'echo; exec cat'];
+export async function withLock<T>(path: string, heldText: string, work: () => Promise<T>): Promise<T> {
+  const args = ['--timeout', String(WAIT_SECONDS), path, 'sh', '-c', 'echo; exec cat'];
   const holder = spawn('flock', args, { stdio: ['pipe', 'pipe', 'ignore'] });
   const isHeld = await Promise.race([
     once(holder.stdout, 'data').then(() => true),
     once(holder, 'exit').then(() => false),
   ]);
   if (!isHeld) {
-    const text = `another lab has held the address allocation lock for more than ${WAIT_SECONDS} s: try again`;
+    const text = `${heldText} for more than ${WAIT_SECONDS} s: try again`;
     throw new TroupeError('SETUP', text);
   }
   try {

@@ -1,17 +1,24 @@
 // A lab's active faults. They are stored in a file, so that later commands find them and a restarted machine gets them
-// again. Each change applies the whole file.
+// again. Changes take a lock, and a change that fails or is interrupted is undone.
 import { readFileSync } from 'node:fs';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
+import { withLock } from './allocation-lock.ts';
 import { setClock } from './clock.ts';
 import { fillDisk, freeDisk } from './disk.ts';
+import { combinedFaults, type LeasedFault, machinesOf } from './leased-faults.ts';
 import { type ImpairmentsByMachine, setLinkImpairment } from './link-impairment.ts';
 import { type Cut, cutsAfterHealing, cutTable } from './partitions.ts';
-import { type LabPlan, labPaths, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
+import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
+import { freezerOf } from './pod-pause.ts';
+import { powerOf } from './power.ts';
 import { connectedMachines } from './switch.ts';
 import { namespacePath } from './tools.ts';
+import { applyTraffic } from './traffic/tables.ts';
 
 export interface Faults {
   /** Network partitions, each in one direction. */
@@ -22,8 +29,18 @@ export interface Faults {
   readonly clockOffsetsMs: Readonly<Record<string, number>>;
   /** Machines whose nats-server has a full disk. */
   readonly fullDisks: readonly string[];
+  /** The faults of scenarios and tests. They are kept apart, so that a lease heals only its own. */
+  readonly leased?: readonly LeasedFault[];
 }
 
+interface FaultsFile extends Faults {
+  /** The faults that a change has begun to apply. */
+  readonly pending?: Faults;
+}
+
+/** A machine can lose power, and with it its links, while they are being configured. */
+const NETWORK_ATTEMPTS = 3;
+const NETWORK_RETRY_MS = 200;
 const NONE: Faults = { partitions: [], impairments: {}, clockOffsetsMs: {}, fullDisks: [] };
 
 // COMPAT(0.3.0): the former names in the file.
@@ -34,7 +51,16 @@ const NEW_NAMES: Readonly<Record<string, keyof Faults>> = {
   full: 'fullDisks',
 };
 
+/** The faults in force, those of commands and of leases together. */
 export function readFaults(plan: LabPlan): Faults {
+  return combinedFaults(readFile(plan));
+}
+
+function writeFile(plan: LabPlan, file: FaultsFile): void {
+  writeDurablySync(labPaths(plan.directory).faults, `${JSON.stringify(file)}\n`);
+}
+
+function readFile(plan: LabPlan): FaultsFile {
   let text: string;
   try {
     text = readFileSync(labPaths(plan.directory).faults, 'utf8');
@@ -55,22 +81,99 @@ export function faultsAfterHealing(faults: Faults, machines: readonly string[]):
     impairments: withoutHealed(faults.impairments),
     clockOffsetsMs: withoutHealed(faults.clockOffsetsMs),
     fullDisks: faults.fullDisks.filter((name) => !machines.includes(name)),
+    leased: faults.leased?.filter((fault) => !machinesOf(fault).some((name) => machines.includes(name))),
   };
 }
 
-/** Stores and applies the faults. Errors: `SETUP` if the kernel lacks support. */
-export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Promise<void> {
-  const before = readFaults(plan);
-  const { faults: path } = labPaths(plan.directory);
-  writeDurablySync(path, `${JSON.stringify(faults)}\n`);
-  await applyCuts(plan);
+/** Applies a change of the stored faults, and then lists it. Errors: `SETUP` if the kernel lacks support. */
+export function changeFaults(plan: LabPlan, change: (faults: Faults) => Faults, clock: Clock): Promise<void> {
+  return withFaults(plan, clock, async (before) => {
+    const faults = change(before);
+    writeFile(plan, { ...before, pending: faults });
+    try {
+      await apply(plan, before, faults, clock);
+    } catch (error) {
+      await undo(plan, faults, before, clock);
+      throw error;
+    }
+    writeFile(plan, faults);
+  });
+}
+
+/** Applies the stored network faults again. Call it after connecting a machine, and before it boots. */
+export async function restoreFaults(plan: LabPlan, clock: Clock): Promise<void> {
+  // A change that begins after this read finds the machine connected.
+  if (sameJson(readFile(plan), NONE)) return;
+  await withFaults(plan, clock, (stored) => {
+    const faults = combinedFaults(stored);
+    return applyToNetwork(plan, faults, faults, clock);
+  });
+}
+
+/** Applies the stored faults to new sandboxes, and to paused pods that something else has thawed. */
+export function refreshPodFaults(plan: LabPlan, clock: Clock): Promise<void> {
+  return withFaults(plan, clock, async (faults) => {
+    await applyPauses(plan, faults, faults, clock);
+    await applyTraffic(plan, await connectedMachines(plan), trafficOf(faults), trafficOf(faults), clock);
+  });
+}
+
+/** The paused pods that are not frozen. A machine that is losing power thaws its pods, so that they can exit. */
+export function thawedPods(plan: LabPlan, faults: Faults) {
+  return pausesOf(faults).filter(
+    (pause) =>
+      freezerOf(plan, pause).isThawed && powerOf(labPaths(plan.directory).machine(pause.machine)) !== 'off',
+  );
+}
+
+const trafficOf = ({ leased = [] }: Faults) => leased.filter((fault) => fault.type === 'traffic');
+const pausesOf = ({ leased = [] }: Faults) => leased.filter((fault) => fault.type === 'pod-pause');
+
+function withFaults(plan: LabPlan, clock: Clock, work: (stored: Faults) => Promise<void>): Promise<void> {
+  return withLock(
+    labPaths(plan.directory).machine(SWITCH),
+    "another command has held the lock of the lab's faults",
+    async () => {
+      const { pending, ...stored } = readFile(plan);
+      if (pending) await undo(plan, pending, stored, clock);
+      await work(stored);
+    },
+  );
+}
+
+/** If this fails too, the change stays pending, and the next one tries again. */
+function undo(plan: LabPlan, pending: Faults, stored: Faults, clock: Clock): Promise<void> {
+  return apply(plan, pending, stored, clock).then(
+    () => writeFile(plan, stored),
+    () => {},
+  );
+}
+
+async function apply(plan: LabPlan, from: Faults, to: Faults, clock: Clock): Promise<void> {
+  const before = combinedFaults(from);
+  const faults = combinedFaults(to);
+  await applyPauses(plan, before, faults, clock);
   await applyToMachines(plan, before, faults);
-  const connected = await connectedMachines(plan);
-  for (const machine of plan.machines) {
-    const { name } = machine;
-    if (!connected.includes(name) || !(name in before.impairments || name in faults.impairments)) continue;
-    await setLinkImpairment(plan, machine, faults.impairments[name], clock);
-  }
+  await applyToNetwork(plan, before, faults, clock);
+}
+
+async function applyPauses(plan: LabPlan, before: Faults, faults: Faults, clock: Clock): Promise<void> {
+  for (const pause of pausesOf(before))
+    if (!pausesOf(faults).some(({ uid }) => uid === pause.uid)) freezerOf(plan, pause).thaw();
+  await Promise.all(thawedPods(plan, faults).map((pause) => freezerOf(plan, pause).freeze(clock)));
+}
+
+function applyToNetwork(plan: LabPlan, before: Faults, faults: Faults, clock: Clock): Promise<void> {
+  return retry({ clock, delayMs: NETWORK_RETRY_MS, maxAttempts: NETWORK_ATTEMPTS }, undefined, async () => {
+    const connected = await connectedMachines(plan);
+    await applyCuts(plan, faults.partitions, connected);
+    await applyTraffic(plan, connected, trafficOf(before), trafficOf(faults), clock);
+    for (const machine of plan.machines) {
+      const { name } = machine;
+      if (connected.includes(name) && (name in before.impairments || name in faults.impairments))
+        await setLinkImpairment(plan, machine, faults.impairments[name], clock);
+    }
+  });
 }
 
 /** Clock and disk faults apply whether or not the machine is connected. */
@@ -86,16 +189,8 @@ async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): P
   }
 }
 
-/** Applies the stored network faults to a machine that has just been connected. */
-export async function restoreFaults(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
-  await applyCuts(plan);
-  const impairment = readFaults(plan).impairments[machine.name];
-  if (impairment) await setLinkImpairment(plan, machine, impairment, clock);
-}
-
-async function applyCuts(plan: LabPlan): Promise<void> {
-  const { partitions } = readFaults(plan);
-  const table = cutTable(plan, partitions, await connectedMachines(plan));
+async function applyCuts(plan: LabPlan, cuts: readonly Cut[], connected: readonly string[]): Promise<void> {
+  const table = cutTable(plan, cuts, connected);
   const where = `--net=${namespacePath(namespaceOf(plan.name, SWITCH))}`;
   const { exitCode, stderr } = await runProgram('nsenter', [where, '--', 'nft', '-f', '-'], table);
   if (exitCode === 0) return;

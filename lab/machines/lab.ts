@@ -7,8 +7,9 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { markLabComplete } from './completeness.ts';
 import { createLabCredentials, issueLabAdministrator, writeJoinTokens } from './credentials.ts';
 import { createNatsDisk } from './disk.ts';
-import { faultsAfterHealing, readFaults, restoreFaults, setFaults } from './faults.ts';
+import { changeFaults, faultsAfterHealing, readFaults, restoreFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
+import { applicationFaultsOf } from './leased-faults.ts';
 import { removeRelay } from './link-impairment.ts';
 import { keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
@@ -48,6 +49,8 @@ export interface MachineState extends Omit<MachinePlan, 'roles'> {
   readonly cuts: readonly Cut[];
   /** Its network delay and packet loss. */
   readonly slow?: LinkImpairment;
+  /** The pod pauses and traffic faults of a scenario or test that involve this machine, as text. */
+  readonly applicationFaults?: readonly string[];
   /** The processes that are paused while the machine itself is running. */
   readonly paused?: readonly ProcessName[];
   /** How far its clock is ahead. */
@@ -184,8 +187,11 @@ export async function partitionMachines(
   cuts: readonly Cut[],
   { clock }: ClockTools,
 ): Promise<void> {
-  const faults = readFaults(plan);
-  await setFaults(plan, { ...faults, partitions: mergeCuts(faults.partitions, cuts) }, clock);
+  await changeFaults(
+    plan,
+    (faults) => ({ ...faults, partitions: mergeCuts(faults.partitions, cuts) }),
+    clock,
+  );
 }
 
 /** Adds delay and packet loss to the traffic that these machines send and receive. */
@@ -195,9 +201,12 @@ export async function slow(
   slowness: LinkImpairment,
   { clock }: ClockTools,
 ): Promise<void> {
-  const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, slowness]));
-  await setFaults(plan, { ...faults, impairments: { ...faults.impairments, ...more } }, clock);
+  await changeFaults(
+    plan,
+    (faults) => ({ ...faults, impairments: { ...faults.impairments, ...more } }),
+    clock,
+  );
 }
 
 /** Sets the clocks of these machines ahead by `offsetMs`. */
@@ -207,9 +216,12 @@ export async function shiftClocks(
   offsetMs: number,
   { clock }: ClockTools,
 ): Promise<void> {
-  const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, offsetMs]));
-  await setFaults(plan, { ...faults, clockOffsetsMs: { ...faults.clockOffsetsMs, ...more } }, clock);
+  await changeFaults(
+    plan,
+    (faults) => ({ ...faults, clockOffsetsMs: { ...faults.clockOffsetsMs, ...more } }),
+    clock,
+  );
 }
 
 /** Fills the disks of the nats-servers on these machines. */
@@ -218,14 +230,16 @@ export async function fillDisks(
   machines: readonly string[],
   { clock }: ClockTools,
 ): Promise<void> {
-  const faults = readFaults(plan);
-  const fullDisks = [...new Set([...faults.fullDisks, ...machines])];
-  await setFaults(plan, { ...faults, fullDisks }, clock);
+  await changeFaults(
+    plan,
+    (faults) => ({ ...faults, fullDisks: [...new Set([...faults.fullDisks, ...machines])] }),
+    clock,
+  );
 }
 
 /** Removes all faults from these machines, and starts or resumes them. An empty list heals all machines. */
 export async function heal(plan: LabPlan, machines: readonly string[], tools: ClockTools): Promise<void> {
-  await setFaults(plan, faultsAfterHealing(readFaults(plan), machines), tools.clock);
+  await changeFaults(plan, (faults) => faultsAfterHealing(faults, machines), tools.clock);
   for (const machine of plan.machines) {
     if (machines.length > 0 && !machines.includes(machine.name)) continue;
     const directory = labPaths(plan.directory).machine(machine.name);
@@ -236,9 +250,11 @@ export async function heal(plan: LabPlan, machines: readonly string[], tools: Cl
 }
 
 export function machineStates(plan: LabPlan): MachineState[] {
-  const { partitions, impairments, clockOffsetsMs, fullDisks } = readFaults(plan);
+  const faults = readFaults(plan);
+  const { partitions, impairments, clockOffsetsMs, fullDisks } = faults;
   return plan.machines.map(({ name, roles, ...machine }) => {
     const directory = labPaths(plan.directory).machine(name);
+    const applicationFaults = applicationFaultsOf(faults, name);
     const power = powerOf(directory);
     const paused = power === 'on' ? pausedProcesses(directory) : [];
     return {
@@ -248,6 +264,7 @@ export function machineStates(plan: LabPlan): MachineState[] {
       power,
       cuts: partitions.filter(({ from, to }) => from === name || to === name),
       slow: impairments[name],
+      ...(applicationFaults.length > 0 && { applicationFaults }),
       ...(paused.length > 0 && { paused }),
       ...(clockOffsetsMs[name] && { clockOffsetMs: clockOffsetsMs[name] }),
       ...(fullDisks.includes(name) && { isDiskFull: true }),
@@ -271,6 +288,6 @@ async function boot(plan: LabPlan, machine: MachinePlan, { clock }: ClockTools):
   // A relay from before the power-off still uses a link that no longer exists.
   await removeRelay(plan, machine, clock);
   await connectMachine(plan, machine);
-  await restoreFaults(plan, machine, clock);
+  await restoreFaults(plan, clock);
   await powerOn(labPaths(plan.directory).machine(name), name, namespaceOf(plan.name, name), clock);
 }

@@ -76,5 +76,7 @@ function egressRules(plan: LabPlan, cuts: readonly Cut[], name: string): string[
 function chain(port: string, hook: 'ingress' | 'egress', rules: readonly string[]): string[] {
   if (rules.length === 0) return [];
   const head = `    type filter hook ${hook} device "${port}" priority 0; policy accept;`;
-  return [`  chain ${hook}_${port} {`, head, ...rules.map((rule) => `    ${rule};`), '  }'];
+  // ARP needs both directions, so dropping it would make a one-way cut two-way once the neighbor cache expires.
+  const lines = ['ether type arp accept', ...rules];
+  return [`  chain ${hook}_${port} {`, head, ...lines.map((rule) => `    ${rule};`), '  }'];
 }

@@ -110,23 +110,29 @@ export async function startRelay(
 
 /** Kills the relay, which also removes its devices. */
 export async function stopRelay(plan: LabPlan, machine: string, clock: Clock): Promise<void> {
-  const pids = relaysOf(plan, machine).map(({ pid }) => pid);
+  const pids = perlHelpers(MARK, plan, machine).map(({ pid }) => pid);
   await killAndWait(pids, clock, EXIT_TIMEOUT_MS);
 }
 
 /** The current settings of a machine's relay, or undefined if none is running. */
 export function relayOf(plan: LabPlan, machine: string): LinkImpairment | undefined {
-  return relaysOf(plan, machine)[0];
+  const [relay] = perlHelpers(MARK, plan, machine);
+  const [delayMs = 0, lossPercent = 0] = relay?.settings.map(Number) ?? [];
+  return relay && { delayMs, lossPercent };
 }
 
-function relaysOf(plan: LabPlan, machine: string): (LinkImpairment & { readonly pid: number })[] {
+/** The Perl programs whose arguments are the marker, the lab's directory, the machine and their settings. */
+export function perlHelpers(
+  marker: string,
+  plan: LabPlan,
+  machine: string,
+): { pid: number; settings: string[] }[] {
   return readdirSync('/proc').flatMap((name) => {
     const args = /^\d+$/.test(name) ? commandLine(Number(name)) : [];
-    const at = args.indexOf(MARK);
+    const at = args.indexOf(marker);
     if (at < 1 || !['perl', 'nsenter'].includes(basename(args[0]!))) return [];
     if (args[at + 1] !== plan.directory || args[at + 2] !== machine) return [];
     if (isOtherDirectoryFor(Number(name), plan.directory)) return [];
-    const [delayMs = 0, lossPercent = 0] = args.slice(at + 3).map(Number);
-    return [{ pid: Number(name), delayMs, lossPercent }];
+    return [{ pid: Number(name), settings: args.slice(at + 3) }];
   });
 }

@@ -1,6 +1,7 @@
 // The network of a lab: a switch in its own network namespace with one bridge per segment, routing between the
 // segments, an uplink to the outer system, and a veth pair to each machine. The system's existing routes are not
 // changed.
+import { signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
@@ -14,6 +15,7 @@ import {
   uplinkName,
 } from './plan.ts';
 import { ipBatch, linksIn, listNetworkNamespaces, runChecked, runInNamespace } from './tools.ts';
+import { delayQueuePids } from './traffic/delay-queue.ts';
 
 /** The name of a segment's bridge on the switch. */
 export const segmentBridge = (segment: number) => `seg${segment + 1}`;
@@ -67,6 +69,8 @@ export async function disconnectMachine(plan: LabPlan, name: string): Promise<vo
   if ((await connectedMachines(plan)).includes(name)) {
     await runChecked('ip', ['-n', namespaceOf(plan.name, SWITCH), 'link', 'delete', name]);
   }
+  // The queue's program would keep the namespace alive.
+  for (const pid of delayQueuePids(plan, name)) signalProcess(pid, 'SIGKILL');
   if ((await listNetworkNamespaces()).includes(namespace))
     await runChecked('ip', ['netns', 'delete', namespace]);
 }

@@ -2,9 +2,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { programPath } from '../../../daemon/supervision/roles.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { machinesOf } from '../leased-faults.ts';
 import type { LabPlan } from '../plan.ts';
 import type { LeaseReply, LeaseRequest } from './lease-server.ts';
-import type { MachineFault } from './leases.ts';
+import type { LeaseEffect, MachineFault } from './leases.ts';
 
 /** The runner normally releases a lease before it expires. */
 const GRACE_MS = 5_000;
@@ -34,19 +35,41 @@ export class LeaseClient implements AsyncDisposable {
     this.#listening = this.#reply(0);
   }
 
-  /** Resolves to a function that ends the fault early. */
-  async acquire(fault: MachineFault, durationMs: number): Promise<() => Promise<void>> {
+  /**
+   * Injects all of the faults or none. Resolves to an idempotent function that ends them. With an infinite duration,
+   * they last until then or until this client ends. `report` is called after the injection and after the healing.
+   */
+  async acquire(
+    faults: readonly MachineFault[],
+    durationMs: number,
+    report: (effect: LeaseEffect) => void = () => {},
+  ): Promise<() => Promise<void>> {
     const lease = ++this.#lastId;
-    this.active.add(fault);
-    await this.#request({ type: 'acquire', id: lease, fault, ttlMs: durationMs + GRACE_MS });
+    const ttlMs = Number.isFinite(durationMs) ? durationMs + GRACE_MS : undefined;
+    const forget = (): void => {
+      for (const fault of faults) this.active.delete(fault);
+    };
+    for (const fault of faults) this.active.add(fault);
+    try {
+      report(await this.#request({ type: 'acquire', id: lease, faults, ttlMs }));
+    } catch (error) {
+      forget();
+      throw error;
+    }
     return async () => {
-      await this.#request({ type: 'release', id: ++this.#lastId, lease });
-      this.active.delete(fault);
+      report(await this.#request({ type: 'release', id: ++this.#lastId, lease }));
+      forget();
     };
   }
 
   has(machine: string, ...types: MachineFault['type'][]): boolean {
-    return [...this.active].some((fault) => fault.machine === machine && types.includes(fault.type));
+    return [...this.active].some(
+      (fault) => types.includes(fault.type) && machinesOf(fault).includes(machine),
+    );
+  }
+
+  isPodPaused(uid: string): boolean {
+    return [...this.active].some((fault) => fault.type === 'pod-pause' && fault.uid === uid);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -54,11 +77,12 @@ export class LeaseClient implements AsyncDisposable {
     if ((await this.#exit) !== 0) throw new TroupeError('SETUP', this.#failureMessage);
   }
 
-  async #request(request: LeaseRequest): Promise<void> {
+  async #request(request: LeaseRequest): Promise<LeaseEffect> {
     await this.#listening;
     this.#server.send(request, () => {});
-    const { error } = await this.#reply(request.id);
+    const { error, hits = [], warnings = [] } = await this.#reply(request.id);
     if (error !== undefined) throw new TroupeError('SETUP', error);
+    return { hits, warnings };
   }
 
   #reply(id: number): Promise<LeaseReply> {

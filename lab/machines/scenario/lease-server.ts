@@ -1,5 +1,5 @@
-// The process that injects and heals the faults of `troupe lab run`. It outlives the runner, so that a fault ends when
-// its lease expires or the runner dies.
+// The process that injects and heals the faults of a scenario or test. It outlives the runner, so that a fault ends
+// when its lease expires or the runner dies.
 import { once } from 'node:events';
 import { connect } from '../../../library/connect.ts';
 import { scopedClock } from '../../../library/scoped-clock.ts';
@@ -7,16 +7,16 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { retry } from '../../../messaging/retry.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { removeLab } from '../removal.ts';
-import { FaultLeases, type MachineFault } from './leases.ts';
+import { FaultLeases, type LeaseEffect, type MachineFault } from './leases.ts';
 
 const UNCORDON_ATTEMPTS = 5;
 
 export type LeaseRequest = { readonly id: number } & (
-  | { readonly type: 'acquire'; readonly fault: MachineFault; readonly ttlMs: number }
+  | { readonly type: 'acquire'; readonly faults: readonly MachineFault[]; readonly ttlMs?: number }
   | { readonly type: 'release'; readonly lease: number }
 );
 
-export interface LeaseReply {
+export interface LeaseReply extends Partial<LeaseEffect> {
   /** 0 announces that the server is listening. */
   readonly id: number;
   readonly error?: string;
@@ -32,33 +32,38 @@ export async function serveLeases(
   const leases = new FaultLeases(plan, clock);
   const timers = scopedClock(clock);
   let queue: Promise<unknown> = Promise.resolve();
-  const inOrder = (work: () => Promise<void>): Promise<void> => {
+  const inOrder = <T>(work: () => Promise<T>): Promise<T> => {
     const done = queue.then(work);
     queue = done.catch(() => {});
     return done;
   };
   const expire = async (id: number): Promise<void> => {
-    const fault = leases.active.get(id);
-    await inOrder(() => leases.release(id));
+    const [fault] = leases.active.get(id) ?? [];
+    await inOrder(() => leases.end(id));
     // Outside the queue, because the API may be down until another lease ends.
     if (fault?.type === 'cordon') await uncordon(plan, fault.machine, clock);
   };
   const reply = (message: LeaseReply): void => void process.send?.(message, () => {});
   process.on('message', (request: LeaseRequest) => {
     const { id } = request;
-    inOrder(() => {
+    inOrder(async () => {
       if (request.type === 'release') return leases.release(request.lease);
-      timers.after(request.ttlMs, () => void expire(id).catch(() => {}));
-      return leases.acquire(id, request.fault);
+      const effect = await leases.acquire(id, request.faults);
+      if (request.ttlMs !== undefined) timers.after(request.ttlMs, () => void expire(id).catch(() => {}));
+      return effect;
     }).then(
-      () => reply({ id }),
+      (effect) => reply({ id, ...effect }),
       (error: Error) => reply({ id, error: error.message }),
     );
   });
+  const stopping = new AbortController();
+  const following = leases.followPods(stopping.signal);
   reply({ id: 0 });
   if (process.connected) await once(process, 'disconnect', { signal }).catch(() => process.disconnect());
   await queue;
   timers.cancelAll();
+  stopping.abort();
+  await following;
   if (isTemporary) await removeLab({ ...plan, clock });
   else await Promise.all([...leases.active.keys()].map(expire));
 }

@@ -3,13 +3,16 @@
 
 import { processPolling, signalProcess } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { poll } from '../../../messaging/retry.ts';
+import { linear, poll, retry } from '../../../messaging/retry.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { throttle } from '../../scenarios/throttle.ts';
-import { type Faults, setFaults } from '../faults.ts';
-import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
-import { partitionCuts } from '../partitions.ts';
-import { type LabPlan, labPaths } from '../plan.ts';
+import { changeFaults, readFaults, refreshPodFaults, thawedPods } from '../faults.ts';
+import { killMachines, pauseMachine, startMachine } from '../lab.ts';
+import { machinesOf, type StoredFault } from '../leased-faults.ts';
+import { setDiskFaults } from '../node-disk.ts';
+import { type LabPlan, labPaths, type MachinePlan } from '../plan.ts';
+import { freezerOf } from '../pod-pause.ts';
+import { processesOf } from '../power.ts';
 import {
   killProcesses,
   type ProcessName,
@@ -18,52 +21,50 @@ import {
   pidsOf,
   runningProcesses,
 } from '../processes.ts';
-import type { LinkImpairment } from '../relay.ts';
+import { sandboxesVersion } from '../traffic/pod-addresses.ts';
+import { packetCounts } from '../traffic/tables.ts';
 
 const PROCESS_START_MS = 15_000;
 /** A throttled host is looked up again after this many periods, since it may have restarted. */
 const LOOKUP_PERIODS = 10;
+const FOLLOW_MS = 50;
+/** A refresh can fail because a machine is just losing power, so only repeated failures are reported. */
+const REFRESH_ATTEMPTS = 5;
 
-export type MachineFault = { readonly machine: string } & (
-  | { readonly type: 'off' | 'pause' }
+type LocalFault = { readonly machine: string } & (
+  | { readonly type: 'off' | 'pause' | 'disk-full' | 'disk-stall' }
   /** The runner cordons the node. The end of the lease uncordons it. */
   | { readonly type: 'cordon' }
   /** A machine restarts a dead process at once, so `crash` freezes it and kills it when the lease ends. */
   | { readonly type: 'freeze' | 'crash'; readonly process: ProcessName }
   /** The host runs for `percent` of the time. */
   | { readonly type: 'throttle'; readonly percent: number }
-  | { readonly type: 'cut'; readonly oneWay?: 'in' | 'out' }
-  | ({ readonly type: 'slow' } & LinkImpairment)
-  | { readonly type: 'skew'; readonly offsetMs: number }
 );
 
-/** Delays, losses and offsets of the same machine add up. */
-export function combinedFaults(leased: readonly MachineFault[]): Faults {
-  const impairments: Record<string, LinkImpairment> = {};
-  const clockOffsetsMs: Record<string, number> = {};
-  for (const fault of leased) {
-    const { machine } = fault;
-    if (fault.type === 'skew') clockOffsetsMs[machine] = (clockOffsetsMs[machine] ?? 0) + fault.offsetMs;
-    if (fault.type !== 'slow') continue;
-    const { delayMs, lossPercent } = impairments[machine] ?? { delayMs: 0, lossPercent: 0 };
-    impairments[machine] = {
-      delayMs: delayMs + fault.delayMs,
-      lossPercent: Math.min(100, lossPercent + fault.lossPercent),
-    };
-  }
-  const partitions = leased.flatMap((fault) =>
-    fault.type === 'cut'
-      ? partitionCuts({ machines: [fault.machine], others: [], oneWay: fault.oneWay })
-      : [],
-  );
-  return { partitions, impairments, clockOffsetsMs, fullDisks: [] };
+export type MachineFault = LocalFault | StoredFault;
+
+export interface LeaseEffect {
+  /** For each fault of the lease, how many things it has hit. Packets are reported at the release. */
+  readonly hits: readonly number[];
+  readonly warnings: readonly string[];
 }
 
-/** Calls must not overlap. */
+const isStored = (fault: MachineFault): fault is StoredFault =>
+  ['cut', 'slow', 'skew', 'traffic', 'pod-pause'].includes(fault.type);
+const involvesPods = ({ type }: MachineFault) => type === 'traffic' || type === 'pod-pause';
+/** Unique among the runners of one lab, and a valid name in nftables. */
+const leaseName = (id: number) => `lease_${process.pid}_${id}`;
+
+/**
+ * A lease holds the faults that start and end together: one for each target of a step, or a single traffic fault.
+ * Calls must not overlap, except with `followPods`.
+ */
 export class FaultLeases {
-  readonly active = new Map<number, MachineFault>();
-  /** By lease, the function that ends its throttling. */
-  readonly #throttles = new Map<number, () => void>();
+  readonly active = new Map<number, readonly MachineFault[]>();
+  /** By lease, the functions that end its throttling. */
+  readonly #throttles = new Map<number, (() => void)[]>();
+  /** By lease, what its release will report. */
+  readonly #outcomes = new Map<number, { packets: number; warnings: string[] }>();
   readonly #plan: LabPlan;
   readonly #clock: Clock;
 
@@ -72,33 +73,133 @@ export class FaultLeases {
     this.#clock = clock;
   }
 
-  async acquire(id: number, fault: MachineFault): Promise<void> {
-    this.active.set(id, fault);
-    if (fault.type === 'throttle') this.#throttles.set(id, this.#throttle(fault.machine, fault.percent));
-    await this.#reconcile(fault);
+  /** If one fault fails, the others are healed. */
+  async acquire(id: number, faults: readonly MachineFault[]): Promise<LeaseEffect> {
+    this.active.set(id, faults);
+    this.#outcomes.set(id, { packets: 0, warnings: [] });
+    this.#throttles.set(
+      id,
+      faults.flatMap((fault) =>
+        fault.type === 'throttle' ? this.#throttle(fault.machine, fault.percent) : [],
+      ),
+    );
+    try {
+      if (faults.some(isStored)) await this.#store(id, faults.filter(isStored));
+      const warnings = await this.#cutPower(faults);
+      await this.#reconcile(faults);
+      return { hits: faults.map((fault) => (this.#hasHit(fault) ? 1 : 0)), warnings };
+    } catch (error) {
+      await this.release(id).catch(() => {});
+      throw error;
+    }
   }
 
-  async release(id: number): Promise<void> {
-    const fault = this.active.get(id);
-    if (!fault) return;
+  async release(id: number): Promise<LeaseEffect> {
+    await this.end(id);
+    const { packets = 0, warnings = [] } = this.#outcomes.get(id) ?? {};
+    this.#outcomes.delete(id);
+    return { hits: [packets], warnings };
+  }
+
+  /** Heals the faults, and keeps their outcome for a later release. */
+  async end(id: number): Promise<void> {
+    const faults = this.active.get(id);
+    if (!faults) return;
+    await this.#countPackets(
+      [id],
+      this.#plan.machines.filter(({ roles }) => roles.includes('node')),
+    );
+    if (faults.some(isStored)) await this.#store(id, []);
     this.active.delete(id);
-    this.#throttles.get(id)?.();
+    for (const stop of this.#throttles.get(id) ?? []) stop();
     this.#throttles.delete(id);
-    const directory = labPaths(this.#plan.directory).machine(fault.machine);
-    const isHeld = [...this.active.values()].some((other) => sameJson(other, fault));
-    if (fault.type === 'crash' && !isHeld && pausedProcesses(directory).includes(fault.process)) {
-      killProcesses(directory, [fault.process]);
+    for (const fault of faults) {
+      if (fault.type !== 'crash' || this.#faultsOn(fault.machine).some((other) => sameJson(other, fault)))
+        continue;
+      const directory = this.#directoryOf(fault.machine);
+      if (pausedProcesses(directory).includes(fault.process)) killProcesses(directory, [fault.process]);
     }
-    await this.#reconcile(fault);
+    await this.#reconcile(faults);
+  }
+
+  /** Keeps the faults of pods in force while their sandboxes, agents and machines restart. Never rejects. */
+  async followPods(signal: AbortSignal): Promise<void> {
+    const plan = this.#plan;
+    const clock = this.#clock;
+    let applied: string | undefined;
+    const refresh = async (): Promise<void> => {
+      const version = sandboxesVersion(plan);
+      if (version !== applied || thawedPods(plan, readFaults(plan)).length > 0)
+        await refreshPodFaults(plan, clock);
+      applied = version;
+    };
+    await poll({ clock, delayMs: FOLLOW_MS }, signal, async () => {
+      const ids = [...this.active].flatMap(([id, faults]) => (faults.some(involvesPods) ? id : []));
+      if (ids.length === 0) return false;
+      await retry(
+        { clock, delayMs: linear(FOLLOW_MS), maxAttempts: REFRESH_ATTEMPTS },
+        undefined,
+        refresh,
+      ).catch((error: Error) => {
+        for (const outcome of ids.flatMap((id) => this.#outcomes.get(id) ?? []))
+          outcome.warnings = [`could not be applied to a restarted pod: ${error.message}`];
+      });
+      return false;
+    });
+  }
+
+  #directoryOf(machine: string): string {
+    return labPaths(this.#plan.directory).machine(machine);
+  }
+
+  #faultsOn(machine: string): MachineFault[] {
+    return [...this.active.values()].flat().filter((fault) => machinesOf(fault).includes(machine));
+  }
+
+  #machinesWith(faults: readonly MachineFault[], ...types: LocalFault['type'][]): MachinePlan[] {
+    const names = faults.filter((fault) => types.some((type) => type === fault.type)).flatMap(machinesOf);
+    return this.#plan.machines.filter(({ name }) => names.includes(name));
+  }
+
+  #hasHit(fault: MachineFault): boolean {
+    return fault.type === 'pod-pause'
+      ? freezerOf(this.#plan, fault).holdsProcesses
+      : fault.type !== 'traffic';
+  }
+
+  #store(id: number, faults: readonly StoredFault[]): Promise<void> {
+    const lease = leaseName(id);
+    const own = faults.map((fault) => ({ ...fault, lease }));
+    return changeFaults(
+      this.#plan,
+      ({ leased = [], ...stored }) => ({
+        ...stored,
+        leased: [...leased.filter((one) => one.lease !== lease), ...own],
+      }),
+      this.#clock,
+    );
+  }
+
+  /** Call it just before the counters are lost. */
+  async #countPackets(ids: readonly number[], machines: readonly MachinePlan[]): Promise<void> {
+    if (!ids.some((id) => this.active.get(id)?.[0]?.type === 'traffic')) return;
+    for (const counts of await Promise.all(machines.map(({ name }) => packetCounts(this.#plan, name))))
+      for (const id of ids) this.#outcomes.get(id)!.packets += counts.get(leaseName(id)) ?? 0;
+  }
+
+  /** Resolves to warnings. */
+  async #cutPower(faults: readonly MachineFault[]): Promise<string[]> {
+    const machines = this.#machinesWith(faults, 'off');
+    if (machines.length === 0) return [];
+    await this.#countPackets([...this.active.keys()], machines);
+    return killMachines(this.#plan, machines, { clock: this.#clock });
   }
 
   #throttle(machine: string, percent: number): () => void {
-    const directory = labPaths(this.#plan.directory).machine(machine);
+    const directory = this.#directoryOf(machine);
     const isFrozen = () =>
-      [...this.active.values()].some(
-        (fault) =>
-          fault.machine === machine &&
-          (fault.type === 'pause' || ('process' in fault && fault.process === 'host')),
+      this.#faultsOn(machine).some(
+        (fault) => fault.type === 'pause' || ('process' in fault && fault.process === 'host'),
       );
     let pids: number[] = [];
     let periods = 0;
@@ -111,21 +212,35 @@ export class FaultLeases {
     });
   }
 
-  async #reconcile({ type, machine: name }: MachineFault): Promise<void> {
+  async #reconcile(changed: readonly MachineFault[]): Promise<void> {
+    const disks = this.#machinesWith(changed, 'disk-full', 'disk-stall').map(({ name }) => {
+      const types = this.#faultsOn(name).map(({ type }) => type);
+      return setDiskFaults(this.#directoryOf(name), {
+        isFull: types.includes('disk-full'),
+        isStalled: types.includes('disk-stall'),
+      });
+    });
+    const processes = this.#machinesWith(changed, 'off', 'pause', 'freeze', 'crash').map((machine) =>
+      this.#reconcileProcesses(machine),
+    );
+    // A failure is reported only when all machines are done, so that the next call does not overlap this one.
+    for (const result of await Promise.allSettled([...disks, ...processes]))
+      if (result.status === 'rejected') throw result.reason;
+  }
+
+  async #reconcileProcesses(machine: MachinePlan): Promise<void> {
     const plan = this.#plan;
     const clock = this.#clock;
-    const all = [...this.active.values()];
-    if (type === 'cordon' || type === 'throttle') return;
-    if (type === 'cut' || type === 'slow' || type === 'skew')
-      return setFaults(plan, combinedFaults(all), clock);
-    const machine = plan.machines.find((one) => one.name === name)!;
-    const own = all.filter((fault) => fault.machine === name);
-    if (own.some((fault) => fault.type === 'off')) return killMachine(plan, machine, { clock });
+    const own = this.#faultsOn(machine.name);
+    if (own.some((fault) => fault.type === 'off')) return;
     await startMachine(plan, machine, { clock });
     if (own.some((fault) => fault.type === 'pause')) return pauseMachine(plan, machine, { clock });
-    resumeMachine(plan, machine);
-    const directory = labPaths(plan.directory).machine(name);
+    const directory = this.#directoryOf(machine.name);
     const frozen = own.flatMap((fault) => ('process' in fault ? [fault.process] : []));
+    const held = frozen.flatMap((name) => pidsOf(directory, name));
+    // The init is resumed last, so that it starts no new process before all others are running.
+    for (const pid of processesOf(directory).reverse())
+      if (!held.includes(pid)) signalProcess(pid, 'SIGCONT');
     // After a boot or an earlier crash, a process may not have started yet.
     await poll(processPolling(clock, PROCESS_START_MS), undefined, () =>
       frozen.every((one) => runningProcesses(directory).includes(one)),

@@ -1,5 +1,4 @@
-// Implements the scenario engine's LabWorld on the lab's machines. Among the leased faults, `cut` is a network
-// partition, `slow` is delay and packet loss, and `freeze` pauses one process.
+// Implements the scenario engine's LabWorld on the lab's machines.
 
 import { LABEL } from '../../../actors/node/agent/scope.ts';
 import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
@@ -10,15 +9,14 @@ import { idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { hasCondition, ObjectIndex, pathOf } from '../../engine/objects.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../../engine/world.ts';
-import type { FaultStep } from '../../scenarios/scenario.ts';
 import { hostNameOf, type LabPlan, labPaths, type MachinePlan, type MachineRole } from '../plan.ts';
 import type { LeaseClient } from './lease-client.ts';
-import type { MachineFault } from './leases.ts';
+import type { LeaseEffect } from './leases.ts';
 import { addressOf, NodeObserver } from './node-observer.ts';
+import { faultsOfStep } from './step-faults.ts';
 
 const CONNECT_MS = 30_000;
 
@@ -27,6 +25,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   readonly client: Client;
   readonly hosts: readonly string[];
   readonly prefersBusyNodes = true;
+  readonly injectsTogether = true;
   readonly objects = new ObjectIndex();
   readonly #plan: LabPlan;
   readonly #leases: LeaseClient;
@@ -83,7 +82,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
           podUid: labels[LABEL.podUid]!,
           name,
           image: named ?? image,
-          isServing: this.#isReachable(node),
+          isServing: this.#isReachable(node) && !this.#leases.isPodPaused(labels[LABEL.podUid]!),
         };
       }),
     );
@@ -92,16 +91,17 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   isAvailable(name: string): boolean {
     const service = this.objects.get('Service', name)?.object;
     if (!service) return false;
-    if (addressOf(service)) {
-      return [...this.#observers].some(
-        ([node, { respondingServices: responding }]) => this.#isReachable(node) && responding.includes(name),
-      );
-    }
+    const hasAddress = addressOf(service) !== undefined;
+    const responds = [...this.#observers].some(
+      ([node, { respondingServices }]) => this.#isReachable(node) && respondingServices.includes(name),
+    );
+    if (hasAddress && !responds) return false;
+    // The kernel accepts connections for a frozen server, so a response alone is not enough.
     const { selector = {} } = service.spec!;
     return this.containers().some(({ isServing, namespace, pod }) => {
       const object = this.objects.get('Pod', `${namespace}/${pod}`)?.object;
-      if (!isServing || !object || namespace !== service.metadata.namespace || !hasCondition(object, 'Ready'))
-        return false;
+      if (!isServing || !object || namespace !== service.metadata.namespace) return false;
+      if (!hasAddress && !hasCondition(object, 'Ready')) return false;
       return Object.entries(selector).every(([key, value]) => object.metadata.labels?.[key] === value);
     });
   }
@@ -119,28 +119,28 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   }
 
   lease(node: string, durationMs: number): Promise<Heal> {
-    return this.#leases.acquire({ type: 'cordon', machine: node }, durationMs);
+    return this.#leases.acquire([{ type: 'cordon', machine: node }], durationMs);
   }
 
   async inject(fault: WorldFault, injection: Injection): Promise<Heal> {
-    const { target, durationMs, hit } = injection;
-    if (fault.type === 'container-kill' && target?.kind === 'Pod') {
-      await this.#killContainer(target.pod, fault.container, injection);
+    const { targets, durationMs, hit, warn } = injection;
+    if (fault.type === 'container-kill') {
+      const pods = targets.flatMap((target) => (target.kind === 'Pod' ? target.pod : []));
+      await Promise.all(pods.map((pod) => this.#killContainer(pod, fault.container, injection)));
       return () => {};
     }
-    const machines = !target
-      ? this.#machines('nats')
-      : target.kind === 'Host'
-        ? this.#machines('host').filter((machine) => hostNameOf(machine) === target.name)
-        : this.#machines('node').filter(({ name }) => name === target.name);
-    const releases: Heal[] = [];
-    for (const machine of machines) {
-      releases.push(await this.#leases.acquire(machineFault(fault, machine), durationMs));
-      hit(target?.name ?? `NATS server ${machine.name}`);
-    }
-    const heal = async (): Promise<void> => {
-      for (const release of releases.splice(0)) await release();
+    if (fault.type === 'clock-skew' && !['Node', 'Host'].includes(fault.target.kind))
+      warn('does not change the clock of containers, only that of the agent');
+    const named = faultsOfStep(fault, injection, this.#plan, this.objects);
+    const report = ({ hits, warnings }: LeaseEffect): void => {
+      for (const [index, count] of hits.entries()) if (count > 0) hit(named[index]!.name, count);
+      for (const warning of warnings) warn(warning);
     };
+    const heal = await this.#leases.acquire(
+      named.map((one) => one.fault),
+      durationMs,
+      report,
+    );
     if (fault.type === 'store-restart') await heal();
     return heal;
   }
@@ -196,37 +196,5 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
         () => {},
       );
     }
-  }
-}
-
-function machineFault(fault: FaultStep, { name: machine, roles }: MachinePlan): MachineFault {
-  switch (fault.type) {
-    case 'node-kill':
-      return { machine, type: 'off' };
-    case 'node-pause':
-      return { machine, type: 'pause' };
-    case 'agent-crash':
-      return { machine, type: 'crash', process: 'agent' };
-    case 'host-crash':
-      return roles.length === 1 ? { machine, type: 'off' } : { machine, type: 'crash', process: 'host' };
-    case 'host-pause':
-      return { machine, type: 'freeze', process: 'host' };
-    case 'host-throttle':
-      return { machine, type: 'throttle', percent: fault.percent };
-    case 'store-outage':
-      return { machine, type: 'freeze', process: 'nats' };
-    case 'store-restart':
-      return { machine, type: 'crash', process: 'nats' };
-    case 'partition':
-      return { machine, type: 'cut', oneWay: fault.direction === 'both' ? undefined : fault.direction };
-    case 'message-loss':
-      return { machine, type: 'slow', delayMs: 0, lossPercent: fault.percent };
-    case 'message-delay':
-      // A message crosses the server's link twice.
-      return { machine, type: 'slow', delayMs: Math.ceil(fault.delayMs / 2), lossPercent: 0 };
-    case 'clock-skew':
-      return { machine, type: 'skew', offsetMs: fault.offsetMs };
-    default:
-      throw new TroupeError('UNSUPPORTED', `only troupe sim run supports ${fault.type}`);
   }
 }

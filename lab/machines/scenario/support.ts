@@ -4,6 +4,7 @@ import { causesText, Findings } from '../../../schemas/findings.ts';
 import { type FaultType, flattenSteps, type Scenario } from '../../scenarios/scenario.ts';
 import { FAULT_FIELDS } from '../../scenarios/step-schema.ts';
 import { MAX_LAB_NODES } from '../plan.ts';
+import { MAX_DELAY_MS } from '../traffic/rules.ts';
 
 export const MACHINE_FAULTS: readonly FaultType[] = [
   'node-kill',
@@ -16,7 +17,12 @@ export const MACHINE_FAULTS: readonly FaultType[] = [
   'zone-outage',
   'pod-kill',
   'container-kill',
+  'pod-pause',
+  'disk-full',
+  'disk-stall',
   'partition',
+  'network-delay',
+  'network-loss',
   'message-loss',
   'message-delay',
   'store-outage',
@@ -36,6 +42,10 @@ export function checkMachineSupport({ steps, cluster, clients, streams, invarian
     else if ('subject' in step) refuse(`${id}.subject`, 'faults by subject');
     else if (step.type === 'message-delay' && step.percent < 100)
       refuse(`${id}.percent`, 'delaying only some messages');
+    else if (step.type === 'disk-full' && step.target.kind === 'Host')
+      refuse(`${id}.target`, 'a full disk of a host');
+    else if (step.type === 'network-delay' && step.delayMs > MAX_DELAY_MS)
+      findings.forbidden(`${id}.delay`, `the lab delays a packet by at most ${MAX_DELAY_MS} ms`);
   }
   if (cluster.profile === 'kubernetes') refuse('spec.cluster.profile', 'the Kubernetes profile');
   if (cluster.proxyDelayMs !== undefined) refuse('spec.cluster.proxyDelay', 'delayed proxies');

@@ -16,7 +16,7 @@ import { CGROUP_ROOT, isCgroupV2 } from './cgroups.ts';
 
 const V1 = { tree: 'freezer', control: 'freezer.state', on: 'FROZEN', off: 'THAWED', state: 'freezer.state' };
 const V2 = { tree: '', control: 'cgroup.freeze', on: '1', off: '0', state: 'cgroup.events' };
-const IS_FROZEN = /^(FROZEN|frozen 1)$/m;
+export const IS_FROZEN = /^(FROZEN|frozen 1)$/m;
 const POLL_MS = 5;
 
 /** Exits with 0 only if its input closed in time. */
@@ -31,7 +31,7 @@ for file; do echo "$off" > "$file"; done
 exit $code
 `;
 
-const freezerAt = (root: string) => (isCgroupV2(root) ? V2 : V1);
+export const freezerAt = (root: string) => (isCgroupV2(root) ? V2 : V1);
 
 /** Implements `Cgroups.whileFrozen`. */
 export async function whileFrozen(

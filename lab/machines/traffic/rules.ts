@@ -1,0 +1,164 @@
+// The nftables table that partitions, delays and drops the traffic of pods and nodes, for one machine. Pure.
+//
+// The rules run after a Service has been translated and before masquerading. There, requests and replies both carry the
+// addresses of the real client and backend. The rules ignore the state of a connection, so they hit open ones too.
+import { VXLAN_PORT } from '../../../actors/node/drivers/network/vxlan.ts';
+
+export const TRAFFIC_TABLE = 'ip troupe-lab';
+/** The upper half of a packet's mark is its delay in milliseconds. */
+export const DELAY_MASK = '0xffff0000';
+export const MAX_DELAY_MS = 0xffff;
+/** Service rules use 0x4000, and host ports 0x2000. */
+const DROP_MARK = '0x8000';
+/** Just before the mangle table, which queues the marked packets. */
+const PRIORITY = -160;
+const LOSS_STEPS = 1_000_000;
+
+export type Endpoint =
+  /** `name` is `namespace/name`, and `machine` is where the pod ran when the fault started. */
+  | { readonly kind: 'Pod'; readonly name: string; readonly machine: string }
+  /** The addresses are the machine's own and its pod CIDR. */
+  | { readonly kind: 'Node'; readonly machine: string; readonly addresses: readonly string[] };
+
+export interface TrafficFault {
+  readonly type: 'traffic';
+  readonly effect: { readonly delayMs: number } | { readonly lossPercent: number };
+  /** The endpoints of one side have the same kind. */
+  readonly targets: readonly Endpoint[];
+  /** Absent: everything outside each target. */
+  readonly peers?: readonly Endpoint[];
+  readonly direction: 'both' | 'in' | 'out';
+}
+
+/** The lease names the fault's counter. */
+export type LeasedTraffic = TrafficFault & { readonly lease: string };
+
+interface Located {
+  readonly machine: string;
+  readonly addresses: readonly string[];
+}
+
+export interface PodAddress extends Located {
+  /** `namespace/name` */
+  readonly pod: string;
+}
+
+export interface TableOptions {
+  readonly machine: string;
+  readonly bridge: string;
+  readonly faults: readonly LeasedTraffic[];
+  /** Faults whose counters and chains are deleted. */
+  readonly ended: readonly LeasedTraffic[];
+  /** The sandboxes of all machines. */
+  readonly pods: readonly PodAddress[];
+}
+
+export const endpointsOf = ({ targets, peers = [] }: TrafficFault): Endpoint[] => [...targets, ...peers];
+export const namesPods = (fault: TrafficFault) => endpointsOf(fault).some(({ kind }) => kind === 'Pod');
+export const delayOf = ({ effect }: TrafficFault) => ('delayMs' in effect ? effect.delayMs : 0);
+export const lossOf = ({ effect }: TrafficFault) => ('lossPercent' in effect ? effect.lossPercent : 0);
+
+/**
+ * Replaces the rules in one transaction. The table itself stays, because deleting it would reset the counters and make
+ * the kernel drop the packets that are being delayed.
+ */
+export function trafficScript(options: TableOptions): string {
+  const { machine, bridge, faults, ended, pods } = options;
+  const hook = (name: string, rules: readonly string[]) =>
+    chain(name, [`type filter hook ${name} priority ${PRIORITY}; policy accept;`, ...rules]);
+  const known = pods.filter((pod) => pod.machine === machine);
+  const isUnknown = known.length > 0 ? `ip saddr != ${addressSet(known)}` : '';
+  return [
+    `add table ${TRAFFIC_TABLE}`,
+    `flush table ${TRAFFIC_TABLE}`,
+    ...ended.flatMap(({ lease }) =>
+      ['add counter', 'delete counter', 'add chain', 'delete chain'].map(
+        (verb) => `${verb} ${TRAFFIC_TABLE} ${lease}`,
+      ),
+    ),
+    `table ${TRAFFIC_TABLE} {`,
+    ...faults.map(({ lease }) => `counter ${lease} {\n}`),
+    ...effectChains(faults),
+    chain('faults', [
+      // The packet inside the tunnel passes these rules itself.
+      `udp dport ${VXLAN_PORT} accept`,
+      // All faults count a packet before one drops it, so that a fault has hits even if another covers it.
+      ...faults.flatMap((fault) => matchesOf(fault, options).map((match) => `${match} jump ${fault.lease}`)),
+      `meta mark & ${DROP_MARK} != 0 drop`,
+    ]),
+    // A new sandbox may belong to a pod of a fault, so it can send nothing until the rules know its address.
+    hook('prerouting', faults.some(namesPods) ? [`iifname "${bridge}" ${isUnknown} drop`] : []),
+    hook('input', ['iifname != "lo" jump faults']),
+    hook('postrouting', ['oifname != "lo" jump faults']),
+    '}\n',
+  ].join('\n');
+}
+
+/** nftables cannot add, so a delay has one rule for each sum that the delays before it can have left in the mark. */
+function effectChains(faults: readonly LeasedTraffic[]): string[] {
+  const sums = new Set([0]);
+  const markOf = (delayMs: number) => delayMs * 0x10000;
+  return faults.map((fault) => {
+    const count = `counter name ${fault.lease}`;
+    if ('lossPercent' in fault.effect) {
+      const steps = Math.round((lossOf(fault) / 100) * LOSS_STEPS);
+      const chance = steps < LOSS_STEPS ? `numgen random mod ${LOSS_STEPS} < ${steps}` : '';
+      return chain(fault.lease, [`${chance} ${count} meta mark set meta mark | ${DROP_MARK}`]);
+    }
+    const plusDelay = (sum: number) => Math.min(MAX_DELAY_MS, sum + delayOf(fault));
+    const addDelay = () => {
+      for (const sum of [...sums]) sums.add(plusDelay(sum));
+    };
+    // Without peers, a packet between two targets is delayed at both.
+    if (!fault.peers) addDelay();
+    const rules = [...sums].map(
+      (sum) =>
+        `meta mark & ${DELAY_MASK} == ${markOf(sum)} meta mark set meta mark & 0xffff | ${markOf(plusDelay(sum))} return`,
+    );
+    addDelay();
+    return chain(fault.lease, [count, ...rules]);
+  });
+}
+
+/** The packets of the fault that this machine handles. */
+export function matchesOf(
+  fault: TrafficFault,
+  { machine, pods }: Pick<TableOptions, 'machine' | 'pods'>,
+): string[] {
+  const locate = (side: readonly Endpoint[]) =>
+    side.flatMap((one): Located[] =>
+      one.kind === 'Node' ? [one] : pods.filter(({ pod }) => pod === one.name),
+    );
+  const local = (side: readonly Located[]) => side.filter((one) => one.machine === machine);
+  const targets = locate(fault.targets);
+  const directions = fault.direction === 'both' ? ['in', 'out'] : [fault.direction];
+  return directions.flatMap((direction) => {
+    const [own, other] = direction === 'in' ? ['daddr', 'saddr'] : ['saddr', 'daddr'];
+    if (!fault.peers)
+      return local(targets).map(
+        (one) => `ip ${own} ${addressSet([one])} ip ${other} != ${addressSet([one])}`,
+      );
+    const peers = locate(fault.peers);
+    const between = (near: readonly Located[], far: readonly Located[]) =>
+      near.length > 0 && far.length > 0
+        ? [
+            `ip ${own} ${addressSet(near)} ip ${other} ${addressSet(far)} ip ${other} != ${addressSet(targets)}`,
+          ]
+        : [];
+    const [isTargetPod, isPeerPod] = [fault.targets, fault.peers].map(([first]) => first?.kind === 'Pod');
+    // Both ends enforce a partition of pods, because the machines learn a new address at different times.
+    if (isTargetPod && isPeerPod && lossOf(fault) === 100) return between(targets, peers);
+    // Otherwise exactly one machine handles a packet. Only a pod's own machine sees it before masquerading. Between
+    // equal kinds it is the receiver's, since the kernel would tell a local sender about a dropped packet.
+    const isAtTarget = isTargetPod === isPeerPod ? direction === 'in' : isTargetPod;
+    return isAtTarget ? between(local(targets), peers) : between(targets, local(peers));
+  });
+}
+
+function addressSet(side: readonly Located[]): string {
+  return `{ ${[...new Set(side.flatMap(({ addresses }) => addresses))].join(', ')} }`;
+}
+
+function chain(name: string, rules: readonly string[]): string {
+  return `chain ${name} {\n${rules.join('\n')}\n}`;
+}

@@ -1,0 +1,58 @@
+// Writes the traffic faults to the network namespaces of a lab's nodes, and reads their counters. The rules are outside
+// the pods, so they outlast a sandbox.
+import { existsSync } from 'node:fs';
+import type { Clock } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { type LabPlan, namespaceOf } from '../plan.ts';
+import { runInNamespace } from '../tools.ts';
+import { startDelayQueue, stopDelayQueue } from './delay-queue.ts';
+import { bridgeOf, podAddresses } from './pod-addresses.ts';
+import { delayOf, type LeasedTraffic, matchesOf, namesPods, TRAFFIC_TABLE, trafficScript } from './rules.ts';
+
+const BRIDGE_NETFILTER = '/proc/sys/net/bridge/bridge-nf-call-iptables';
+
+/** Replaces the faults `before` on the connected nodes. Errors: `SETUP`. */
+export async function applyTraffic(
+  plan: LabPlan,
+  connected: readonly string[],
+  before: readonly LeasedTraffic[],
+  faults: readonly LeasedTraffic[],
+  clock: Clock,
+): Promise<void> {
+  if (before.length + faults.length === 0) return;
+  const hasPods = faults.some(namesPods);
+  if (hasPods && !existsSync(BRIDGE_NETFILTER))
+    throw new TroupeError(
+      'SETUP',
+      'cannot filter the traffic between pods of one node: run modprobe br_netfilter',
+    );
+  const nodes = plan.machines.flatMap(({ name, roles }) =>
+    roles.includes('node') && connected.includes(name) ? name : [],
+  );
+  /** Waits for all nodes even if one fails, so that no write overlaps the rollback. */
+  const onNodes = async <T>(work: (machine: string) => Promise<T>): Promise<T[]> => {
+    const running = nodes.map(work);
+    await Promise.allSettled(running);
+    return Promise.all(running);
+  };
+  const pods = hasPods ? (await onNodes((machine) => podAddresses(plan, machine))).flat() : [];
+  const ended = before.filter(({ lease }) => !faults.some((fault) => fault.lease === lease));
+  await onNodes(async (machine) => {
+    const options = { machine, bridge: bridgeOf(plan, machine), faults, ended, pods };
+    const nft = (script: string) =>
+      runInNamespace(namespaceOf(plan.name, machine), 'nft', ['-f', '-'], script);
+    const hasDelay = faults.some((fault) => delayOf(fault) > 0 && matchesOf(fault, options).length > 0);
+    if (hasDelay) await startDelayQueue(plan, machine);
+    await nft(trafficScript(options));
+    if (!hasDelay && before.some(delayOf)) await stopDelayQueue(plan, machine, clock);
+    if (faults.length === 0) await nft(`delete table ${TRAFFIC_TABLE}\n`);
+  });
+}
+
+/** The packets that each lease has hit on the machine since its boot. Empty if it is off or has no such faults. */
+export async function packetCounts(plan: LabPlan, machine: string): Promise<Map<string, number>> {
+  const command = `list counters table ${TRAFFIC_TABLE}`;
+  const listing = await runInNamespace(namespaceOf(plan.name, machine), 'nft', [command]).catch(() => '');
+  const counters = [...listing.matchAll(/counter (\w+) \{\s*packets (\d+)/g)];
+  return new Map(counters.map(([, lease, packets]) => [lease!, Number(packets)]));
+}

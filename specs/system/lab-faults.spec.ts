@@ -1,0 +1,361 @@
+// The faults of a lab as pods see them, alone and overlapping. They are injected as a scenario injects them.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { CgroupFreezer } from '../../lab/machines/pod-pause.ts';
+import { readFile } from 'node:fs/promises';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import type { FaultTarget, Heal, WorldFault } from '../../lab/engine/world.ts';
+import { readFaults } from '../../lab/machines/faults.ts';
+import { machineStates } from '../../lab/machines/lab.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
+import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
+import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
+import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { type SpecLab, startLab } from '../support/lab.ts';
+import { busybox, containerPids, until } from '../support/real-cluster.ts';
+
+jest.setTimeout(180_000);
+
+const PODS: Record<string, string> = { server: 'n1', near: 'n1', far: 'n2', other: 'n2' };
+/** Each pod echoes on port 8080, and pings `server` from its first moment if it is given that address. */
+const SCRIPT = '[ -z "$0" ] || ping -q -i 0.02 "$0" & exec nc -ll -p 8080 -e cat';
+
+let lab: SpecLab;
+let leases: LeaseClient;
+let world: MachineWorld;
+let clusterIP: string;
+const heals: Heal[] = [];
+
+const podOf = (name: string) => world.objects.get('Pod', `default/${name}`)!.object;
+const addressOf = (name: string) =>
+  name in PODS ? podOf(name).status!.podIP! : lab.plan.machines.find((one) => one.name === name)!.address;
+const targetOf = (name: string): FaultTarget =>
+  name in PODS ? { kind: 'Pod', name: `default/${name}`, pod: podOf(name) } : { kind: 'Node', name };
+
+async function inject(step: object, targets: string[], peers?: string[]) {
+  const hits: Record<string, number> = {};
+  const heal = await world.inject({ direction: 'both', ...step } as WorldFault, {
+    targets: targets.map(targetOf),
+    peers: peers?.map(targetOf),
+    durationMs: Number.POSITIVE_INFINITY,
+    random: systemRandom(),
+    hit(what, count = 1) {
+      hits[what] = (hits[what] ?? 0) + count;
+    },
+    warn(message) {
+      throw new Error(message);
+    },
+  });
+  heals.push(heal);
+  return { hits, heal };
+}
+
+/** The pod's echo server. */
+const pidOf = (pod: string) =>
+  until(
+    `${pod} runs`,
+    async () => {
+      const { spec, metadata } = podOf(pod);
+      const pids = await containerPids(labPaths(lab.plan.directory).machine(spec!.nodeName!), metadata.uid!);
+      for (const pid of pids) {
+        const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
+        if (/^Name:\s+nc$/m.test(status) && /^NSpid:.*\s1$/m.test(status)) return pid;
+      }
+      return undefined;
+    },
+    90_000,
+  );
+
+/** Enters the pod's network and files directly, because a fault can block `exec`. */
+async function sh(pod: string, script: string): Promise<string> {
+  const { stdout, stderr } = await runProgram('nsenter', [
+    '-t',
+    `${await pidOf(pod)}`,
+    '-n',
+    '-m',
+    '/bin/sh',
+    '-c',
+    script,
+  ]);
+  return `${stdout}${stderr}`.trim();
+}
+
+const echoes = async (from: string, address: string) =>
+  (await sh(from, `echo hello | timeout 2 nc ${address} 8080`)) === 'hello';
+
+/** The pods that get an answer from `server`, which must be the same directly and through its Service. */
+async function clients(): Promise<string[]> {
+  const names = ['near', 'far', 'other'];
+  const [direct, throughService] = await Promise.all(
+    [addressOf('server'), clusterIP].map((address) =>
+      Promise.all(names.map((name) => echoes(name, address))),
+    ),
+  );
+  expect(throughService).toEqual(direct);
+  return names.filter((_, index) => direct![index]);
+}
+
+async function pingsReceived(pod: string): Promise<number> {
+  const lines = (await readFile(`/proc/${await pidOf(pod)}/net/snmp`, 'utf8')).match(/^Icmp:.*/gm)!;
+  const [names, values] = lines.map((line) => line.split(' '));
+  return Number(values![names!.indexOf('InEchos')]);
+}
+
+/** How many packets arrive, whether or not the replies do. */
+async function delivered(from: string, to: string, count = 3): Promise<number> {
+  const before = await pingsReceived(to);
+  await sh(from, `ping -q -c ${count} -i 0.005 -W 1 ${addressOf(to)}`);
+  return (await pingsReceived(to)) - before;
+}
+
+/** The shortest round trip, rounded down to 200 ms. */
+async function roundTripMs(from: string, to: string): Promise<number> {
+  const output = await sh(from, `ping -q -c 4 -i 0.1 -W 5 ${addressOf(to)}`);
+  return Math.floor(Number(/ = ([\d.]+)\//.exec(output)?.[1]) / 200) * 200;
+}
+
+async function createPod(name: string, nodeName: string, pinged = ''): Promise<void> {
+  const spec = { nodeName, priorityClassName: 'system-node-critical' };
+  const pod = busybox(name, ['sh', '-c', SCRIPT, pinged], spec);
+  const { metadata } = await lab.client.create({ ...pod, metadata: { ...pod.metadata, labels: { name } } });
+  const isRunning = () =>
+    world.objects
+      .list('Pod')
+      .find((one) => one.metadata.uid === metadata.uid && one.status?.phase === 'Running');
+  await until(`${name} is running`, isRunning, 90_000);
+}
+
+async function replacePod(name: string, nodeName: string, pinged?: string): Promise<void> {
+  await lab.client.delete('pods', name);
+  await until(`${name} is gone`, () => !world.objects.get('Pod', `default/${name}`) || undefined);
+  await createPod(name, nodeName, pinged);
+}
+
+async function untilServed(...names: string[]): Promise<void> {
+  for (const name of names) {
+    const isServed = async () => (await echoes(name, clusterIP)) && (await echoes('server', addressOf(name)));
+    await until(`${name} reaches the Service`, async () => (await isServed()) || undefined, 90_000);
+  }
+}
+
+beforeAll(async () => {
+  // Between segments, the traffic of pods is tunneled.
+  lab = await startLab('--nodes', '2', '--hosts', '1', '--segments', '2');
+  leases = new LeaseClient(lab.plan, false);
+  world = await MachineWorld.open(lab.plan, leases, systemClock(), new AbortController().signal);
+  await Promise.all(Object.entries(PODS).map(([name, node]) => createPod(name, node)));
+  const service = {
+    metadata: { name: 'server' },
+    spec: { selector: { name: 'server' }, ports: [{ port: 8080, name: 'echo' }] },
+  };
+  clusterIP = (await lab.client.resource('services').create(service)).spec!.clusterIP!;
+  await untilServed('near', 'far', 'other');
+}, 300_000);
+
+afterEach(async () => {
+  for (const heal of heals.splice(0)) await heal();
+  expect(readFaults(lab.plan).leased ?? []).toEqual([]);
+  expect((await lab.on('n1', 'nft', 'list', 'tables')).stdout).not.toContain('troupe-lab');
+  await untilServed('near', 'far', 'other');
+});
+
+afterAll(async () => {
+  try {
+    await world?.[Symbol.asyncDispose]();
+    await leases?.[Symbol.asyncDispose]();
+  } finally {
+    expect(await lab?.remove()).toEqual([]);
+  }
+});
+
+test('partitions of pods hold on one node, across nodes and through a Service, and heal separately', async () => {
+  const both = await inject({ type: 'partition' }, ['server'], ['near', 'far']);
+  const one = await inject({ type: 'partition' }, ['far'], ['server']);
+  const idle = await inject({ type: 'partition' }, ['near'], ['other']);
+  expect(await clients()).toEqual(['other']);
+  expect((await lab.lab('status')).stdout).toContain('partition between default/far and default/server');
+  await both.heal();
+  expect(await clients()).toEqual(['near', 'other']);
+  await one.heal();
+  await idle.heal();
+  expect(both.hits['dropped packets']).toBeGreaterThanOrEqual(4);
+  expect(one.hits['dropped packets']).toBeGreaterThanOrEqual(4);
+  expect(idle.hits).toEqual({});
+});
+
+test.each([
+  ['server', 'far'],
+  ['server', 'n2'],
+  ['n1', 'far'],
+  ['n1', 'n2'],
+  ['n1', undefined],
+])('a one-way partition of %s from %s stays one-way without a neighbor cache', async (target, peer) => {
+  for (const direction of ['in', 'out']) {
+    const { heal } = await inject({ type: 'partition', direction }, [target], peer ? [peer] : undefined);
+    for (const machine of ['n1', 'n2', 'sw']) await lab.on(machine, 'ip', 'neighbor', 'flush', 'all');
+    const counts = await Promise.all([
+      delivered('far', 'server'),
+      delivered('server', 'far'),
+      delivered('server', 'near'),
+    ]);
+    expect(counts).toEqual(direction === 'in' ? [0, 3, 3] : [3, 0, 3]);
+    await heal();
+  }
+});
+
+test('a partition silences an open connection, which continues after the healing', async () => {
+  await using connection = await lab.client.exec('far', ['nc', clusterIP, '8080'], { stdin: true });
+  let received = '';
+  void (async () => {
+    for await (const bytes of connection.stdout) received += new TextDecoder().decode(bytes);
+  })().catch(() => {});
+  await connection.stdin.write('a');
+  await until('the first echo', () => received === 'a' || undefined);
+  const { heal } = await inject({ type: 'partition' }, ['server'], ['far']);
+  await connection.stdin.write('b');
+  expect(await clients()).toEqual(['near', 'other']);
+  expect(received).toBe('a');
+  await heal();
+  await until('the second echo', () => received === 'ab' || undefined);
+});
+
+test('delays apply once to each packet, add up, and spare other traffic', async () => {
+  const trips = () => Promise.all(['near', 'far', 'other'].map((name) => roundTripMs(name, 'server')));
+  const pods = await inject({ type: 'network-delay', delayMs: 100 }, ['server'], ['near', 'far']);
+  expect(await trips()).toEqual([200, 200, 0]);
+  expect(await clients()).toEqual(['near', 'far', 'other']);
+  await inject({ type: 'network-delay', delayMs: 400, direction: 'in' }, ['n1'], ['n2']);
+  expect(await trips()).toEqual([200, 600, 400]);
+  await pods.heal();
+  expect(pods.hits['delayed packets']).toBeGreaterThanOrEqual(32);
+  await inject({ type: 'network-delay', delayMs: 100 }, ['server', 'near']);
+  expect(await trips()).toEqual([400, 600, 600]);
+});
+
+test('a loss drops its share of packets, and counts each', async () => {
+  const { heal, hits } = await inject(
+    { type: 'network-loss', percent: 30, direction: 'out' },
+    ['far'],
+    ['server'],
+  );
+  const lost = 400 - (await delivered('far', 'server', 400));
+  expect(await delivered('other', 'server', 50)).toBe(50);
+  await heal();
+  // More than five standard deviations.
+  expect(Math.abs(lost - 120)).toBeLessThan(50);
+  expect(hits).toEqual({ 'dropped packets': lost });
+});
+
+test('a pod stays paused until its last pause ends, also after a pause of its node', async () => {
+  const first = await inject({ type: 'pod-pause' }, ['server']);
+  const second = await inject({ type: 'pod-pause' }, ['server']);
+  expect([first.hits, second.hits]).toEqual([{ 'default/server': 1 }, { 'default/server': 1 }]);
+  const pid = await pidOf('server');
+  await first.heal();
+  await (await inject({ type: 'node-pause' }, ['n1'])).heal();
+  expect(await clients()).toEqual([]);
+  expect(world.isAvailable('default/server')).toBe(false);
+  expect(await echoes('far', addressOf('near'))).toBe(true);
+  await second.heal();
+  await untilServed('far');
+  expect(await pidOf('server')).toBe(pid);
+});
+
+// Where pods use cgroup v1, v2 is usually mounted beside it.
+test('the freezer stops a process on cgroup v2', async () => {
+  const root = existsSync('/sys/fs/cgroup/unified') ? '/sys/fs/cgroup/unified' : '/sys/fs/cgroup';
+  const group = `troupe-spec-${process.pid}`;
+  const freezer = new CgroupFreezer(group, root);
+  mkdirSync(`${root}/${group}/main`, { recursive: true });
+  const cat = spawn('cat');
+  try {
+    writeFileSync(`${root}/${group}/main/cgroup.procs`, `${cat.pid}`);
+    expect(freezer.holdsProcesses).toBe(false);
+    await freezer.freeze(systemClock());
+    expect(freezer.holdsProcesses).toBe(true);
+    expect(readFileSync(`${root}/${group}/main/cgroup.events`, 'utf8')).toContain('frozen 1');
+  } finally {
+    freezer.thaw();
+    cat.stdin.end();
+    await once(cat, 'exit');
+    for (const folder of [`${group}/main`, group]) rmdirSync(`${root}/${folder}`);
+  }
+});
+
+test('a pod that is replaced on another node sends no packet across its partition', async () => {
+  const { heal } = await inject({ type: 'partition' }, ['server'], ['far']);
+  const before = await pingsReceived('server');
+  await replacePod('far', 'n1', addressOf('server'));
+  await until('far reaches others', async () => (await echoes('far', addressOf('other'))) || undefined);
+  expect(await pingsReceived('server')).toBe(before);
+  await heal();
+  await until('pings arrive', async () => (await pingsReceived('server')) > before || undefined);
+  await replacePod('far', 'n2');
+});
+
+test('partitions, delays and pauses outlast a power cut of all nodes', async () => {
+  await inject({ type: 'partition' }, ['server'], ['far']);
+  await inject({ type: 'network-delay', delayMs: 100 }, ['server'], ['near']);
+  const earlier = await inject({ type: 'partition' }, ['near'], ['far']);
+  expect(await delivered('near', 'far')).toBe(0);
+  await inject({ type: 'pod-pause' }, ['other']);
+  const cut = await inject({ type: 'node-kill' }, ['n1', 'n2']);
+  expect(cut.hits).toEqual({ n1: 1, n2: 1 });
+  await cut.heal();
+  await untilServed('near');
+  await earlier.heal();
+  expect(earlier.hits).toEqual({ 'dropped packets': 3 });
+  await until('far reaches others', async () => (await echoes('far', addressOf('near'))) || undefined);
+  expect(await echoes('far', clusterIP)).toBe(false);
+  expect(await roundTripMs('near', 'server')).toBe(200);
+  expect(await echoes('near', addressOf('other'))).toBe(false);
+});
+
+test('concurrent commands and leases keep the faults of each other', async () => {
+  const [{ heal }] = await Promise.all([
+    inject({ type: 'clock-skew', offsetMs: 1, target: { kind: 'Node' } }, ['n1']),
+    lab.lab('cut', 'n1', '--from', 'n2', '--one-way', 'in'),
+    lab.lab('slow', 'n1', '--delay', '1'),
+    lab.lab('slow', 'n2', '--delay', '2'),
+  ]);
+  heals.push(async () => void (await lab.lab('heal')));
+  await heal();
+  expect(machineStates(lab.plan).slice(0, 2)).toMatchObject([
+    { cuts: [{ from: 'n2', to: 'n1' }], slow: { delayMs: 1 } },
+    { slow: { delayMs: 2 } },
+  ]);
+  expect([await delivered('far', 'server'), await delivered('server', 'far')]).toEqual([0, 3]);
+});
+
+test('a change that fails halfway is neither listed nor in force', async () => {
+  const before = readFaults(lab.plan);
+  // The cut is applied before nftables refuses the address.
+  const targets = [{ kind: 'Node', machine: 'n1', addresses: ['10.0.0.0/99'] }] as const;
+  const faults = [
+    { type: 'cut', machine: 'n2' },
+    { type: 'traffic', effect: { lossPercent: 100 }, direction: 'both', targets },
+  ] as const;
+  await expect(leases.acquire(faults, 60_000)).rejects.toMatchObject({ code: 'SETUP' });
+  expect(readFaults(lab.plan)).toEqual({ ...before, leased: [] });
+  expect(leases.active.size).toBe(0);
+  expect(await clients()).toEqual(['near', 'far', 'other']);
+});
+
+test('a write waits for a stalled disk, and fails on a full one', async () => {
+  const write = (pod: string) => sh(pod, 'dd if=/dev/zero of=/data bs=1M count=8 conv=fsync && rm /data');
+  const stall = await inject({ type: 'disk-stall' }, ['n2']);
+  let output: string | undefined;
+  const writing = write('far').then((text) => (output = text));
+  expect(await write('near')).toContain('8+0 records out');
+  await (await inject({ type: 'disk-stall' }, ['n2'])).heal();
+  expect(await write('near')).toContain('8+0 records out');
+  expect(output).toBeUndefined();
+  await stall.heal();
+  expect(await writing).toContain('8+0 records out');
+  const full = await inject({ type: 'disk-full' }, ['n2']);
+  expect(await write('far')).toContain('No space left');
+  await full.heal();
+  expect(await write('far')).toContain('8+0 records out');
+  expect([stall.hits, full.hits]).toEqual([{ n2: 1 }, { n2: 1 }]);
+});
