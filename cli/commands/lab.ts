@@ -7,7 +7,7 @@ import { createLab } from '../../lab/machines/creation.ts';
 import {
   fillDisks,
   heal,
-  killMachine,
+  killMachines,
   type LabTools,
   machineStates,
   partitionMachines,
@@ -72,14 +72,15 @@ const VERBS: Readonly<Record<string, Verb>> = {
   slow: onMachines('slow', async (plan, names, flags, tools) => {
     await slow(plan, names, parseSlowFlags(flags), tools);
   }),
-  kill: onMachines('kill', async (plan, names, flags, tools) => {
+  kill: onMachines('kill', async (plan, names, flags, tools, session) => {
     const machines = findLabMachines(plan, names);
     const processes = parseProcessNames(flags);
     checkRunsProcesses(machines, processes ?? []);
-    for (const machine of machines) {
-      if (processes) killProcesses(directoryOf(plan, machine), processes);
-      else await killMachine(plan, machine, tools);
+    if (processes) {
+      for (const machine of machines) killProcesses(directoryOf(plan, machine), processes);
+      return;
     }
+    for (const warning of await killMachines(plan, machines, tools)) session.warn(`Warning: ${warning}`);
   }),
   start: onMachines('start', async (plan, names, _flags, tools) => {
     for (const machine of findLabMachines(plan, names)) await startMachine(plan, machine, tools);
@@ -212,7 +213,13 @@ function directoryOf(plan: LabPlan, { name }: MachinePlan): string {
   return labPaths(plan.directory).machine(name);
 }
 
-type MachineOperation = (plan: LabPlan, names: string[], flags: LabFlags, tools: LabTools) => Promise<void>;
+type MachineOperation = (
+  plan: LabPlan,
+  names: string[],
+  flags: LabFlags,
+  tools: LabTools,
+  session: Session,
+) => Promise<void>;
 
 /** Builds a subcommand that applies an operation to the named machines and then prints the lab's status. */
 function onMachines(word: string, operation: MachineOperation): Verb {
@@ -221,7 +228,7 @@ function onMachines(word: string, operation: MachineOperation): Verb {
     requireLabMachines(plan, names, word);
     requireRoot();
     requireCompleteLab(plan);
-    await operation(plan, names, flags, toolsOf(session));
+    await operation(plan, names, flags, toolsOf(session), session);
     return printStatus(session, plan, flags);
   };
 }

@@ -14,7 +14,10 @@ export function labTable(machines: readonly MachineState[]): string {
   return alignTabs([header, ...rows].join('\n'), TABLE_TABS);
 }
 
-type MachineFaults = Pick<MachineState, 'name' | 'cuts' | 'slow' | 'paused' | 'clockOffsetMs' | 'isDiskFull'>;
+type MachineFaults = Pick<
+  MachineState,
+  'name' | 'cuts' | 'slow' | 'paused' | 'clockOffsetMs' | 'isDiskFull' | 'isDiskStalled'
+>;
 
 /** Lists a machine's faults, such as `cut from all` or `agent is paused, clock +10m`, or returns `<none>`. */
 export function formatFaults(machine: MachineFaults): string {
@@ -22,11 +25,12 @@ export function formatFaults(machine: MachineFaults): string {
   return faults.length === 0 ? '<none>' : faults.join(', ');
 }
 
-function localFaults({ paused = [], clockOffsetMs = 0, isDiskFull }: MachineFaults): string[] {
+function localFaults({ paused = [], clockOffsetMs = 0, isDiskFull, isDiskStalled }: MachineFaults): string[] {
   const faults = paused.map((name) => `${name} is paused`);
   const sign = clockOffsetMs < 0 ? '-' : '+';
   if (clockOffsetMs !== 0) faults.push(`clock ${sign}${humanDuration(Math.abs(clockOffsetMs))}`);
   if (isDiskFull) faults.push('disk is full');
+  if (isDiskStalled) faults.push('disk is stalled');
   return faults;
 }
 

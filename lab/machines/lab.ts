@@ -15,6 +15,7 @@ import { keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
 import { formCluster } from './members.ts';
 import { writeNatsSettings } from './nats-unit.ts';
+import { createNodeDisk, diskFaultsOf, isDiskMissing, remountDisk, setDiskFaults } from './node-disk.ts';
 import { type Cut, mergeCuts } from './partitions.ts';
 import {
   firstHost,
@@ -25,11 +26,14 @@ import {
   namespaceOf,
   SWITCH,
 } from './plan.ts';
-import { type Power, pause, powerOf, powerOff, powerOn, resume } from './power.ts';
+import { type Power, pause, powerOf, powerOn, resume } from './power.ts';
+import { isCutUnfinished, killMachines } from './power-cut.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
 import { waitForFirstHost, waitForLabNodes, waitForNatsServers, waitForRegistry } from './ready.ts';
 import type { LinkImpairment } from './relay.ts';
-import { connectMachine, disconnectMachine } from './switch.ts';
+import { connectMachine } from './switch.ts';
+
+export { killMachines };
 
 export interface LabTools {
   readonly clock: Clock;
@@ -55,8 +59,9 @@ export interface MachineState extends Omit<MachinePlan, 'roles'> {
   readonly paused?: readonly ProcessName[];
   /** How far its clock is ahead. */
   readonly clockOffsetMs?: number;
-  /** Whether the disk of its nats-server is full. */
+  /** Whether the disk of its node or of its nats-server is full. */
   readonly isDiskFull?: boolean;
+  readonly isDiskStalled?: boolean;
 }
 
 // COMPAT(0.3.0): a lab that an earlier release created has `hostWords` and `parts`.
@@ -98,6 +103,7 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
   try {
     for (const { name, roles } of plan.machines) {
       if (roles.includes('nats')) await createNatsDisk(paths.machine(name));
+      if (roles.includes('node')) await createNodeDisk(paths.machine(name));
     }
     writeSwitchFiles(plan);
     await powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
@@ -154,20 +160,15 @@ async function startServersAndFirstHost(
 
 /** Powers the machine on, unless it is already on or paused. Errors: `SETUP`. */
 export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
-  if (powerOf(labPaths(plan.directory).machine(machine.name)) !== 'off') return;
+  const directory = labPaths(plan.directory).machine(machine.name);
+  if (isCutUnfinished(directory)) await killMachine(plan, machine, tools);
+  if (powerOf(directory) !== 'off') return;
+  if (await isDiskMissing(directory)) await remountDisk(directory, tools.clock);
   await boot(plan, machine, tools);
 }
 
-/** Simulates a power failure: kills all processes and removes the machine's network at once. The disk is kept. */
-export async function killMachine(
-  plan: LabPlan,
-  { name, isMember }: MachinePlan,
-  { clock }: ClockTools,
-): Promise<void> {
-  // Without its link, the kernel cannot tell the member's peers that their connections have closed.
-  if (isMember) await disconnectMachine(plan, name);
-  await powerOff(labPaths(plan.directory).machine(name), clock);
-  await disconnectMachine(plan, name);
+export async function killMachine(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
+  await killMachines(plan, [machine], tools);
 }
 
 export async function pauseMachine(
@@ -243,6 +244,7 @@ export async function heal(plan: LabPlan, machines: readonly string[], tools: Cl
   for (const machine of plan.machines) {
     if (machines.length > 0 && !machines.includes(machine.name)) continue;
     const directory = labPaths(plan.directory).machine(machine.name);
+    await setDiskFaults(directory, { isFull: false, isStalled: false });
     // This also resumes processes that were paused individually.
     resume(directory);
     await startMachine(plan, machine, tools);
@@ -257,6 +259,7 @@ export function machineStates(plan: LabPlan): MachineState[] {
     const applicationFaults = applicationFaultsOf(faults, name);
     const power = powerOf(directory);
     const paused = power === 'on' ? pausedProcesses(directory) : [];
+    const disk = diskFaultsOf(directory);
     return {
       name,
       parts: roles,
@@ -267,7 +270,8 @@ export function machineStates(plan: LabPlan): MachineState[] {
       ...(applicationFaults.length > 0 && { applicationFaults }),
       ...(paused.length > 0 && { paused }),
       ...(clockOffsetsMs[name] && { clockOffsetMs: clockOffsetsMs[name] }),
-      ...(fullDisks.includes(name) && { isDiskFull: true }),
+      ...((disk.isFull || fullDisks.includes(name)) && { isDiskFull: true }),
+      ...(disk.isStalled && { isDiskStalled: true }),
     };
   });
 }

@@ -3,6 +3,7 @@
 // table, so there are no PID files that could be stale.
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { basename, join } from 'node:path';
 import { thawPods } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import {
@@ -19,6 +20,7 @@ import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
+import { DISK_IMAGE } from './node-disk.ts';
 import { namespacePath } from './tools.ts';
 
 /** The argument that marks an init's command line. The machine's directory follows it. */
@@ -33,11 +35,16 @@ const STOP_ROUNDS = 20;
  * shows the machine's own network interfaces and the system's cgroups. Each file in `units` is a NUL-separated command
  * line, which is restarted with exponential backoff whenever it exits. Each exit is logged in machine.log, with the
  * number of short runs in a row. New units are found within a second. The shell also reaps orphaned processes while
- * it sleeps.
+ * it sleeps. It first unmounts the disks of other machines, of any lab, which its mount namespace has inherited.
  */
 const INIT = `set -e
 directory=$1
 if mountpoint -q /run/netns; then umount -l /run/netns; fi
+findmnt -lno TARGET -t ext4 | while read -r point; do
+  owner=\${point%/node}
+  if [ "$owner" = "$point" ]; then continue; fi
+  if [ -f "$owner/${DISK_IMAGE}" ] && ! [ "$owner" -ef "$directory" ]; then umount -cl "$point" || true; fi
+done
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/cgroup
 mount --rbind /sys/fs/cgroup /run/cgroup
@@ -137,9 +144,15 @@ export async function untilStopped(pids: readonly number[], clock: Clock): Promi
   throw new TroupeError('SETUP', `processes cannot be stopped: ${pids.join(' ')}`);
 }
 
-/** Whether the process is stopped or has exited. */
+/** Whether the process is stopped or has exited. One that waits for a stalled disk stops before it runs again. */
 export function isStopped(pid: number): boolean {
-  return ['T', 't', 'Z', 'X', undefined].includes(stateOf(pid));
+  const state = stateOf(pid);
+  return state === 'D' ? hasPendingStop(pid) : ['T', 't', 'Z', 'X', undefined].includes(state);
+}
+
+function hasPendingStop(pid: number): boolean {
+  const pending = BigInt(`0x${/^ShdPnd:\s+(\w+)/m.exec(statusOf(pid))?.[1] ?? 0}`);
+  return ((pending >> BigInt(constants.signals.SIGSTOP - 1)) & 1n) === 1n;
 }
 
 export function resume(directory: string): void {

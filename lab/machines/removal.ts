@@ -12,14 +12,16 @@ import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
+import { realPath } from '../../messaging/system/process-paths.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { markLabIncomplete } from './completeness.ts';
 import { readLab } from './lab.ts';
 import { labFiles, machineNames } from './lab-files.ts';
+import { shutDownDisk, unmountDisk } from './node-disk.ts';
 import { isNamespaceOf, type LabPlan, labPaths } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
 import { removeUplink } from './switch.ts';
-import { listNetworkNamespaces, runChecked } from './tools.ts';
+import { allFinished, listNetworkNamespaces, runChecked } from './tools.ts';
 
 const REMOVAL_TIMEOUT_MS = 10_000;
 const ROUNDS = 10;
@@ -65,7 +67,10 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
     found = true;
   }
   for (const machine of new Set([...machines, ...running])) {
-    await unmountAll(machine);
+    // The disk of a machine that was off can be stalled too.
+    if (!running.has(machine)) await shutDownDisk(machine);
+    await unmountDisk(machine);
+    await unmountAll(realPath(machine));
     await removeExternalState(machine, clock);
   }
   // Includes the loop devices of hostPath block volumes beside the machines' folders.
@@ -80,7 +85,7 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
  */
 async function removeMachines({ name, directory, clock }: RemovalOptions) {
   const machines = machineDirectories().filter((machine) => dirname(machine) === directory);
-  for (const machine of machines) await powerOff(machine, clock);
+  await allFinished(machines.map((machine) => shutDownDisk(machine).then(() => powerOff(machine, clock))));
   await removeUplink(name);
   const spaces = await labNamespaces(name);
   for (const namespace of spaces) await removeNamespace(namespace, clock);

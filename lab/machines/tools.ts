@@ -48,3 +48,9 @@ export async function linksIn(namespace: string): Promise<string[]> {
   }[];
   return links.flatMap(({ ifname }) => (ifname === undefined ? [] : [ifname]));
 }
+
+/** Like `Promise.all`, but it rejects only after all have settled, so that no work overlaps the caller's clean-up. */
+export async function allFinished(work: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(work);
+  await Promise.all(work);
+}

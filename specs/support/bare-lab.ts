@@ -11,7 +11,6 @@ import { labPaths, namespaceOf, SWITCH } from '../../lab/machines/plan.ts';
 import { enterMachineCommand, powerOn } from '../../lab/machines/power.ts';
 import { waitForRegistry } from '../../lab/machines/ready.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
-import { disconnectMachine } from '../../lab/machines/switch.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { labLeftovers } from './lab.ts';
 import { newerServer } from './newer-server.ts';
@@ -33,12 +32,7 @@ export async function startBareLab(home: string) {
   const planOf = (machine: string) => plan.machines.find((one) => one.name === machine)!;
   const names = plan.machines.map((machine) => machine.name);
   const boot = (machine: string) => startMachine(plan, planOf(machine), { clock });
-
-  /** The link goes first, so that peers see no connection close, as after a power failure. */
-  async function kill(machine: string): Promise<void> {
-    await disconnectMachine(plan, machine);
-    await killMachine(plan, planOf(machine), { clock });
-  }
+  const kill = (machine: string) => killMachine(plan, planOf(machine), { clock });
 
   async function shell(machine: string, script: string): Promise<string> {
     const variables = [

@@ -1,0 +1,73 @@
+// The guard of the calls that stop, freeze or fill a file system. Every path that they get here is on a scratch image,
+// so that a broken guard cannot reach the computer's disk.
+import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { controlDisk, type Disk, type DiskAction } from '../../lab/machines/disk-control.ts';
+import { createNodeDisk, diskOf, shutDownDisk, unmountDisk } from '../../lab/machines/node-disk.ts';
+
+const machines = [mkdtempSync('/tmp/tdisk-'), mkdtempSync('/tmp/tdisk-')];
+const [own, other] = machines.map(diskOf) as [Disk, Disk];
+const write = ({ mountPoint }: Disk, name: string) =>
+  writeFile(join(mountPoint, name), 'text', { flush: true });
+
+beforeAll(async () => {
+  for (const machine of machines) await createNodeDisk(machine);
+  mkdirSync(join(other.mountPoint, 'unmounted'));
+  symlinkSync(other.mountPoint, join(own.mountPoint, 'link'));
+}, 60_000);
+
+afterAll(async () => {
+  for (const machine of machines) {
+    await shutDownDisk(machine);
+    await unmountDisk(machine);
+    rmSync(machine, { recursive: true });
+  }
+}, 60_000);
+
+/** Does not rely on the code under test. */
+function requireScratchImages(): void {
+  const devices = ['/tmp', own.mountPoint, other.mountPoint].map((path) => statSync(path).dev);
+  expect(new Set(devices).size).toBe(3);
+}
+
+test.each(['shut down', 'freeze', 'thaw', 'fill', 'free'] as const)(
+  'refuses to %s another file system',
+  async (action) => {
+    requireScratchImages();
+    const wrong = [
+      { ...own, mountPoint: other.mountPoint },
+      { ...own, mountPoint: join(other.mountPoint, 'unmounted') },
+      { ...own, mountPoint: join(own.mountPoint, 'link') },
+      { ...other, image: `${other.image}.missing` },
+    ];
+    for (const disk of wrong)
+      await expect(controlDisk(disk, action)).rejects.toThrow(`${disk.image} is not mounted there`);
+    await write(other, action);
+    await write(own, action);
+  },
+  60_000,
+);
+
+test('acts on its own image alone, and can repeat each action', async () => {
+  requireScratchImages();
+  const twice = async (action: DiskAction) => {
+    await controlDisk(own, action);
+    await controlDisk(own, action);
+    await write(other, `beside ${action}`);
+  };
+  await twice('fill');
+  rmSync(join(own.mountPoint, 'fill'), { force: true });
+  await expect(write(own, 'full')).rejects.toThrow('ENOSPC');
+  await twice('free');
+  await write(own, 'freed');
+  await twice('freeze');
+  const waiting = write(own, 'frozen').catch(String);
+  await twice('shut down');
+  await twice('thaw');
+  expect(await waiting).toMatch(/EIO|EROFS/);
+}, 60_000);
+
+test('a new image is sparse', () => {
+  expect(statSync(other.image).blocks * 512).toBeLessThan(64 * 2 ** 20);
+});
