@@ -16,12 +16,12 @@ export function labTable(machines: readonly MachineState[]): string {
 
 type MachineFaults = Pick<
   MachineState,
-  'name' | 'cuts' | 'slow' | 'paused' | 'clockOffsetMs' | 'isDiskFull' | 'isDiskStalled'
+  'name' | 'cuts' | 'slow' | 'paused' | 'clockOffsetMs' | 'isDiskFull' | 'isDiskStalled' | 'applicationFaults'
 >;
 
 /** Lists a machine's faults, such as `cut from all` or `agent is paused, clock +10m`, or returns `<none>`. */
 export function formatFaults(machine: MachineFaults): string {
-  const faults = [...networkFaults(machine), ...localFaults(machine)];
+  const faults = [...networkFaults(machine), ...localFaults(machine), ...(machine.applicationFaults ?? [])];
   return faults.length === 0 ? '<none>' : faults.join(', ');
 }
 

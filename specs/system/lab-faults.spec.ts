@@ -2,13 +2,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
-import { CgroupFreezer } from '../../lab/machines/pod-pause.ts';
 import { readFile } from 'node:fs/promises';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { FaultTarget, Heal, WorldFault } from '../../lab/engine/world.ts';
 import { readFaults } from '../../lab/machines/faults.ts';
 import { machineStates } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
+import { CgroupFreezer } from '../../lab/machines/pod-pause.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';

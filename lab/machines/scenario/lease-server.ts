@@ -5,6 +5,7 @@ import { connect } from '../../../library/connect.ts';
 import { scopedClock } from '../../../library/scoped-clock.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { retry } from '../../../messaging/retry.ts';
+import { serialQueue } from '../../../messaging/serial-queue.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { removeLab } from '../removal.ts';
 import { FaultLeases, type LeaseEffect, type MachineFault } from './leases.ts';
@@ -31,12 +32,7 @@ export async function serveLeases(
 ): Promise<void> {
   const leases = new FaultLeases(plan, clock);
   const timers = scopedClock(clock);
-  let queue: Promise<unknown> = Promise.resolve();
-  const inOrder = <T>(work: () => Promise<T>): Promise<T> => {
-    const done = queue.then(work);
-    queue = done.catch(() => {});
-    return done;
-  };
+  const inOrder = serialQueue();
   const expire = async (id: number): Promise<void> => {
     const [fault] = leases.active.get(id) ?? [];
     await inOrder(() => leases.end(id));
@@ -60,7 +56,7 @@ export async function serveLeases(
   const following = leases.followPods(stopping.signal);
   reply({ id: 0 });
   if (process.connected) await once(process, 'disconnect', { signal }).catch(() => process.disconnect());
-  await queue;
+  await inOrder(async () => {});
   timers.cancelAll();
   stopping.abort();
   await following;

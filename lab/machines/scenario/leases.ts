@@ -21,6 +21,7 @@ import {
   pidsOf,
   runningProcesses,
 } from '../processes.ts';
+import { allFinished } from '../tools.ts';
 import { sandboxesVersion } from '../traffic/pod-addresses.ts';
 import { packetCounts } from '../traffic/tables.ts';
 
@@ -192,7 +193,8 @@ export class FaultLeases {
     const machines = this.#machinesWith(faults, 'off');
     if (machines.length === 0) return [];
     await this.#countPackets([...this.active.keys()], machines);
-    return killMachines(this.#plan, machines, { clock: this.#clock });
+    const warnings = await killMachines(this.#plan, machines, { clock: this.#clock });
+    return warnings.map((warning) => `is incomplete: ${warning}`);
   }
 
   #throttle(machine: string, percent: number): () => void {
@@ -223,9 +225,7 @@ export class FaultLeases {
     const processes = this.#machinesWith(changed, 'off', 'pause', 'freeze', 'crash').map((machine) =>
       this.#reconcileProcesses(machine),
     );
-    // A failure is reported only when all machines are done, so that the next call does not overlap this one.
-    for (const result of await Promise.allSettled([...disks, ...processes]))
-      if (result.status === 'rejected') throw result.reason;
+    await allFinished([...disks, ...processes]);
   }
 
   async #reconcileProcesses(machine: MachinePlan): Promise<void> {

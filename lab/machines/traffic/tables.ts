@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type LabPlan, namespaceOf } from '../plan.ts';
-import { runInNamespace } from '../tools.ts';
+import { allFinished, runInNamespace } from '../tools.ts';
 import { startDelayQueue, stopDelayQueue } from './delay-queue.ts';
 import { bridgeOf, podAddresses } from './pod-addresses.ts';
 import { delayOf, type LeasedTraffic, matchesOf, namesPods, TRAFFIC_TABLE, trafficScript } from './rules.ts';
@@ -29,15 +29,9 @@ export async function applyTraffic(
   const nodes = plan.machines.flatMap(({ name, roles }) =>
     roles.includes('node') && connected.includes(name) ? name : [],
   );
-  /** Waits for all nodes even if one fails, so that no write overlaps the rollback. */
-  const onNodes = async <T>(work: (machine: string) => Promise<T>): Promise<T[]> => {
-    const running = nodes.map(work);
-    await Promise.allSettled(running);
-    return Promise.all(running);
-  };
-  const pods = hasPods ? (await onNodes((machine) => podAddresses(plan, machine))).flat() : [];
+  const pods = hasPods ? (await Promise.all(nodes.map((machine) => podAddresses(plan, machine)))).flat() : [];
   const ended = before.filter(({ lease }) => !faults.some((fault) => fault.lease === lease));
-  await onNodes(async (machine) => {
+  const writes = nodes.map(async (machine) => {
     const options = { machine, bridge: bridgeOf(plan, machine), faults, ended, pods };
     const nft = (script: string) =>
       runInNamespace(namespaceOf(plan.name, machine), 'nft', ['-f', '-'], script);
@@ -47,6 +41,7 @@ export async function applyTraffic(
     if (!hasDelay && before.some(delayOf)) await stopDelayQueue(plan, machine, clock);
     if (faults.length === 0) await nft(`delete table ${TRAFFIC_TABLE}\n`);
   });
+  await allFinished(writes);
 }
 
 /** The packets that each lease has hit on the machine since its boot. Empty if it is off or has no such faults. */
