@@ -3,7 +3,7 @@
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
-import { type LinkImpairment, relayDevices, relayOf, startRelay, stopRelay } from './relay.ts';
+import { type LinkImpairment, relayDevices, startRelay, stopRelay, updateRelay } from './relay.ts';
 import { segmentBridge } from './switch.ts';
 import { ipBatch, linksIn, namespacePath } from './tools.ts';
 
@@ -17,11 +17,8 @@ export async function setLinkImpairment(
   clock: Clock,
 ): Promise<void> {
   if (await netem(plan, machine, desired)) return;
-  const current = relayOf(plan, machine.name);
-  const isUpToDate = current?.delayMs === desired?.delayMs && current?.lossPercent === desired?.lossPercent;
-  const isWired =
-    desired === undefined || (await linksIn(namespaceOf(plan.name, SWITCH))).includes(relayBridge(machine));
-  if (isUpToDate && isWired) return;
+  const isWired = (await linksIn(namespaceOf(plan.name, SWITCH))).includes(relayBridge(machine));
+  if (desired && isWired && updateRelay(plan, machine.name, desired)) return;
   await removeRelay(plan, machine, clock);
   if (desired === undefined) return;
   await startRelay(plan, machine.name, desired, clock);

@@ -10,6 +10,7 @@ import {
   processPolling,
   systemPath,
 } from '../../actors/node/drivers/runtime/processes.ts';
+import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
@@ -22,11 +23,12 @@ const READY_WITHIN_MS = 10_000;
 const EXIT_TIMEOUT_MS = 5_000;
 
 /**
- * $ARGV: marker, directory, machine, one-way delay in milliseconds, loss in percent. Frames keep their order. A full
- * queue drops the newest frame, as a router does.
+ * $ARGV: marker, directory, machine, and the file with the one-way delay in milliseconds and the loss in percent. The
+ * file is read for each batch of frames, so that a change needs no restart. Frames keep their order. A full queue drops
+ * the newest frame, as a router does.
  */
 const RELAY = `use strict; use Fcntl; use Time::HiRes qw(time);
-my (undef, undef, $machine, $delay, $loss) = @ARGV;
+my (undef, undef, $machine, $file) = @ARGV;
 sub tap {
   sysopen(my $device, '/dev/net/tun', O_RDWR | O_NONBLOCK) or die "/dev/net/tun: $!\\n";
   ioctl($device, 0x400454ca, pack('a16 s x22', $_[0], 0x1002)) or die "$_[0]: $!\\n";
@@ -46,6 +48,8 @@ while (1) {
   vec($readable, fileno($_), 1) = 1 for @taps;
   select($readable, undef, undef, $wait);
   my $now = time;
+  open(my $settings, '<', $file) or die "$file: $!\\n";
+  my ($delay, $loss) = split ' ', <$settings>;
   for my $side (0, 1) {
     while (sysread($taps[$side], my $frame, 65536)) {
       next if rand(100) < $loss || @{$queues[$side]} >= 10000;
@@ -80,7 +84,7 @@ export async function startRelay(
   const path = join(directory, 'logs', `relay-${machine}.log`);
   const log = openSync(path, 'w', 0o600);
   const where = namespaceOf(plan.name, SWITCH);
-  const args = [MARK, plan.directory, machine, String(slow.delayMs), String(slow.lossPercent)];
+  const args = [MARK, plan.directory, machine, writeSettings(plan, machine, slow)];
   const child = spawn('nsenter', [`--net=${namespacePath(where)}`, '--', 'perl', '-e', RELAY, ...args], {
     detached: true,
     cwd: '/',
@@ -114,11 +118,17 @@ export async function stopRelay(plan: LabPlan, machine: string, clock: Clock): P
   await killAndWait(pids, clock, EXIT_TIMEOUT_MS);
 }
 
-/** The current settings of a machine's relay, or undefined if none is running. */
-export function relayOf(plan: LabPlan, machine: string): LinkImpairment | undefined {
-  const [relay] = perlHelpers(MARK, plan, machine);
-  const [delayMs = 0, lossPercent = 0] = relay?.settings.map(Number) ?? [];
-  return relay && { delayMs, lossPercent };
+/** Changes the settings of the machine's relay. False if no relay that reads them is running. */
+export function updateRelay(plan: LabPlan, machine: string, slow: LinkImpairment): boolean {
+  const file = writeSettings(plan, machine, slow);
+  return perlHelpers(MARK, plan, machine).some(({ settings }) => settings[0] === file);
+}
+
+/** Returns the path of the file. */
+function writeSettings(plan: LabPlan, machine: string, { delayMs, lossPercent }: LinkImpairment): string {
+  const file = join(labPaths(plan.directory).machine(SWITCH), `relay-${machine}`);
+  writeDurablySync(file, `${delayMs} ${lossPercent}\n`);
+  return file;
 }
 
 /** The Perl programs whose arguments are the marker, the lab's directory, the machine and their settings. */

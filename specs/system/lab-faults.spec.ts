@@ -189,10 +189,14 @@ test.each([
   ['server', 'n2'],
   ['n1', 'far'],
   ['n1', 'n2'],
-  ['n1', undefined],
+  ['n1', 'all'],
 ])('a one-way partition of %s from %s stays one-way without a neighbor cache', async (target, peer) => {
   for (const direction of ['in', 'out']) {
-    const { heal } = await inject({ type: 'partition', direction }, [target], peer ? [peer] : undefined);
+    const { heal } = await inject(
+      { type: 'partition', direction },
+      [target],
+      peer === 'all' ? undefined : [peer],
+    );
     for (const machine of ['n1', 'n2', 'sw']) await lab.on(machine, 'ip', 'neighbor', 'flush', 'all');
     const counts = await Promise.all([
       delivered('far', 'server'),
@@ -326,6 +330,17 @@ test('concurrent commands and leases keep the faults of each other', async () =>
     { slow: { delayMs: 2 } },
   ]);
   expect([await delivered('far', 'server'), await delivered('server', 'far')]).toEqual([0, 3]);
+});
+
+test('a slow link lets no packet through early while another fault of it comes and goes', async () => {
+  const slow = (delayMs: number) =>
+    leases.acquire([{ type: 'slow', machine: 'n2', delayMs, lossPercent: 0 }], 60_000);
+  heals.push(await slow(100));
+  const pings = sh('far', `ping -q -c 500 -i 0.01 ${addressOf('server')}`);
+  const heal = await slow(200);
+  expect(await roundTripMs('other', 'server')).toBe(600);
+  await heal();
+  expect(await pings).toMatch(/ = 2\d\d\./);
 });
 
 test('a change that fails halfway is neither listed nor in force', async () => {

@@ -20,8 +20,15 @@ const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff'];
  */
 export function checkHealthy(plan: LabPlan): void {
   const faulty = machineStates(plan).filter(
-    ({ power, cuts, slow, paused, clockOffsetMs, isDiskFull }) =>
-      power !== 'on' || cuts.length > 0 || slow || paused || clockOffsetMs || isDiskFull,
+    ({ applicationFaults, power, cuts, slow, paused, clockOffsetMs, isDiskFull, isDiskStalled }) =>
+      power !== 'on' ||
+      cuts.length > 0 ||
+      slow ||
+      applicationFaults ||
+      paused ||
+      clockOffsetMs ||
+      isDiskFull ||
+      isDiskStalled,
   );
   if (faulty.length === 0) return;
   const names = faulty.map(({ name }) => name).join(', ');
