@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatFaults } from '../../cli/lab/print.ts';
 import { programPath } from '../../daemon/supervision/roles.ts';
 import { machineStates } from '../../lab/machines/lab.ts';
 import { MACHINE_FAULTS } from '../../lab/machines/scenario/support.ts';
@@ -52,10 +53,7 @@ async function run(exitCode: number, args: string[]): Promise<Report> {
 
 const faultyMachines = (): string =>
   machineStates(lab.plan)
-    .filter(
-      ({ power, cuts, slow, paused, clockOffsetMs }) =>
-        power !== 'on' || cuts.length || slow || paused || clockOffsetMs,
-    )
+    .filter((machine) => machine.power !== 'on' || formatFaults(machine) !== '<none>')
     .map(({ name }) => name)
     .join();
 
@@ -88,6 +86,9 @@ test('all other fault types are injected and healed, even when they overlap', as
   const fields: Record<string, object> = {
     'container-kill': { at: '0s' },
     'pod-kill': { at: '0s' },
+    'pod-pause': { at: '0s', count: 'all' },
+    'network-delay': { at: '0s', target: { kind: 'Node' }, count: 'all', delay: '10ms' },
+    'network-loss': { at: '0s', target: { kind: 'Node' }, count: 'all', percent: 20 },
     'node-drain': { at: '0s', duration: '1s' },
     'store-restart': { at: '3s' },
     'clock-skew': { at: '2s', offset: '5s' },

@@ -111,10 +111,10 @@ function effectChains(faults: readonly LeasedTraffic[]): string[] {
     };
     // Without peers, a packet between two targets is delayed at both.
     if (!fault.peers) addDelay();
-    const rules = [...sums].map(
-      (sum) =>
-        `meta mark & ${DELAY_MASK} == ${markOf(sum)} meta mark set meta mark & 0xffff | ${markOf(plusDelay(sum))} return`,
-    );
+    const rules = [...sums].map((sum) => {
+      const marked = `meta mark & 0xffff | ${markOf(plusDelay(sum))}`;
+      return `meta mark & ${DELAY_MASK} == ${markOf(sum)} meta mark set ${marked} return`;
+    });
     addDelay();
     return chain(fault.lease, [count, ...rules]);
   });
