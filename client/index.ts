@@ -3,5 +3,5 @@ export { Client, clientOf, containerNamesOf } from './client.ts';
 export { CLIENT_LIMITS } from './limits.ts';
 export { describePod, PodRef } from './pod.ts';
 export type { RemoteConnection, RemoteInput, RemoteProcess } from './remote.ts';
-export { DEFAULT_NAMESPACE, kindNamed, parseObjectId } from './target.ts';
+export { DEFAULT_NAMESPACE, kindNamed } from './target.ts';
 export type * from './types.ts';

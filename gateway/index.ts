@@ -17,7 +17,6 @@ import { listen, type Tls } from './server.ts';
 import { GatewayTelemetry } from './telemetry.ts';
 import { handleUpgrade } from './upgrades.ts';
 
-export { ADMINISTRATORS } from '../schemas/access/user.ts';
 export type { Tls } from './server.ts';
 
 export interface GatewayOptions {

@@ -7,7 +7,6 @@ export {
   BUILT_IN,
   exactPlural,
   findKind,
-  isBuiltInGroup,
   isSharedName,
   KindTable,
   kindOf,

@@ -11,7 +11,7 @@ export {
   withoutDeadline,
 } from './decisions/decide.ts';
 export { isUserEvent } from './decisions/decide-durable.ts';
-export { RETRY, repairableWork } from './decisions/decide-repair.ts';
+export { repairableWork } from './decisions/decide-repair.ts';
 export { sortOfMethod } from './decisions/observed-calls.ts';
 export { isQuery, noteOfCall, replyToWait } from './decisions/replies.ts';
 export {

@@ -116,7 +116,7 @@ export {
 } from './store/log-runs.ts';
 export type { Move } from './store/moves.ts';
 export { objectBucket } from './store/object-bucket.ts';
-export { isLogKey, ownerOfPage, PAGES, pageKindOf } from './store/pages.ts';
+export { isLogKey, ownerOfPage, pageKindOf } from './store/pages.ts';
 export {
   deletePlainRecord,
   listPlainRecords,

@@ -2,5 +2,4 @@
 
 export { serveLogs } from './logs.ts';
 export { serveUpgrade } from './serve-upgrade.ts';
-export type { PodStreamRequest } from './stream-request.ts';
 export { refuseUpgrade } from './upgrade.ts';

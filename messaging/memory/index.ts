@@ -3,7 +3,6 @@ export * from './faults.ts';
 export { ManualClock, TIMERS } from './manual-clock.ts';
 export {
   createMemoryBus,
-  createMemoryStore,
   type MemoryNetwork,
   type MemoryNetworkOptions,
   memoryNetwork,

@@ -338,8 +338,3 @@ export function memoryNetwork(options: MemoryNetworkOptions): MemoryNetwork {
 export function createMemoryBus(options: MemoryNetworkOptions): Bus {
   return memoryNetwork(options).bus('only');
 }
-
-/** Creates a store on a private network, for specs with a single client. */
-export function createMemoryStore(options: MemoryNetworkOptions): Store {
-  return memoryNetwork(options).store('only');
-}

@@ -1,7 +1,7 @@
 // One container of a pod: image, command, environment, ports, resources, mounts.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { ATOMIC_MAP, localObjectReference, optionalKey, quantities } from '../references.ts';
+import { ATOMIC_MAP, optionalKey, quantities } from '../references.ts';
 import { choice, flag, int32, quantity, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { lifecycle, probe } from './probe.ts';
@@ -231,8 +231,6 @@ export const ephemeralContainer = meta(
   }),
   'A container added to a running pod for debugging.',
 );
-
-export const imagePullSecret = localObjectReference;
 
 export type Container = t.TypeOf<typeof container>;
 export type EphemeralContainer = t.TypeOf<typeof ephemeralContainer>;

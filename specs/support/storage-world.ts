@@ -1,5 +1,4 @@
 // A test cluster for volume specs: a host, nodes that provision volumes, and shorthands for API requests.
-import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
@@ -147,6 +146,3 @@ export function podUsing(name: string, claims: readonly string[], spec: object =
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
   return podNamed(name, { volumes, ...spec });
 }
-
-export const claimKeyOf = (name: string) =>
-  keyOf({ plural: 'persistentvolumeclaims', namespace: 'default', name });

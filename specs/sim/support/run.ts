@@ -4,7 +4,7 @@ import { desiredPodRoutes } from '../../../actors/node/drivers/network/routes.ts
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { CLUSTER, type SimOptions, SwarmCluster } from './cluster.ts';
+import { type SimOptions, SwarmCluster } from './cluster.ts';
 import type { BrokenInvariant } from './invariants.ts';
 import { NAMESPACE } from './kinds.ts';
 import type { CheckedNode } from './nodes.ts';
@@ -285,5 +285,3 @@ async function stop(cluster: SwarmCluster): Promise<void> {
   }
   await timeline.advance(0);
 }
-
-export { CLUSTER };
