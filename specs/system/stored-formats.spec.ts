@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { runInThisContext } from 'node:vm';
 import { connect } from '@nats-io/transport-node';
 import { defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
 import { fromPromise, setup } from 'xstate';
@@ -105,6 +106,8 @@ test('format 6: a running fan-out', async () => {
     },
   });
   await using app = await serve({ nats: nats.url, kinds: [Part, Sum], logger });
+  // A new client's first call can end with an unknown outcome if it is resent to a busy actor on a new replica.
+  await app.actor(Sum, 'all').until(({ status }) => status?.state.total === 44_850, WAIT);
   expect(await Sum.of(app, 'all').read(undefined, WAIT)).toBe(44_850);
   expect([...ran].sort()).toEqual(range(300).slice(200));
 });
@@ -172,6 +175,12 @@ test('the fields of 0.9: the state and the keys of a failed handler', async () =
     state: { booked: [] as (number | string)[] },
     mutations: { book: ({ state }, what: number | string) => state.booked.push(what) },
   });
+  // The stored run failed after an earlier call without a key. It has a digest of this `{ key }` option's source text,
+  // which Jest's compiler would reformat.
+  const ship: () => Promise<void> = runInThisContext(`(Wallet) => async ({ state, id, call }) => {
+    await call(Wallet, id, { key: 'shipped' }).book('shipped');
+    state.isDone = true;
+  }`)(Wallet);
   const Job = defineHandlers({
     kind: 'Job',
     state: { amount: 1, isDone: false },
@@ -184,11 +193,7 @@ test('the fields of 0.9: the state and the keys of a failed handler', async () =
         await call(Wallet, id, { key: 'debit' }).book(id === 'varying' ? 7 : state.amount);
         state.isDone = true;
       },
-      // The stored run had the same key in its source, but failed after an earlier call without one.
-      async ship({ state, id, call }) {
-        await call(Wallet, id, { key: 'shipped' }).book('shipped');
-        state.isDone = true;
-      },
+      ship,
     },
   });
   await using app = await serve({ nats: nats.url, kinds: [Wallet, Job], logger });
