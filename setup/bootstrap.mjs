@@ -1,8 +1,9 @@
-// The entry point of the demo, check, test and bench scripts. It installs what the command needs, compiles, and runs the
+// The entry point of the scripts of package.json. It installs what the command needs, compiles, and runs the
 // command. It is plain JavaScript without dependencies, because a fresh clone has none yet.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ensureBuilt } from './build.mjs';
+import { runChaos } from './chaos.mjs';
 import { ensurePackages } from './debian.mjs';
 import { commandProblem, exitCodeOf, nodeProblem } from './decide.mjs';
 import { runDemo } from './demo.mjs';
@@ -19,6 +20,7 @@ async function main(command, args) {
   if (problem !== undefined) throw new SetupProblem(problem);
   passSignals();
   if (command === 'demo') return exitCodeOf(await runDemo(root, args));
+  if (command === 'chaos') return exitCodeOf(await runChaos(root, args));
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
   if (command === 'check') return runChecks(root, args);

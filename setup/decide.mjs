@@ -4,6 +4,7 @@
 const NEEDED_NODE = [20, 11];
 export const COMMANDS = [
   'demo',
+  'chaos',
   'check',
   'test',
   'test:core',
@@ -88,7 +89,7 @@ export function canRunContainers({ status, mounts }) {
 const NOT_FOR_DEMO = [
   /^@(biomejs|hono|kubernetes|swc|types|xstate)\//,
   /^@nats-io\/(jetstream|kv|services)$/,
-  /^(express|fast-check|hono|jest|kubernetes-types|pg|playwright-core|react(-dom)?|typescript|vitest|xstate-\w+|zod)$/,
+  /^(express|fast-check|hono|ioredis|jest|kubernetes-types|pg|playwright-core|react(-dom)?|typescript|vitest|xstate-\w+|zod)$/,
 ];
 
 /** Returns a package.json with only the dependencies that the demo needs. */

@@ -33,7 +33,7 @@ test('an unknown command exits with 1 and one line, before anything is installed
     status: 1,
     stdout: '',
     stderr:
-      'unknown command "dance"; use npm run with one of demo, check, test, test:core, test:containers, test:package, test:system, bench\n',
+      'unknown command "dance"; use npm run with one of demo, chaos, check, test, test:core, test:containers, test:package, test:system, bench\n',
   });
 });
 

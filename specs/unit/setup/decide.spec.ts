@@ -20,7 +20,7 @@ test('rejects an old Node.js version and names the required one', () => {
 
 test('rejects an unknown command and lists the valid ones', () => {
   expect(decide('commandProblem', 'tests')).toBe(
-    'unknown command "tests"; use npm run with one of demo, check, test, test:core, test:containers, test:package, test:system, bench',
+    'unknown command "tests"; use npm run with one of demo, chaos, check, test, test:core, test:containers, test:package, test:system, bench',
   );
   expect(decide('commandProblem')).toContain('no command given');
   expect(decide('commandProblem', 'bench')).toBeNull();
