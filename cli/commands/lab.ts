@@ -1,9 +1,11 @@
 // `troupe lab`: runs a cluster on isolated machines inside this one, and injects faults: partitions (`cut`), kills,
 // pauses and latency (`slow`). No process holds the lab's state; each command finds the lab by its directory and name.
+
 import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
+import { checkImages } from '../../lab/machines/images.ts';
 import {
   fillDisks,
   heal,
@@ -153,11 +155,13 @@ export const command: CommandDefinition<LabFlags> = {
 async function up(session: Session, names: string[], flags: LabFlags): Promise<void> {
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab');
   const images = parseLabImages(flags);
+  await checkImages(images);
   const requested = parseLabTopology(session, flags);
   const existing = readLab(requested.directory);
   if (existing) {
     requireCompleteLab(existing);
     checkSameTopology(existing, requested, flags);
+    await (await import('../../lab/machines/image-updates.ts')).updateImages(existing, images, session.clock);
     session.print(`lab "${existing.name}" is already up: ${existing.directory}`);
     return printStatus(session, existing, flags);
   }

@@ -1,4 +1,5 @@
 // Parses the arguments and flags of `troupe lab`, and validates them against the target lab. Read-only.
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { MAX_MEMBERS } from '../../daemon/members/list.ts';
@@ -261,9 +262,11 @@ function parseInRange(flag: string, text: string | undefined, max: number): numb
 export function parseLabImages({ image }: LabFlags): LabImage[] {
   const requested = image ?? [...LAB_IMAGES];
   return requested.map((name) => {
-    const known = LAB_IMAGES.find((one) => one === name);
-    if (known) return known;
-    throw new UsageError(`invalid --image "${name}": use one of ${LAB_IMAGES.join(', ')}`, 'lab');
+    if (LAB_IMAGES.some((one) => one === name) || existsSync(name)) return name;
+    throw new UsageError(
+      `invalid --image "${name}": use one of ${LAB_IMAGES.join(', ')}, or the path of an image archive`,
+      'lab',
+    );
   });
 }
 

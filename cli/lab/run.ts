@@ -4,6 +4,8 @@ import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
+import { updateImages } from '../../lab/machines/image-updates.ts';
+import { checkImages } from '../../lab/machines/images.ts';
 import { readLab, requireRoot, startLab } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
@@ -68,6 +70,7 @@ async function runInLab(
     hosts: `${scenario.cluster.hosts}`,
   };
   const requested = parseLabTopology(session, topology);
+  await checkImages(images);
   requireRoot();
   const existing = readLab(requested.directory);
   if (existing) {
@@ -78,7 +81,8 @@ async function runInLab(
   const progress = new Progress(stderr, clock);
   const plan = existing ?? (await createLab(requested, clock));
   await using leases = new LeaseClient(plan, !existing);
-  if (!existing) await startLab(plan, images, { clock, progress, signal });
+  if (existing) await updateImages(plan, images, clock);
+  else await startLab(plan, images, { clock, progress, signal });
   await using world = await MachineWorld.open(plan, leases, clock, signal);
   const library = (): typeof import('../../library/connect.ts') => requireOwn('troupe');
   const contextFile = labPaths(plan.directory).context;
@@ -87,7 +91,7 @@ async function runInLab(
   let step = progress.step('waiting for the manifests to settle');
   const stopPullWarnings = onFailedPull(world, (image) =>
     progress.log(
-      `Warning: cannot pull ${printableLine(image)}. Push it after "troupe lab up": ` +
+      `Warning: cannot pull ${printableLine(image)}. Pass its archive with --image: ` +
         'see docs/guides/lab.md#use-your-own-images',
     ),
   );

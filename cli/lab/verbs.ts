@@ -60,7 +60,7 @@ function declareTopology(up: Command): void {
     .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)')
     .option(
       '--image <name>',
-      'image to serve, busybox or nginx; may be repeated (default: both)',
+      'image to serve: busybox, nginx or the path of an image archive; may be repeated (default: busybox and nginx)',
       collectRepeated,
     );
   declareServices(declareLiveness(up));

@@ -15,7 +15,7 @@ export const LAB_IMAGES = ['busybox', 'nginx'] as const;
 /** One of `LAB_IMAGES`, or the path of an OCI or Docker image archive. */
 export type LabImage = string;
 
-const archivesIn = (images: readonly LabImage[]): string[] =>
+export const archivesIn = (images: readonly LabImage[]): string[] =>
   images.filter((image) => !LAB_IMAGES.some((name) => name === image));
 
 /** Checks the archives before a lab starts, and resolves to the full names of their images. Errors: `BAD_REQUEST`. */

@@ -59,7 +59,7 @@ test('an image that was not pushed is named while the run waits', async () => {
     if (progress.includes('cannot pull') && !runner.killed) runner.kill('SIGINT');
   });
   await once(runner.stderr, 'close');
-  expect(progress).toContain('cannot pull shop/storefront:2. Push it after "troupe lab up"');
+  expect(progress).toContain('cannot pull shop/storefront:2. Pass its archive with --image');
   expect(await leftovers()).toEqual([]);
 });
 

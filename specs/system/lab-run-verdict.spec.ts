@@ -1,6 +1,8 @@
 // What makes `troupe lab run` fail or warn, and the Events and logs of its report.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { imageOf, writeOciArchive } from '../../lab/registry/image.ts';
+import { buildBusybox } from '../../lab/registry/images.ts';
 import type { Report } from '../../lab/reports/report.ts';
 import type { ScenarioSpec, StepSpec } from '../../lab/scenarios/spec.ts';
 import { object, service, workload } from '../sim/support/apps.ts';
@@ -167,4 +169,24 @@ test('warnings are in the headline, and with --strict an inherited claim fails t
   const removal = second.report.warnings[0]!.split(': troupe ')[1]!;
   expect(await troupe(removal.split(' '))).toMatchObject({ code: 0 });
   expect(await run([set], {}, '--strict')).toMatchObject({ code: 0, report: { warnings: [] } });
+});
+
+test('each run gets the build in its image archive, although the node has the tag already', async () => {
+  const base = await buildBusybox(join(work, 'image'));
+  const archive = join(work, 'shop.tar');
+  for (const build of ['first', 'second']) {
+    const config = { ...JSON.parse(base.config.toString()), config: { Env: [`BUILD=${build}`] } };
+    await writeOciArchive(
+      imageOf(base.layer, Buffer.from(JSON.stringify(config))),
+      'docker.io/team/shop:1',
+      archive,
+    );
+    const { result } = await run(
+      [pod(build, 'echo $BUILD; sleep 999', { image: 'team/shop:1' })],
+      {},
+      '--image',
+      archive,
+    );
+    expect(result.logs).toMatchObject([{ pod: `default/${build}`, text: build }]);
+  }
 });

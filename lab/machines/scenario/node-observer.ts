@@ -34,6 +34,12 @@ export function addressOf(service: Service): ServiceAddress | undefined {
   return { name: pathOf(service), host: clusterIP, port, isHttp };
 }
 
+/** Connects to the containerd of the machine with this directory. */
+export function connectRuntime(directory: string, clock: Clock): Runtime {
+  const { socket } = containerdPaths(join(statePaths(directory).node, 'containerd'));
+  return connectCri({ socket, clock });
+}
+
 interface ObserverOptions {
   /** The machine's directory. */
   readonly directory: string;
@@ -58,8 +64,7 @@ export class NodeObserver {
 
   get runtime(): Runtime {
     const { directory, clock } = this.#options;
-    const { socket } = containerdPaths(join(statePaths(directory).node, 'containerd'));
-    this.#runtime ??= connectCri({ socket, clock });
+    this.#runtime ??= connectRuntime(directory, clock);
     return this.#runtime;
   }
 

@@ -25,7 +25,10 @@ test.each([
     'lab up --name ../x',
     'error: invalid --name "../x": use up to 20 characters from a-z, 0-9 and \'-\', starting with a letter',
   ],
-  ['lab up --image redis', 'error: invalid --image "redis": use one of busybox, nginx'],
+  [
+    'lab up --image redis',
+    'error: invalid --image "redis": use one of busybox, nginx, or the path of an image archive',
+  ],
   ['lab up --members 8', 'error: invalid argument "8" for "--members" flag: must be in range [1-7]'],
   ['lab up --members 3 --hosts 2', 'error: --members cannot be combined with --hosts'],
   ['lab up --members 3 --nodes 2', 'error: --nodes includes the members, so it must be at least 3'],
