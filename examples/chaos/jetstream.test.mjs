@@ -1,14 +1,18 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { startLab } from 'troupe/lab';
 import { imageOf } from './image.mjs';
 
+const server = process.env.NATS_SERVER || 'nats-server';
+assert.doesNotMatch(`${execFileSync(server, ['-v'])}`, /v2\.\d\./, 'set NATS_SERVER to 2.10 or later');
+
 test('JetStream loses acknowledged messages in a power cut, unless it syncs each one', async (t) => {
   const lab = await startLab({
     nodes: 1,
-    images: [imageOf('nats:local', [process.env.NATS_SERVER || 'nats-server'])],
+    images: [imageOf('nats:local', [server])],
     manifests: `${import.meta.dirname}/jetstream.yaml`,
     report: 'out/jetstream',
   });

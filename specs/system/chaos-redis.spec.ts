@@ -41,7 +41,10 @@ test('a blocked ioredis client hangs after a power cut of its server, unless it 
   const errors: string[] = [];
   guarded.on('error', ({ message }) => errors.push(message));
   const job = until('a job', async () => (await guarded.blpop('guarded', 15)) ?? undefined, 300_000);
-  await untilInfo(await connectTo('store'), 'blocked_clients:2');
+  // Until the server's kernel has acknowledged a request, TCP would send it again, and so notice the restart.
+  const observer = await connectTo('store');
+  const blocked = async () => String(await observer.client('LIST')).match(/idle=[2-9] flags=b/g);
+  await until('both clients have been blocked for a second', async () => (await blocked())?.[1]);
 
   await lab.run({ type: 'node-kill', target: 'n1', duration: '3s' });
   await lab.run({ type: 'settle' });
