@@ -27,7 +27,13 @@ export function declareLab(lab: Command): void {
   for (const [flags, option] of options) lab.addOption(Object.assign(new Option(flags), option).hideHelp());
   // Added last, so that the other verbs do not accept its flags.
   const description = 'Run a scenario on the lab, or on a temporary lab if none is up';
-  const run = addVerb(lab, 'run', '', description, '-f app/ --scenario node-loss.yaml --report out/');
+  const run = addVerb(
+    lab,
+    'run',
+    '',
+    description,
+    '-f app/ --image app.tar --scenario node-loss.yaml --strict --report out/',
+  );
   declareModulesAndReport(declareInputs(run))
     .option('--seed <number>', 'picks targets and moments (default: 1)')
     .option('--strict', 'fail the run if it has a warning, such as a fault that hit nothing');

@@ -108,6 +108,7 @@ export function terminalReport(report: Report): string {
   );
   const table = alignTabs(['FAULT\tSEEDS\tHITS\tAFFECTED', ...rows].join('\n'), TABLE_TABS).split('\n');
   const trace = seeds.length === 1 && seeds[0]!.traceHash ? `, trace ${seeds[0]!.traceHash}` : '';
+  const verdict = `${verdictText(report)} in ${timeLabel(elapsedMs)}${trace}${caveatText(report)}`;
   const paragraphs = [
     rows.length > 0 ? table : [],
     ...failures.map((failure) => [
@@ -121,9 +122,7 @@ export function terminalReport(report: Report): string {
     ]),
     passed && passingExample ? clientLines(passingExample) : [],
     warnings.map((warning) => `Warning: ${warning}`),
-    [
-      `${passed ? 'PASS' : 'FAIL'} ${scenario}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${trace}${caveatText(report)}`,
-    ],
+    [`${passed ? 'PASS' : 'FAIL'} ${scenario}: ${verdict}`],
   ];
   return paragraphsText(paragraphs);
 }

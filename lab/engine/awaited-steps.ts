@@ -1,4 +1,5 @@
-// Runs the steps that wait for a result: `settle`, `exec`, `deploy`, `release` and `node-upgrade`. A timeout fails the run.
+// Runs the steps that wait for a result: `settle`, `exec`, `deploy`, `release` and `node-upgrade`.
+// A timeout fails the run.
 import { parseObjectId } from '../../client/target.ts';
 import type { Random } from '../../messaging/ports.ts';
 import type { AwaitedStep, ExecStep, ReleaseStep } from '../scenarios/scenario.ts';

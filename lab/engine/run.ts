@@ -7,7 +7,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { appliedObjects, type Scenario } from '../scenarios/scenario.ts';
-import type { Problem } from './check.ts';
+import type { Check, Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { errorRateViolation } from './error-rate.ts';
 import { unfinishedExec } from './exec-step.ts';
@@ -130,6 +130,14 @@ export async function settle(
   return undefined;
 }
 
+function builtInChecks(scenario: Scenario, world: LabWorld, jobs: JobWatch): Check[] {
+  return scenario.invariants.flatMap((spec) =>
+    spec.type === 'jobs-succeed'
+      ? jobs.check(spec)
+      : [builtInCheck(spec, world, scenario) ?? [], finalCheck(spec, world) ?? []].flat(),
+  );
+}
+
 function checksJobs({ invariants }: Scenario): boolean {
   return invariants.some(({ type }) => type === 'jobs-succeed');
 }
@@ -202,11 +210,7 @@ async function runFaults(
   signal?.addEventListener('abort', run.abort);
   onPhase?.('faults');
   const stopClients = world.startClients?.();
-  const builtIn = scenario.invariants.flatMap((spec) =>
-    spec.type === 'jobs-succeed'
-      ? jobs.check(spec)
-      : [builtInCheck(spec, world, scenario) ?? [], finalCheck(spec, world) ?? []].flat(),
-  );
+  const builtIn = builtInChecks(scenario, world, jobs);
   const monitor = new Monitor({ world, checks: [...builtIn, ...invariants], state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
   const plan = planSchedule(scenario, random);

@@ -20,6 +20,7 @@ import {
 export function ReportView({ report }: { readonly report: Report }): VNode {
   const { scenario, passed, world, elapsedMs, failures, warnings, passingExample } = report;
   const caveat = caveatText(report);
+  const verdict = `${verdictText(report)} in ${timeLabel(elapsedMs)}${caveat}`;
   const pass = caveat ? { tone: 'warn', word: 'PASS with warnings' } : { tone: 'good', word: 'PASS' };
   const example = failures[0]?.example ?? passingExample;
   return (
@@ -30,9 +31,7 @@ export function ReportView({ report }: { readonly report: Report }): VNode {
           {passed ? pass.word : 'FAIL'}
         </span>
       </h1>
-      <p class="muted">
-        {`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${caveat}`}
-      </p>
+      <p class="muted">{`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdict}`}</p>
       {failures.map((failure) => (
         <Failure key={failure.example.seed} failure={failure} />
       ))}

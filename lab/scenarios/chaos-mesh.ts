@@ -245,7 +245,7 @@ function effectsOf({ spec }: Experiment, findings: Findings): PacketEffect[] {
   if (loss)
     effects.push({
       type: 'network-loss',
-      percent: percent(Number(loss.loss) || loss.loss, 'spec.loss.loss', findings),
+      percent: percent(Number(loss.loss) || loss.loss, 'spec.loss.loss', findings) as number,
     });
   return effects;
 }

@@ -16,6 +16,7 @@ import { hostNameOf, type LabPlan, labPaths, type MachinePlan, type MachineRole 
 import type { LeaseClient } from './lease-client.ts';
 import type { LeaseEffect } from './leases.ts';
 import { addressOf, NodeObserver } from './node-observer.ts';
+import { sparedVolumeWarnings } from './spared-volumes.ts';
 import { faultsOfStep } from './step-faults.ts';
 
 const CONNECT_MS = 30_000;
@@ -131,6 +132,10 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     }
     if (fault.type === 'clock-skew' && !['Node', 'Host'].includes(fault.target.kind))
       warn('does not change the clock of containers, only that of the agent');
+    if (['node-kill', 'disk-full', 'disk-stall'].includes(fault.type)) {
+      const nodes = targets.map(({ name }) => name);
+      for (const warning of sparedVolumeWarnings(nodes, this.objects)) warn(warning);
+    }
     const named = faultsOfStep(fault, injection, this.#plan, this.objects);
     const report = ({ hits, warnings }: LeaseEffect): void => {
       for (const [index, count] of hits.entries()) if (count > 0) hit(named[index]!.name, count);

@@ -1,7 +1,8 @@
-// Keeps the last lines of each container's log. It reads a log when its container ends, since the pod may be gone later.
+// Keeps the last lines of each container's log. It reads a log when its container ends, before the pod is gone.
 import { buffer } from 'node:stream/consumers';
 import { unlessAborted } from '../../../client/signals.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import { retry } from '../../../messaging/retry.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isKind, labelOf, pathOf } from '../../engine/objects.ts';
 import { lastLines } from '../../engine/output-tail.ts';
@@ -83,19 +84,13 @@ export class PodLogs {
     const deadline = new AbortController();
     const timer = clock.after(READ_MS, () => deadline.abort());
     const signal = AbortSignal.any([this.#signal, deadline.signal]);
-    let reason: unknown = new Error('its node did not answer');
+    const retryIf = (error: unknown): boolean => !hasCode(error, 'NOT_FOUND', 'BAD_REQUEST');
     try {
-      while (!signal.aborted) {
-        try {
-          const text = await unlessAborted(this.#fetch(instance, signal), signal);
-          if (!signal.aborted) return text!;
-        } catch (error) {
-          if (hasCode(error, 'NOT_FOUND', 'BAD_REQUEST')) throw error;
-          reason = error;
-          await clock.sleep(RETRY_MS, signal);
-        }
-      }
-      throw reason;
+      return await retry({ clock, delayMs: RETRY_MS, retryIf }, signal, async () => {
+        const text = await unlessAborted(this.#fetch(instance, signal), signal);
+        if (text === undefined) throw new TroupeError('TIMEOUT', 'its node did not answer');
+        return text;
+      });
     } finally {
       timer.cancel();
     }
