@@ -5,9 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
+import { ObjectIndex } from '../../lab/engine/objects.ts';
 import { type Lab, startLab, WritesError } from '../../lab/index.ts';
+import { readLab } from '../../lab/machines/lab.ts';
+import { Forwarder } from '../../lab/machines/testing/forwarder.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import type { Report } from '../../lab/reports/report.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 import { dockerArchive, ociArchive } from '../support/image-archives.ts';
 import { labLeftovers } from '../support/lab.ts';
 import { askStore, numberStore, openStore, StoreConnection } from '../support/number-store.ts';
@@ -125,6 +129,15 @@ test.each<[string, () => Promise<unknown>]>([
   ['exited with code 3', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', 'exit 3'] })],
 ])('rejects with "%s"', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
+});
+
+test('data flows between the request for a power cut and the cut', async () => {
+  const objects = new ObjectIndex();
+  objects.set({ key: 'pods.default.a', object: await lab.client.resource('pods').get('a') });
+  const leases = { has: () => true };
+  const forwarder = new Forwarder({ plan: readLab(lab.directory)!, leases, objects, clock: systemClock() });
+  const reply = askStore(await forwarder.listen('pod/a', {}), 'add last 1');
+  expect(await reply.finally(() => forwarder.close())).toBe('ok');
 });
 
 test('a power cut is silent on every side, and loses only the writes that were not synced', async () => {

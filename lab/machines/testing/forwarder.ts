@@ -1,8 +1,9 @@
 // Forwards local TCP ports into a lab. The test's process copies bytes between each local connection and a socket in an
 // origin, so a connection needs neither the agent nor NATS. It passes on the peer's FIN or reset, and has no timeout.
 //
-// If the origin's machine loses power, a socket there would still see the last replies and the FIN of a pod on the same
-// machine. The client gets none of these. Its connection is silent while the machine is off, and is reset afterwards.
+// If the origin's machine loses power, a socket there still gets the FIN or reset of a pod on the same machine. The
+// client does not: its connection is silent while the machine is off, and is reset afterwards. Data is never held back,
+// because a lease starts before the cut, and a server that is left idle until then could sync what it would have lost.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Clock } from '../../../messaging/ports.ts';
@@ -95,7 +96,7 @@ export class Forwarder {
       await poll({ clock, delayMs: POLL_MS }, signal, () => !isOff());
       reset(client);
     };
-    const origin = isOff() ? undefined : this.#originAt(place);
+    const origin = this.#originAt(place);
     const peer = await origin?.connect(destination, signal);
     if (!origin || !peer) return fail();
     if (signal.aborted) return void peer.destroy();
@@ -151,8 +152,7 @@ function relay(client: Socket, peer: Socket, isOff: () => boolean, breakOff: () 
   peer.allowHalfOpen = true;
   peer.setNoDelay().on('error', breakOff);
   peer.on('data', (bytes) => {
-    if (isOff()) breakOff();
-    else if (!client.write(bytes)) peer.pause();
+    if (!client.write(bytes)) peer.pause();
   });
   peer.on('end', () => (isOff() ? breakOff() : client.end()));
   client.on('drain', () => peer.resume());

@@ -4,7 +4,8 @@ import { checkArgument } from '../../../schemas/options.ts';
 import { LAB_OPTIONS } from './options.ts';
 import type { Lab, LabOptions } from './types.ts';
 
-const THROUGH_DOCKER = "run the test in Troupe's image with docker run --privileged: see docs/guides/lab.md";
+const THROUGH_DOCKER =
+  "run the test in Troupe's image with docker run --privileged: see docs/guides/lab.md#run-it-in-docker";
 
 /**
  * Starts a temporary lab of real machines, and resolves when the manifests have settled. The lab is removed by `stop`,
