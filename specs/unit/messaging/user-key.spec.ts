@@ -1,6 +1,12 @@
 import { createAccount, createOperator, createUser, fromPublic, fromSeed } from '@nats-io/jwt';
-import { newUser } from '../../../messaging/nats/trust.ts';
-import { isKeyPair, privateKeyOf, signNonce, withNativeCrypto } from '../../../messaging/nats/user-key.ts';
+import { buildTrustConfig, newSeeds, newUser, revocationsIn } from '../../../messaging/nats/trust.ts';
+import {
+  isKeyPair,
+  isSignature,
+  privateKeyOf,
+  signNonce,
+  withNativeCrypto,
+} from '../../../messaging/nats/user-key.ts';
 
 test('a signature verifies with the NKeys library, and only the matching public key pairs with the key', () => {
   const { publicKey, seed } = newUser();
@@ -26,3 +32,18 @@ test.each([createOperator, createAccount, createUser])(
     expect([...native.sign(message)]).toEqual([...library.sign(message)]);
   },
 );
+
+test('revocations are read only from a JWT that its issuer signed', async () => {
+  const seeds = newSeeds();
+  const revoked = { [newUser().publicKey]: 7 };
+  const partsWith = async (revocations: Record<string, number>) => {
+    const { accounts, account } = await buildTrustConfig(seeds, 'dev', revocations);
+    return accounts[account]!.split('.');
+  };
+  const [header, claims, signature] = await partsWith(revoked);
+  const [, otherClaims] = await partsWith({});
+  const issuer = fromSeed(Buffer.from(seeds.operator)).getPublicKey();
+  expect(isSignature(Buffer.from(signature!, 'base64url'), `${header}.${claims}`, issuer)).toBe(true);
+  expect(revocationsIn(`${header}.${claims}.${signature}`)).toEqual(revoked);
+  expect(() => revocationsIn(`${header}.${otherClaims}.${signature}`)).toThrow('sig verification failed');
+});

@@ -1,0 +1,102 @@
+// What the processes of the built command load. Loading is most of the time of a start, and unlike a time, it does not
+// depend on the computer. To stay within a limit, move what a process needs out of a large module, or use import().
+import { execFile } from 'node:child_process';
+import {
+  chownSync,
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { statePaths } from '../../daemon/state/state-directory.ts';
+import { programPath } from '../../daemon/supervision/roles.ts';
+import { condaProgram } from '../support/conda-programs.ts';
+
+const run = promisify(execFile);
+const NODE = condaProgram('node-26');
+const DIST = join(programPath(), '../..');
+const NOBODY = 65_534;
+
+const RECORDER = `if (require('node:worker_threads').isMainThread) process.on('exit', () => {
+  const name = process.argv.includes('--supervise') ? 'supervisor' : process.argv[2];
+  const loaded = { files: Object.keys(require.cache), builtIn: process.moduleLoadList };
+  require('node:fs').writeFileSync(__dirname + '/' + name + '.json', JSON.stringify(loaded));
+});`;
+
+let home: string;
+beforeAll(() => {
+  home = mkdtempSync(join(tmpdir(), 'troupe-start-up-'));
+});
+afterAll(() => rmSync(home, { recursive: true, force: true }));
+
+describe('from the start of a cluster to its end', () => {
+  beforeAll(async () => {
+    const { directory, context } = statePaths(join(home, 'state'));
+    writeFileSync(join(home, 'recorder.cjs'), RECORDER);
+    const env = { ...process.env, NODE_OPTIONS: `--require ${join(home, 'recorder.cjs')}` };
+    const troupe = (...args: string[]) => run(NODE, [programPath(), ...args], { env });
+    await troupe('up', '--detach', '--runtime', 'simulated', '--directory', directory);
+    try {
+      await troupe('get', 'pods', '--context-file', context);
+    } finally {
+      await troupe('down', '--yes', '--directory', directory);
+    }
+  }, 120_000);
+
+  test.each([
+    ['get', 10, 1_700],
+    ['up', 18, 2_500],
+    ['supervisor', 15, 1_200],
+    ['host', 115, 6_500],
+    ['node', 18, 3_000],
+  ])('%s loads at most %d files and %d KiB', (name, maxFiles, maxKib) => {
+    const { files, builtIn }: Record<'files' | 'builtIn', string[]> = JSON.parse(
+      readFileSync(join(home, `${name}.json`), 'utf8'),
+    );
+    const kib = files.reduce((sum, file) => sum + statSync(file).size, 0) / 1_024;
+    expect(files).toContainEqual(expect.stringContaining(join(DIST, 'bin', name)));
+    expect(files.length).toBeLessThanOrEqual(maxFiles);
+    expect(kib).toBeLessThanOrEqual(maxKib);
+    expect(builtIn.filter((module) => module.includes('undici'))).toEqual([]);
+  });
+});
+
+test('every chunk of the command runs, and has a value for each export', async () => {
+  const program = `const files = (globalThis[Symbol.for('troupe.chunks')] = {});
+    const chunks = fs.readdirSync('.').filter((file) => file.endsWith('.cjs'))
+      .flatMap((file) => Object.values((files['./' + file] ??= require('./' + file))));
+    const unset = chunks.flatMap((chunk) => Object.keys(chunk()).filter((name) => chunk()[name] === undefined));
+    JSON.stringify({ count: chunks.length, unset })`;
+  const { stdout } = await run(process.execPath, ['--print', program], { cwd: join(DIST, 'bin') });
+  const { count, unset } = JSON.parse(stdout);
+  expect(count).toBeGreaterThan(100);
+  expect(unset).toEqual([]);
+}, 60_000);
+
+test("only the package's owner keeps a compile cache, and a damaged one is ignored", async () => {
+  const dist = join(home, 'package/dist');
+  for (const path of ['bin', 'lib/vendor', '../package.json'])
+    cpSync(join(DIST, path), join(dist, path), { recursive: true });
+  const cache = join(dist, '.compile-cache');
+  const help = async () =>
+    (await run(NODE, [join(dist, 'bin/main.js'), 'get', '--help'], { env: {} })).stdout;
+  const { uid, gid } = statSync(dist);
+  chownSync(dist, NOBODY, gid);
+  const expected = await help();
+  expect(existsSync(cache)).toBe(false);
+
+  chownSync(dist, uid, gid);
+  await help();
+  const folder = join(cache, readdirSync(cache)[0]!);
+  const entries = readdirSync(folder).map((name) => join(folder, name));
+  expect(entries.length).toBeGreaterThan(2);
+  for (const entry of entries) writeFileSync(entry, readFileSync(entry).fill(0, 100));
+  expect(await help()).toBe(expected);
+}, 60_000);
