@@ -21,11 +21,12 @@ import { simNats } from './sim-nats.ts';
 import { snapshotPause } from './snapshot-pause.ts';
 import { streamWrites } from './stream-writes.ts';
 import { versusKubernetes } from './versus/index.ts';
-import { versusKubelet } from './versus-node/index.ts';
+import { versusKubelet, versusStart } from './versus-node/index.ts';
 
 const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<Figure>>> = {
   'cold-start': coldStart,
   'lab-start': labStart,
+  'versus-start': versusStart,
   'versus-kubelet': versusKubelet,
   'versus-kubernetes': versusKubernetes,
   'versus-restate': () => versusRestate(1),

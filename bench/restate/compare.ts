@@ -61,7 +61,7 @@ const SAGA: Load = {
   warmUp: 1_500,
   ms: 5_000,
 };
-const LOADS: readonly Load[] = [
+const ALL_LOADS: readonly Load[] = [
   { ...COUNTERS, setups: [...COUNTERS.setups, 'cluster'] },
   HOT,
   SEQUENTIAL,
@@ -77,6 +77,22 @@ const LOADS: readonly Load[] = [
     warmUp: 12_000,
   },
 ];
+
+const LOADS = selected(SERVERS > 1 ? [COUNTERS, SAGA] : ALL_LOADS, process.env.BENCH_ROWS?.split(','));
+
+/** A row is named as in the output, without `-warm` or `-cold`. Default: all. */
+function selected(loads: readonly Load[], rows: readonly string[] | undefined): readonly Load[] {
+  if (!rows) return loads;
+  const all = loads.flatMap(({ name, setups }) => setups.map((setup) => `${name}-${setup}`));
+  const unknown = rows.find((row) => !all.includes(row));
+  if (unknown !== undefined) throw new Error(`no row is called "${unknown}"; there are: ${all.join(', ')}`);
+  return loads
+    .map((load) => ({
+      ...load,
+      setups: load.setups.filter((setup) => rows.includes(`${load.name}-${setup}`)),
+    }))
+    .filter(({ setups }) => setups.length > 0);
+}
 
 const sidesOf = ({ setups }: Load): SideName[] => [...setups, 'restate'];
 
@@ -104,7 +120,7 @@ async function compareWarm(): Promise<void> {
 
 /** Each side runs alone, because even idle clusters take a good part of a core. */
 async function compareReplicated(): Promise<void> {
-  for (const load of [COUNTERS, SAGA]) {
+  for (const load of LOADS) {
     const rates: number[] = [];
     for (const name of sidesOf(load)) {
       await using side = await start(name);

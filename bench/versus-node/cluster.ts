@@ -8,7 +8,7 @@ import { untilAccepted, waitFor } from '../versus/side.ts';
 
 const CORE = '/api/v1/namespaces/default';
 const INSTALLED = join(import.meta.dirname, '../../../node_modules/.cache/kubectl');
-const KUBECTL = process.env.KUBECTL ?? (existsSync(INSTALLED) ? INSTALLED : 'kubectl');
+export const KUBECTL = process.env.KUBECTL ?? (existsSync(INSTALLED) ? INSTALLED : 'kubectl');
 
 export class Cluster {
   readonly #kubeconfig: string;
@@ -24,6 +24,7 @@ export class Cluster {
   static async connect(kubeconfig: string): Promise<Cluster> {
     const cluster = await untilAccepted(async () => new Cluster(kubeconfig));
     await untilAccepted(() => cluster.#api.send('GET', `${CORE}/serviceaccounts/default`));
+    await untilAccepted(() => cluster.#checkNode());
     await cluster.#api.watch(`${CORE}/pods`, (change, { metadata: { name }, status }) => {
       cluster.#pods.delete(name);
       cluster.readyPods.delete(name);
@@ -34,6 +35,12 @@ export class Cluster {
         cluster.readyPods.add(name);
     });
     return cluster;
+  }
+
+  /** A pod that is created before its node accepts pods would also wait for the scheduler's backoff. */
+  async #checkNode(): Promise<void> {
+    const { spec } = JSON.parse(String(await this.#api.send('GET', '/api/v1/nodes/one')));
+    if (spec.taints?.length > 0) throw new Error(`the node has the taint ${spec.taints[0].key}`);
   }
 
   async create(kind: 'Pod' | 'Service' | 'Deployment', name: string, spec: object): Promise<void> {

@@ -3,8 +3,11 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { NICENESS } from '../../actors/node/agent/real/dns-process.ts';
 import { writeCni } from '../../actors/node/drivers/network/cni.ts';
 import { startContainerd } from '../../actors/node/drivers/runtime/containerd/containerd.ts';
+import { loadCriProtocol } from '../../actors/node/drivers/runtime/cri/cri.ts';
+import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { startApiServer } from '../versus/api-server.ts';
@@ -70,11 +73,21 @@ const COREFILE = `.:53 {
 }
 `;
 
-/** Returns the path of the kubeconfig. */
-export async function startKubernetesNode(directory: string, mirror: string): Promise<string> {
+/** CoreDNS gets the priority of Troupe's name server: its nice value, in a session with that value. */
+const WITH_DNS_PRIORITY = [
+  ...['setsid', 'sh', '-c'],
+  `echo ${NICENESS} >/proc/self/autogroup; exec nice -n $((${NICENESS} - $(nice))) "$0" "$@"`,
+];
+
+const programPaths = new Map<string, string>();
+
+/** Does the work that is the benchmark's own, so that it does not count as part of Kubernetes' start. */
+export async function prepareKubernetesNode(directory: string): Promise<void> {
+  for (const program of KUBERNETES_PROGRAMS) programPaths.set(program, pathOf(program));
+  loadCriProtocol();
+  await issueApiCertificates('warm-up', 'bench', [ADDRESS], Date.now());
   mkdirSync(directory);
-  const at = (name: string): string => join(directory, name);
-  const { bridge, cgroupRoot } = nodeResourceNames(directory);
+  const { cgroupRoot } = nodeResourceNames(directory);
   for (const [name, value] of Object.entries(SYSCTLS))
     execFileSync('mount', [
       '--bind',
@@ -84,15 +97,23 @@ export async function startKubernetesNode(directory: string, mirror: string): Pr
       `/proc/sys/${name}`,
     ]);
   execFileSync('sh', ['-ec', CREATE_CGROUP, 'sh', cgroupRoot]);
-  const { socket } = await startContainerd({
-    directory: at('containerd'),
-    cniConfDir: await writeCni({ directory: at('cni'), podCIDR: '10.244.0.0/24', bridge }),
-    registryMirrors: { _default: mirror },
-    clock: systemClock(),
-  });
-  const { start, kubeconfig } = await startApiServer(pathOf, {
-    'kubelet-preferred-address-types': 'InternalIP',
-  });
+}
+
+/** Returns the path of the kubeconfig. */
+export async function startKubernetesNode(directory: string, mirror: string): Promise<string> {
+  const at = (name: string): string => join(directory, name);
+  const { bridge, cgroupRoot } = nodeResourceNames(directory);
+  const [{ socket }, { start, kubeconfig }] = await Promise.all([
+    startContainerd({
+      directory: at('containerd'),
+      cniConfDir: await writeCni({ directory: at('cni'), podCIDR: '10.244.0.0/24', bridge }),
+      registryMirrors: { _default: mirror },
+      clock: systemClock(),
+    }),
+    startApiServer((program) => programPaths.get(program)!, {
+      'kubelet-preferred-address-types': 'InternalIP',
+    }),
+  ]);
   const volumePluginDir = at('plugins');
   start('kube-scheduler', CONTROLLER);
   start('kube-controller-manager', { ...CONTROLLER, 'flex-volume-plugin-dir': volumePluginDir });
@@ -106,7 +127,7 @@ export async function startKubernetesNode(directory: string, mirror: string): Pr
     'node-ip': ADDRESS,
   });
   start('kube-proxy', { kubeconfig, ...KUBE_PROXY });
-  start('coredns', { conf: fileWith('Corefile', COREFILE) });
+  start('coredns', { conf: fileWith('Corefile', COREFILE) }, WITH_DNS_PRIORITY);
   return kubeconfig;
 }
 

@@ -10,9 +10,10 @@ import { startRegistry } from '../../lab/registry/registry.ts';
 import type { Figure } from '../figures.ts';
 import { Cluster } from './cluster.ts';
 import { FIGURES_FILE, STATE_DIRECTORY } from './computer.ts';
-import { startKubernetesNode } from './kubernetes.ts';
+import { getPods } from './get-pods.ts';
+import { prepareKubernetesNode, startKubernetesNode } from './kubernetes.ts';
 import { LOADS, startClientPod } from './loads.ts';
-import { programVersions } from './usage.ts';
+import { dnsNiceValue, programVersions, totalCpuSeconds } from './usage.ts';
 
 async function buildToolImage(): Promise<Image> {
   for (const folder of ['image/bin', 'image/tmp']) mkdirSync(folder, { recursive: true });
@@ -43,11 +44,23 @@ const registry = await startRegistry({ directory: resolve('registry') });
 await pushImage(registry.url, 'library/tool', '1', await buildToolImage());
 await pushImage(registry.url, 'pause', '3.6', await buildPause(resolve('pause')));
 const start = side === 'troupe' ? startTroupeNode : startKubernetesNode;
-const cluster = await Cluster.connect(await start(resolve(STATE_DIRECTORY), registry.url));
+const directory = resolve(STATE_DIRECTORY);
+if (side === 'kubernetes') await prepareKubernetesNode(directory);
+const before = { cpu: totalCpuSeconds(), ms: performance.now() };
+const cluster = await Cluster.connect(await start(directory, registry.url));
 await startClientPod(cluster);
+const started = [
+  { name: 'cluster-start', value: (performance.now() - before.ms) / 1_000, unit: 's' },
+  { name: 'cluster-start-cpu', value: totalCpuSeconds() - before.cpu, unit: 's' },
+];
 await registry.stop();
-console.log(`# ${side}: ${programVersions().join(', ')}`);
+console.log(`# ${side}: ${programVersions().join(', ')}; DNS at nice ${dnsNiceValue()}`);
+const all: typeof LOADS = {
+  ...LOADS,
+  start: async () => started,
+  'get-pods': async () => getPods(directory),
+};
 const figures: Figure[] = [];
-for (const load of loads) figures.push(...(await LOADS[load]!(cluster)));
+for (const load of loads) figures.push(...(await all[load]!(cluster)));
 writeFileSync(FIGURES_FILE, JSON.stringify(figures));
 process.exit(0);

@@ -2,6 +2,7 @@
 // kubectl.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { getPriority } from 'node:os';
 import { basename, resolve } from 'node:path';
 import { commandLineOf, roleOfCommandLine } from '../../daemon/supervision/roles.ts';
 import type { Figure } from '../figures.ts';
@@ -38,6 +39,19 @@ function partOf(pid: number, program: string): (typeof PARTS)[number] {
 function cpuSecondsOfParts(): number[] {
   const all = readProcesses((pid, program) => ({ part: partOf(pid, program), used: cpuSeconds(pid, true) }));
   return PARTS.map((part) => all.reduce((sum, one) => sum + (one.part === part ? one.used : 0), 0));
+}
+
+/** Includes the commands that this process has run, such as `troupe up`. */
+export function totalCpuSeconds(): number {
+  const commands = cpuSeconds(process.pid, true) - cpuSeconds(process.pid);
+  return cpuSecondsOfParts().reduce((sum, seconds) => sum + seconds, commands);
+}
+
+/** Both sides print it, because setting it needs CAP_SYS_NICE. */
+export function dnsNiceValue(): number | undefined {
+  const isNameServer = (pid: number) =>
+    commandLineOf(pid).some((word) => /\/(coredns|dns-standby\.js)$/.test(word));
+  return readProcesses((pid) => (isNameServer(pid) ? [getPriority(pid)] : [])).flat()[0];
 }
 
 /** The returned function gives the CPU time of each part since this call, for each of `count` units of work. */

@@ -31,8 +31,11 @@ export interface ApiServer {
   /** The path of the administrator's kubeconfig. */
   readonly kubeconfig: string;
   readonly pids: readonly number[];
-  /** Starts another program in the directory that has the file `kubeconfig`, and returns its process ID. */
-  start(program: string, flags: Readonly<Record<string, unknown>>): number;
+  /**
+   * Starts another program in the directory that has the file `kubeconfig`, and returns its process ID. `launcher` is a
+   * command that executes its arguments.
+   */
+  start(program: string, flags: Readonly<Record<string, unknown>>, launcher?: readonly string[]): number;
   /** Terminates every program and deletes the data. */
   stop(): void;
 }
@@ -48,9 +51,10 @@ export async function startApiServer(
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', stop);
-  const start = (program: string, flags: Readonly<Record<string, unknown>>): number => {
+  const start: ApiServer['start'] = (program, flags, launcher = []) => {
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    const child = spawn(pathOf(program), args, { cwd, stdio: ['ignore', 'ignore', 'pipe'] });
+    const [command, ...rest] = [...launcher, pathOf(program), ...args];
+    const child = spawn(command!, rest, { cwd, stdio: ['ignore', 'ignore', 'pipe'] });
     let lastOutput: unknown = '';
     child.stderr.on('data', (chunk) => {
       lastOutput = chunk;

@@ -25,7 +25,7 @@ const PROGRAM = 'dns-standby.js';
 /** A query leaves little garbage, so a small young generation is enough. */
 const NODE_OPTIONS = '--max-semi-space-size=1 --v8-pool-size=1';
 /** Queries go ahead of starting containers, yet a flood of them leaves a quarter of its core to another process. */
-const NICENESS = -5;
+export const NICENESS = -5;
 const EXIT_MS = 5_000;
 const TICK_MS = 250;
 
