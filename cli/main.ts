@@ -1,6 +1,7 @@
 #!/usr/bin/env node
-import { dirname } from 'node:path';
 // The entry point of the `troupe` command: calls run() with the real process and sets the exit code.
+
+import { dirname } from 'node:path';
 import { VERSION } from '../schemas/version.ts';
 import { useCompileCache } from './compile-cache.ts';
 

@@ -144,15 +144,7 @@ export const command: CommandDefinition<UpFlags> = {
     const { directory } = statePaths(
       flags.directory ?? defaultStateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
     );
-    if (flags.supervise) {
-      const { runSupervisor } = await import('../../daemon/supervision/supervisor.ts');
-      return runSupervisor({
-        directory,
-        clock: session.clock,
-        signal: session.io.signal,
-        out: session.io.stderr,
-      });
-    }
+    if (flags.supervise) return supervise(session, directory);
     if (flags.systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = readPlan(statePaths(directory));
@@ -162,14 +154,9 @@ export const command: CommandDefinition<UpFlags> = {
     const wasRunning = roleProcesses(directory).length > 0;
     const start = (given: UpFlags) =>
       startFromFlags(session, { directory, cluster, keys, ...mergeFlags(given, previous), progress });
-    const up = await (token
-      ? (await import('../members/join.ts')).joinAndStart(session, {
-          token,
-          directory,
-          flags,
-          progress,
-          start,
-        })
+    const joining = token && { token, directory, flags, progress, start };
+    const up = await (joining
+      ? (await import('../members/join.ts')).joinAndStart(session, joining)
       : start(flags));
     if (flags.forget?.includes('tlsSan')) await forgetTlsSans(session, up.paths);
     const locationFlag = directoryFlag(directory, session.io.env);
@@ -209,6 +196,11 @@ export const command: CommandDefinition<UpFlags> = {
     }
   },
 };
+
+async function supervise({ clock, io }: Session, directory: string): Promise<number> {
+  const { runSupervisor } = await import('../../daemon/supervision/supervisor.ts');
+  return runSupervisor({ directory, clock, signal: io.signal, out: io.stderr });
+}
 
 /** A directory remembers its cluster in the plan or, after a restore, in the store. */
 async function clusterToStart(

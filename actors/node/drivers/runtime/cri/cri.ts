@@ -293,7 +293,7 @@ interface Stubs {
 const PROTOS = ['cri', 'containerd-events', 'containerd-content', 'containerd-tasks'];
 let loaded: PackageDefinition | undefined;
 
-/** Loads gRPC and the .proto files on the first call. That is slow, so a process that is waiting anyway calls it early. */
+/** Loads gRPC and the .proto files on the first call. That is slow, so a waiting process calls it early. */
 export function loadCriProtocol(): { definition: PackageDefinition; services: Services } {
   loaded ??= loadSync(
     PROTOS.map((name) => packageFile(`actors/node/drivers/runtime/${name}.proto`)),
