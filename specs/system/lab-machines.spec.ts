@@ -112,9 +112,6 @@ test('cut partitions a machine from some or all others, in one or both direction
     ['n2', 's3'],
   ] as const) {
     await untilCanPing(one, other);
-    // Static ARP entries ensure that the partition drops pings rather than ARP requests.
-    const mac = (await lab.on(other, 'cat', '/sys/class/net/eth0/address')).stdout.trim();
-    await lab.on(one, 'ip', 'neigh', 'replace', addressOf(other), 'lladdr', mac, 'dev', 'eth0');
   }
   expect(rows((await lab.lab('cut', 's3', '--from', 'n1')).stdout)[3]).toContain('cut from n1');
   expect(await canPing('n1', 's3')).toBe(false);
