@@ -60,8 +60,6 @@ export interface Round extends Clients {
   readonly random: Random;
   readonly service: Service;
   readonly members: number;
-  /** False while the last release runs. */
-  readonly isIndexed: boolean;
 }
 
 export interface Data {

@@ -85,9 +85,8 @@ export const FAILED_WORK: Record<string, Data> = {
   'refusals, due times and the calls of a failed handler': {
     // A delayed send with `onRefused` is pending during the operation.
     async write(round) {
-      const { service, model, number, isIndexed } = round;
+      const { service, model, number } = round;
       const { paid } = model.records;
-      if (!isIndexed) return;
       if (paid.length > 0) {
         await service.call('Purse', 'main', 'fix', paid.at(-1));
         await service.call('Purse', 'main', 'retry');
@@ -106,11 +105,10 @@ export const FAILED_WORK: Record<string, Data> = {
 
   'entries for review, and the runs in stored errors': {
     async write(round) {
-      const { service, model, number, isIndexed } = round;
+      const { service, model, number } = round;
       const { hooks } = model.records;
       const notify = (one: number) =>
         service.call('Hook', 'main', 'notify', one, { requestId: `hook-${one}` });
-      if (!isIndexed) return;
       if (hooks.length > 0) {
         await service.call('Hook', 'main', 'fix', hooks.at(-1));
         await notify(hooks.at(-1)!);
@@ -131,11 +129,10 @@ export const FAILED_WORK: Record<string, Data> = {
   },
 
   'refused actors of a projection': {
-    async write({ service, model: { records }, isIndexed }) {
-      if (isIndexed) records.isSetAside ||= (await service.call('Account', 'main', 'setAside')) === true;
+    async write({ service, model: { records } }) {
+      records.isSetAside ||= (await service.call('Account', 'main', 'setAside')) === true;
     },
-    async compare({ troupe, model, isIndexed }) {
-      if (!isIndexed) return;
+    async compare({ troupe, model }) {
       const failures = (await eventually(() => troupe.failures())).filter(({ name }) => name === 'picky');
       const expected = { reason: 'SetAside', message: 'not this one', samples: [{ id: 'main' }] };
       expect(failures).toMatchObject(model.records.isSetAside ? [expected] : []);

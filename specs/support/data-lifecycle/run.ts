@@ -41,7 +41,6 @@ export class Run {
       model,
       random,
       members,
-      isIndexed: site.checkout === TODAY,
       service: site.service!,
       number: ++this.#rounds,
     };

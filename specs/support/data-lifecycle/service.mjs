@@ -197,27 +197,20 @@ const Purse = defineHandlers({
   queries: { fix: (_, number) => void fixed.add(number), read: ({ state }) => state },
 });
 
-// A failed call leaves an entry for review, and a run in its receipt. The last release lacks the option.
-const hookWith = (options) =>
-  defineHandlers({
-    kind: 'Hook',
-    state: { counted: [] },
-    requestIds: { retention: '24h', ...options },
-    mutations: { count: ({ state }, number) => void state.counted.push(number) },
-    handlers: {
-      async notify({ call }, number) {
-        await call(Hook, 'till').count(number);
-        if (!fixed.has(`hook ${number}`)) throw new Error('the hook is broken');
-      },
+// A failed call leaves an entry for review, and a run in its receipt.
+const Hook = defineHandlers({
+  kind: 'Hook',
+  state: { counted: [] },
+  requestIds: { retention: '24h', rerunFailed: true },
+  mutations: { count: ({ state }, number) => void state.counted.push(number) },
+  handlers: {
+    async notify({ call }, number) {
+      await call(Hook, 'till').count(number);
+      if (!fixed.has(`hook ${number}`)) throw new Error('the hook is broken');
     },
-    queries: { fix: (_, number) => void fixed.add(`hook ${number}`), read: ({ state }) => state.counted },
-  });
-let Hook;
-try {
-  Hook = hookWith({ rerunFailed: true });
-} catch {
-  Hook = hookWith({});
-}
+  },
+  queries: { fix: (_, number) => void fixed.add(`hook ${number}`), read: ({ state }) => state.counted },
+});
 
 // It has enough calls for a pack, and then waits for its gate.
 const Survey = defineHandlers({
