@@ -35,7 +35,7 @@ export function registryUnit(plan: LabPlan): string[] {
   return registryProgram(configuration);
 }
 
-/** Builds or reads the images, and pushes them to the running registry. Errors: `BAD_REQUEST`, `SETUP`, `UNAVAILABLE`. */
+/** Pushes the images to the running registry. Errors: `BAD_REQUEST`, `SETUP`, `UNAVAILABLE`. */
 export async function serveImages(
   plan: LabPlan,
   images: readonly LabImage[],
