@@ -55,7 +55,7 @@ function deployment(
   pod: object = {},
   volume: object = { emptyDir: {} },
 ) {
-  const script = `echo x >> /own/n; echo "$NODE $(cat /own/n | wc -l)$a$b" >> /starts/${name}; httpd -f -h /own`;
+  const script = `echo x >> /own/n; sync /own/n /own; echo "$NODE $(cat /own/n | wc -l)$a$b" >> /starts/${name}; httpd -f -h /own`;
   const volumeMounts = [
     { name: 'starts', mountPath: '/starts' },
     { name: 'own', mountPath: '/own' },

@@ -80,10 +80,5 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       await stage.hold(0.5);
     }
   },
-  // `lab kill` stops machines in sequence, so they are frozen first.
-  'power-loss': async (stage) => {
-    const machines = [...serversOf(stage), stage.host, stage.otherHost];
-    await stage.lab('pause', ...machines);
-    await stage.lab('kill', ...machines);
-  },
+  'power-loss': (stage) => stage.lab('kill', ...serversOf(stage), stage.host, stage.otherHost),
 };
