@@ -26,17 +26,19 @@ export async function createLab(
   requireRoot();
   if (options.leaves) await checkCanServeLeafNodes();
   if (options.members) await checkCanReplicate();
-  return withAllocationLock(async () => {
-    const plan = await writeLabPlan(options);
-    try {
+  let plan: LabPlan | undefined;
+  try {
+    return await withAllocationLock(async () => {
+      plan = await writeLabPlan(options);
       for (const { name } of plan.machines) createStateDirectory(labPaths(plan.directory).machine(name));
       await createSwitch(plan);
       return plan;
-    } catch (error) {
-      await removeLab({ ...plan, clock });
-      throw error;
-    }
-  });
+    });
+  } catch (error) {
+    // The removal takes the lock too.
+    if (plan) await removeLab({ ...plan, clock });
+    throw error;
+  }
 }
 
 async function writeLabPlan(options: Omit<LabPlanOptions, 'isRouted' | 'systemCapacity'>): Promise<LabPlan> {

@@ -14,6 +14,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { realPath } from '../../messaging/system/process-paths.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { withAllocationLock } from './allocation-lock.ts';
 import { markLabIncomplete } from './completeness.ts';
 import { readLab } from './lab.ts';
 import { labFiles, machineNames } from './lab-files.ts';
@@ -76,7 +77,8 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
   // Includes the loop devices of hostPath block volumes beside the machines' folders.
   if (plan || running.size > 0) await detachLoopDevicesBelow(directory);
   if (plan) await removeFiles(plan);
-  await removeNamespaceFolder();
+  // Another lab may be adding the first namespace to the folder.
+  await withAllocationLock(removeNamespaceFolder);
   return found;
 }
 
