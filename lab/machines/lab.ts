@@ -32,6 +32,7 @@ import { type ProcessName, pausedProcesses } from './processes.ts';
 import { waitForFirstHost, waitForLabNodes, waitForNatsServers, waitForRegistry } from './ready.ts';
 import type { LinkImpairment } from './relay.ts';
 import { connectMachine } from './switch.ts';
+import { allFinished } from './tools.ts';
 
 export { killMachines };
 
@@ -101,21 +102,28 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
   const step = progress.step('starting the switch');
   const paths = labPaths(plan.directory);
   try {
-    for (const { name, roles } of plan.machines) {
-      if (roles.includes('nats')) await createNatsDisk(paths.machine(name));
-      if (roles.includes('node')) await createNodeDisk(paths.machine(name));
-    }
+    const createDisks = async (machines: readonly MachinePlan[]) => {
+      for (const { name, roles } of machines) {
+        if (roles.includes('nats')) await createNatsDisk(paths.machine(name));
+        if (roles.includes('node')) await createNodeDisk(paths.machine(name));
+      }
+    };
+    const plainNodes = plan.machines.filter(({ roles }) => roles.every((role) => role === 'node'));
     writeSwitchFiles(plan);
-    await powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
+    await allFinished([
+      createDisks(plan.machines.filter((machine) => !plainNodes.includes(machine))),
+      powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock),
+    ]);
     const startControlPlane = membersOf(plan).length > 0 ? startMembers : startServersAndFirstHost;
-    await startControlPlane(plan, tools, step, async () => {
+    const pushImages = async () => {
       step.update('serving images');
       await waitForRegistry(plan, tools);
       await serveImages(plan, images, (line) => step.update(line));
-    });
+    };
+    await allFinished([startControlPlane(plan, tools, step, pushImages), createDisks(plainNodes)]);
     await writeJoinTokens(plan, tools);
     step.update('starting machines');
-    for (const machine of plan.machines) await configureAndStart(plan, machine, tools);
+    await allFinished(plan.machines.map((machine) => configureAndStart(plan, machine, tools)));
     await waitForLabNodes(plan, tools, step);
     markLabComplete(plan);
   } catch (error) {
