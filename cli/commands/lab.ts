@@ -24,6 +24,7 @@ import {
 } from '../../lab/machines/lab.ts';
 import { memberEnvironment } from '../../lab/machines/members.ts';
 import { serveNats } from '../../lab/machines/nats-unit.ts';
+import { setDiskFaults } from '../../lab/machines/node-disk.ts';
 import { partitionCuts } from '../../lab/machines/partitions.ts';
 import { type LabPlan, labPaths, type MachinePlan } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';
@@ -110,8 +111,16 @@ const VERBS: Readonly<Record<string, Verb>> = {
   }),
   disk: onMachines('disk', async (plan, names, flags, tools) => {
     if (!flags.full) throw new UsageError('lab disk needs --full', 'lab');
-    checkRunsProcesses(findLabMachines(plan, names), ['nats']);
-    await fillDisks(plan, names, tools);
+    const machines = findLabMachines(plan, names);
+    const nodes = machines.filter(({ roles }) => roles.includes('node') && !roles.includes('nats'));
+    const servers = machines.filter((machine) => !nodes.includes(machine));
+    checkRunsProcesses(servers, ['nats']);
+    for (const node of nodes) await setDiskFaults(directoryOf(plan, node), { isFull: true });
+    await fillDisks(
+      plan,
+      servers.map(({ name }) => name),
+      tools,
+    );
   }),
   heal: async (session, names, flags) => {
     const plan = requireLab(session, flags);

@@ -101,7 +101,7 @@ function declareFaults(lab: Command): void {
     '--offset <duration>',
     'clock offset, such as 10m or -10m (required)',
   );
-  fault('disk', 'Fill the disk of NATS servers', 's1 --full').option(
+  fault('disk', 'Fill the disk of NATS servers or nodes', 's1 --full').option(
     '--full',
     'leave no free space (required)',
   );
