@@ -18,7 +18,7 @@ import { basename, join } from 'node:path';
 import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { detachLoopDevicesBelow, loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
+import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { namesIn } from '../../daemon/state/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -170,12 +170,24 @@ export async function shutDownDisk(directory: string): Promise<void> {
 /** Unmounts the disk of a machine that is off, in every mount namespace. */
 export async function unmountDisk(directory: string): Promise<void> {
   if (!hasNodeDisk(directory)) return;
-  const { mountPoint } = diskOf(directory);
-  // The loop devices of block volumes keep files of the disk open.
-  await detachLoopDevicesBelow(mountPoint);
+  const { image, mountPoint } = diskOf(directory);
+  await detachBlockVolumes(image);
   await unmountAll(mountPoint);
   // Every mount namespace that was created meanwhile has a copy of the mount. Removing the folder detaches them all.
   if (existsSync(mountPoint) && namesIn(mountPoint).length === 0) rmdirSync(mountPoint);
+}
+
+/**
+ * The loop devices of block volumes keep files of the disk open. They are matched by device number, because the kernel
+ * no longer knows the full paths of those files once the machine's mounts are gone.
+ */
+async function detachBlockVolumes(image: string): Promise<void> {
+  const own = await loopDevices(image);
+  const table = await runChecked('losetup', ['--noheadings', '--output', 'NAME,MAJ:MIN,BACK-MAJ:MIN']);
+  const rows = table.split('\n').map((line) => line.trim().split(/\s+/));
+  const numbers = rows.flatMap(([device, number]) => (own.includes(device!) ? [number] : []));
+  for (const [device, , backing] of rows)
+    if (backing && numbers.includes(backing)) await runProgram('losetup', ['--detach', device!]);
 }
 
 /** Mounts a disk that was shut down again, with its faults. The machine must be off. Errors: `SETUP`. */

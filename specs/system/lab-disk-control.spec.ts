@@ -3,8 +3,11 @@
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { controlDisk, type Disk, type DiskAction } from '../../lab/machines/disk-control.ts';
 import { createNodeDisk, diskOf, shutDownDisk, unmountDisk } from '../../lab/machines/node-disk.ts';
+import { runChecked } from '../../lab/machines/tools.ts';
+import { until } from '../support/real-cluster.ts';
 
 const machines = [mkdtempSync('/tmp/tdisk-'), mkdtempSync('/tmp/tdisk-')];
 const [own, other] = machines.map(diskOf) as [Disk, Disk];
@@ -68,6 +71,14 @@ test('acts on its own image alone, and can repeat each action', async () => {
   expect(await waiting).toMatch(/EIO|EROFS/);
 }, 60_000);
 
-test('a new image is sparse', () => {
+test('a disk is released although a mount namespace that has ended attached one of its files', async () => {
+  const attach = 'truncate --size=1M "$0" && losetup --find "$0"';
+  await runChecked('unshare', ['--mount', 'sh', '-c', attach, join(other.mountPoint, 'block')]);
+  await shutDownDisk(machines[1]!);
+  await unmountDisk(machines[1]!);
+  await until('the image is unused', async () => (await loopDevices(other.image)).length === 0 || undefined);
+}, 60_000);
+
+test('an image is sparse', () => {
   expect(statSync(other.image).blocks * 512).toBeLessThan(64 * 2 ** 20);
 });
