@@ -62,7 +62,10 @@ test('a blocked ioredis client hangs after a power cut of its server, unless it 
 test('Redis refuses writes while its disk is full, unless it goes on without its snapshot', async () => {
   const store = await connectTo('store');
   const cache = await connectTo('cache');
-  for (const client of [store, cache]) expect(await client.save()).toBe('OK');
+  for (const client of [store, cache]) {
+    await client.set('key', 'saved');
+    await untilInfo(client, 'rdb_changes_since_last_save:0');
+  }
 
   const fault = await lab.inject({ type: 'disk-full', target: 'n1' });
   for (const client of [store, cache]) {
