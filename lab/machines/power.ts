@@ -27,8 +27,6 @@ import { namespacePath } from './tools.ts';
 const INIT_MARKER = 'troupe-lab-machine';
 const BOOT_TIMEOUT_MS = 30_000;
 const EXIT_TIMEOUT_MS = 10_000;
-/** Processes that are forked while others are being stopped are caught in the next round. */
-const STOP_ROUNDS = 20;
 
 /**
  * The init of a machine. $1 is its directory and $2 its name. /run is a private tmpfs that is lost at power-off. /sys
@@ -129,13 +127,19 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
 
 /** Stops every process of the machine with SIGSTOP. */
 export async function pause(directory: string, clock: Clock): Promise<void> {
-  for (let round = 0; round < STOP_ROUNDS; round += 1) {
-    const running = processesOf(directory).filter((pid) => !isStopped(pid));
-    if (running.length === 0) return;
+  let running: number[] = [];
+  // Processes that are forked while others are being stopped are caught in the next round.
+  const isPaused = () => {
+    // A process that is frozen or waits for a CPU stops before it runs again. `powerOf` reads the state of the init.
+    running = processesOf(directory).filter(
+      (pid, index) => !isStopped(pid) && (index === 0 || !hasPendingStop(pid)),
+    );
     for (const pid of running) signalProcess(pid, 'SIGSTOP');
-    await clock.sleep(5);
-  }
-  throw new TroupeError('SETUP', `the processes of ${directory} cannot be stopped`);
+    return running.length === 0;
+  };
+  if (await poll(processPolling(clock, EXIT_TIMEOUT_MS), undefined, isPaused)) return;
+  const names = running.map((pid) => `${programOf(pid)} (${pid}, state ${stateOf(pid)})`).join(', ');
+  throw new TroupeError('SETUP', `the processes of ${directory} cannot be stopped: ${names}`);
 }
 
 /** Resolves when these processes are stopped. Errors: `SETUP`. */
@@ -150,9 +154,12 @@ export function isStopped(pid: number): boolean {
   return state === 'D' ? hasPendingStop(pid) : ['T', 't', 'Z', 'X', undefined].includes(state);
 }
 
+/** SIGKILL counts too: a killed process discards SIGSTOP, and on cgroup v1 it remains for as long as it is frozen. */
 function hasPendingStop(pid: number): boolean {
-  const pending = BigInt(`0x${/^ShdPnd:\s+(\w+)/m.exec(statusOf(pid))?.[1] ?? 0}`);
-  return ((pending >> BigInt(constants.signals.SIGSTOP - 1)) & 1n) === 1n;
+  const { SIGSTOP, SIGKILL } = constants.signals;
+  const mask = BigInt((1 << (SIGSTOP - 1)) | (1 << (SIGKILL - 1)));
+  const pending = [...statusOf(pid).matchAll(/^(?:Shd|Sig)Pnd:\s+(\w+)/gm)];
+  return pending.some(([, signals]) => (BigInt(`0x${signals}`) & mask) !== 0n);
 }
 
 export function resume(directory: string): void {
