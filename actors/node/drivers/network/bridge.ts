@@ -2,6 +2,7 @@
 // other clusters on this computer that the CIDR is in use. The CNI bridge plugin reuses the bridge, and cni.ts removes
 // it.
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { networkOf } from '../../../../schemas/ipv4-range.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { gatewayOf } from './gateway.ts';
 import type { Run } from './real-routes.ts';
@@ -31,6 +32,13 @@ export async function ensureBridge(
   // Pin the MAC address. Otherwise it changes as pods attach and detach, and the remaining pods keep stale ARP entries.
   const [link] = JSON.parse(await ip('-j', 'link', 'show', 'dev', bridge)) as { address: string }[];
   await ip('link', 'set', 'dev', bridge, ...(link ? ['address', link.address] : []), 'up');
+}
+
+/** Resolves to undefined if there is no such bridge. */
+export async function podCidrOfBridge(bridge: string): Promise<string | undefined> {
+  const { exitCode, stdout } = await runProgram('ip', ['-j', '-4', 'address', 'show', 'dev', bridge]);
+  const [gateway] = exitCode === 0 ? parseAddresses(stdout) : [];
+  return gateway && networkOf(gateway);
 }
 
 function parseAddresses(listing: string): string[] {
