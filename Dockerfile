@@ -9,7 +9,7 @@ FROM docker.io/library/node:26-trixie-slim AS dependencies
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
         busybox-static ca-certificates conntrack containerd containernetworking-plugins crun docker-registry \
-        e2fsprogs iproute2 iptables ipvsadm mount nftables openssh-client procps restic runc tini xfsprogs \
+        e2fsprogs iproute2 iptables ipvsadm mount nftables openssh-client perl procps restic runc tini xfsprogs \
     && rm -rf /var/lib/apt/lists/* /etc/machine-id
 COPY --from=nats /nats-server /usr/local/bin/nats-server
 WORKDIR /usr/local/lib/node_modules/troupe

@@ -110,7 +110,8 @@ export async function startDelayQueue(plan: LabPlan, machine: string): Promise<v
     child.unref();
     if (String(output) !== 'ready\n') throw new Error(String(output).trim());
   } catch (cause) {
-    const hint = "A delay needs perl, iptables and the kernel's NFQUEUE target.";
+    const hint =
+      "A delay needs perl with Time::HiRes (Debian's package perl), iptables and the kernel's NFQUEUE target.";
     throw new TroupeError(
       'SETUP',
       `cannot delay packets on ${machine}: ${(cause as Error).message}. ${hint}`,
