@@ -74,15 +74,15 @@ export function hasNodeDisk(directory: string): boolean {
   return existsSync(join(directory, DISK_IMAGE));
 }
 
-/** Mounts an empty disk as large as the file system that holds it. If it cannot, it records why. */
+/** Mounts an empty disk as large as the free space of the file system that holds it. If it cannot, it records why. */
 export async function createNodeDisk(directory: string): Promise<void> {
   const disk = diskOf(directory);
   mkdirSync(fileOf(directory, ''), { recursive: true, mode: 0o700 });
   try {
     await runChecked('perl', ['-e', '1']);
-    const { blocks, bsize } = statfsSync(directory);
+    const { bavail, bsize } = statfsSync(directory);
     writeFileSync(disk.image, '', { mode: 0o600 });
-    truncateSync(disk.image, Math.min(Math.max(blocks * bsize, MIN_BYTES), MAX_BYTES));
+    truncateSync(disk.image, Math.min(Math.max(bavail * bsize, MIN_BYTES), MAX_BYTES));
     await runChecked('mkfs.ext4', [...FORMAT, disk.image]);
     await mountDisk(disk);
   } catch (error) {

@@ -87,7 +87,7 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
  */
 async function removeMachines({ name, directory, clock }: RemovalOptions) {
   const machines = machineDirectories().filter((machine) => dirname(machine) === directory);
-  await allFinished(machines.map((machine) => shutDownDisk(machine).then(() => powerOff(machine, clock))));
+  await allFinished(machines.map((machine) => shutDownDisk(machine).finally(() => powerOff(machine, clock))));
   await removeUplink(name);
   const spaces = await labNamespaces(name);
   for (const namespace of spaces) await removeNamespace(namespace, clock);
