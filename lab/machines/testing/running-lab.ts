@@ -15,7 +15,7 @@ import type { LeaseClient } from '../scenario/lease-client.ts';
 import type { MachineWorld } from '../scenario/machine-world.ts';
 import { Forwarder } from './forwarder.ts';
 import { WRITES_OPTIONS } from './options.ts';
-import { writeTestReport } from './test-report.ts';
+import { finalWarnings, type TestRecord, writeTestReport } from './test-report.ts';
 import { TestSteps, violationAt } from './test-steps.ts';
 import type {
   Lab,
@@ -130,6 +130,8 @@ export class RunningLab implements Lab {
     try {
       this.#monitor.stop();
       const [unseen] = await this.#steps.unseenErrors();
+      for (const warning of finalWarnings(this.#record()))
+        process.emitWarning(warning, { code: 'TROUPE_LAB' });
       if (options.report) await this.#writeReport(options.report);
       // An error of `stop` would hide that of a check which has failed.
       if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;
@@ -140,15 +142,18 @@ export class RunningLab implements Lab {
   }
 
   #writeReport(directory: string): Promise<void> {
-    const { evidence, warnings } = this.#parts;
-    return writeTestReport(directory, evidence, {
+    return writeTestReport(directory, this.#parts.evidence, this.#record());
+  }
+
+  #record(): TestRecord {
+    return {
       seed: this.#seed,
       endMs: Math.round(this.#context.elapsedMs()),
       steps: this.#steps,
       checkers: this.#checkers,
       timeline: this.#monitor.timeline,
       violations: this.#violations,
-      warnings,
-    });
+      warnings: this.#parts.warnings,
+    };
   }
 }

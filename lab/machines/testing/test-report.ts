@@ -12,6 +12,8 @@ import type { WriteChecker } from './write-checker.ts';
 
 const MAX_LANE_SPANS = 5_000;
 
+const uncheckedText = (name: string): string => `${name}: the test has not finished a check()`;
+
 export interface TestRecord {
   readonly seed: number;
   readonly endMs: number;
@@ -77,9 +79,7 @@ function violationOf({ checkers, violations, endMs }: TestRecord): Violation | u
     verdict?.error === undefined ? [] : violationAt(verdict.atMs, name, 'acknowledged-writes', verdict.error),
   );
   const unchecked = checkers.flatMap(({ name, verdict }) =>
-    verdict
-      ? []
-      : violationAt(endMs, name, 'acknowledged-writes', `${name}: the test has not finished a check()`),
+    verdict ? [] : violationAt(endMs, name, 'acknowledged-writes', uncheckedText(name)),
   );
   return [...failed, ...violations, ...unchecked][0];
 }
@@ -91,9 +91,22 @@ function gapsOfPass(steps: readonly StepResult[], checkers: readonly WriteChecke
     ...checkers.map(({ verdict }) => verdict!.atMs),
     ...steps.flatMap(({ type, spans }) => (type === 'exec' ? spans.map(({ endMs }) => endMs) : [])),
   );
-  return faults
+  const unfollowed = faults
     .filter(({ spans }) => spans.some(({ startMs }) => startMs >= checkedAtMs))
     .map(({ type, stepId }) => `no check() or exec step ran after ${type} (${stepId})`);
+  if (unfollowed.length > 0) return unfollowed;
+  const firstFaultMs = Math.min(...faults.flatMap(({ spans }) => spans.map(({ startMs }) => startMs)));
+  return checkers
+    .filter(({ verdict }) => verdict!.atMs <= firstFaultMs)
+    .map(({ name }) => `${name}: the last check() ran before any fault`);
+}
+
+/** What a test that writes no report must still learn. Its steps have emitted their own warnings. */
+export function finalWarnings({ checkers, steps, warnings, endMs }: TestRecord): string[] {
+  const unchecked = checkers.flatMap(({ name, verdict }) => (verdict ? [] : uncheckedText(name)));
+  // A test without writes has assertions of its own.
+  const isChecked = checkers.length > 0 && unchecked.length === 0;
+  return [...warnings, ...unchecked, ...(isChecked ? gapsOfPass(steps.results(endMs), checkers) : [])];
 }
 
 function laneOf({ name, history, verdict }: WriteChecker, nowMs: number) {

@@ -1,6 +1,6 @@
 // The checker of `lab.writes`, against stores that lose, repeat and invent numbers, and drivers that fail or hang.
 import fc from 'fast-check';
-import { resultOf } from '../../../../lab/machines/testing/test-report.ts';
+import { finalWarnings, resultOf } from '../../../../lab/machines/testing/test-report.ts';
 import type { WritesOptions } from '../../../../lab/machines/testing/types.ts';
 import { WriteChecker } from '../../../../lab/machines/testing/write-checker.ts';
 import { WritesError } from '../../../../lab/machines/testing/write-comparison.ts';
@@ -171,3 +171,20 @@ test('a report fails before a check, warns of a later fault, and keeps the first
   expect(violation!.message).toBe('db: 3 of 5 acknowledged writes lost (2-4)');
   expect(timeline.writes![0]!.spans[1]).toEqual({ startMs: 10, endMs: 30, outcome: 'lost', count: 3 });
 });
+
+test.each([
+  ['after the fault', { atMs: 600 }, []],
+  ['only before the fault', { atMs: 400 }, ['a: the last check() ran before any fault']],
+  ['never', undefined, ['a: the test has not finished a check()']],
+])(
+  'a test without a report learns of its gaps if one of two writers is checked %s',
+  (_, verdict, warnings) => {
+    const fault = { isFault: true, type: 'node-kill', stepId: 'f', spans: [{ startMs: 500, endMs: 550 }] };
+    const checkers = [
+      { name: 'a', verdict },
+      { name: 'b', verdict: { atMs: 700 } },
+    ];
+    const record = { checkers, steps: { results: () => [fault] }, warnings: [], endMs: 900 };
+    expect(finalWarnings(record as never)).toEqual(warnings);
+  },
+);
