@@ -53,10 +53,13 @@ test('a pod that waits for a finalizer does not cause more deletions', async () 
 test.each([
   [2, 2],
   [0, 30],
-])('with a threshold of %d, a Job counts its 30 pods once and %d remain', async (threshold, remaining) => {
-  await using cluster = await start(threshold);
-  await cluster.create(job({ completions: 30, parallelism: 5 }));
-  await cluster.advance('2m');
-  expect((await cluster.resource('jobs').ref('sum').get()).status).toMatchObject({ succeeded: 30 });
-  expect(await names(cluster)).toHaveLength(remaining);
-});
+])(
+  'with a threshold of %d, a Job counts its 30 pods once and %d remain [long]',
+  async (threshold, remaining) => {
+    await using cluster = await start(threshold);
+    await cluster.create(job({ completions: 30, parallelism: 5 }));
+    await cluster.advance('2m');
+    expect((await cluster.resource('jobs').ref('sum').get()).status).toMatchObject({ succeeded: 30 });
+    expect(await names(cluster)).toHaveLength(remaining);
+  },
+);

@@ -14,7 +14,7 @@ async function started() {
   return { world, host, clock, send: world.send, fired };
 }
 
-test('a deadline set while the clock was ahead fires on time after the clock is corrected', async () => {
+test('a deadline set while the clock was ahead fires on time after the clock is corrected [long]', async () => {
   const { world, clock, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');
