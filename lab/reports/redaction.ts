@@ -1,4 +1,5 @@
 // Removes Secret values from the messages, Events and logs of a run on real machines.
+import { unescape as percentDecoded } from 'node:querystring';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Secret } from '../../schemas/secret.ts';
 import type { RunResult } from '../engine/result.ts';
@@ -7,6 +8,12 @@ import type { RunResult } from '../engine/result.ts';
 const MIN_LENGTH = 4;
 /** The tokens of ServiceAccounts are in no Secret. */
 const JWT = /\beyJ[\w-]+\.[\w-]+\.[\w-]+/g;
+/** A driver or a log can quote the password of a connection string without the rest. */
+const URL_PASSWORD = /(:\/\/[^\s:/@]*:)([^\s/"]+)@/g;
+
+function passwordsIn(text: string): string[] {
+  return [...text.matchAll(URL_PASSWORD)].flatMap(([, , password]) => [password!, percentDecoded(password!)]);
+}
 
 export function redactorOf(secrets: readonly KubeObject[]): (message: string) => string {
   const spellings = (secrets as readonly Secret[])
@@ -19,16 +26,16 @@ export function redactorOf(secrets: readonly KubeObject[]): (message: string) =>
         ...(encoded.match(/.{16}/g) ?? []),
         JSON.stringify(text).slice(1, -1),
         encodeURIComponent(text),
+        ...passwordsIn(text),
         ...text.split(/\s*\n\s*/),
       ];
     })
     .filter(({ length }) => length >= MIN_LENGTH)
     .sort((left, right) => right.length - left.length);
   return (message) =>
-    spellings.reduce(
-      (text, value) => text.replaceAll(value, '<redacted>'),
-      message.replace(JWT, '<redacted>'),
-    );
+    spellings
+      .reduce((text, value) => text.replaceAll(value, '<redacted>'), message.replace(JWT, '<redacted>'))
+      .replace(URL_PASSWORD, '$1<redacted>@');
 }
 
 export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {

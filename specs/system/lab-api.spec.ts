@@ -126,7 +126,7 @@ test.each<[string, () => Promise<unknown>]>([
   ['only troupe sim run supports watch-break', () => lab.inject({ type: 'watch-break' })],
   ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
   ['duration: set it', () => lab.run({ type: 'node-kill' })],
-  ['exited with code 3', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', 'exit 3'] })],
+  ['exited with code 3: <redacted>', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', `echo ${PASSWORD}; exit 3`] })],
 ])('rejects with "%s"', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
 });

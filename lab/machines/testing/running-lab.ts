@@ -69,10 +69,10 @@ export class RunningLab implements Lab {
     this.directory = plan.directory;
     this.client = world.client;
     this.#parts = parts;
-    this.#context = { clock, elapsedMs, signal };
+    this.#context = { clock, elapsedMs, signal, redactor: () => evidence.redactor() };
     this.#seed = options.seed ?? 1;
     this.#monitor = new Monitor({ world, checks: [], state, onViolation, onError });
-    this.#steps = new TestSteps({ world, scenario, seed: this.#seed, elapsedMs, state, signal, onViolation });
+    this.#steps = new TestSteps({ ...this.#context, world, scenario, seed: this.#seed, state, onViolation });
     this.#forwarder = new Forwarder({ plan, leases, objects: world.objects, clock });
     // A later call of `stop` gets the error.
     options.signal?.addEventListener('abort', () => void this.stop().catch(() => {}), { signal });
@@ -131,7 +131,7 @@ export class RunningLab implements Lab {
       this.#monitor.stop();
       const [unseen] = await this.#steps.unseenErrors();
       for (const warning of finalWarnings(this.#record()))
-        process.emitWarning(warning, { code: 'TROUPE_LAB' });
+        this.#steps.warn(warning);
       if (options.report) await this.#writeReport(options.report);
       // An error of `stop` would hide that of a check which has failed.
       if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;

@@ -54,7 +54,7 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
     evidence = new EvidenceCollector(world);
     await labelNodes(world, scenario.cluster);
     const warnings = [...inputs.warnings, ...(await apply(world, scenario, inputs))];
-    const failure = inputs.objects.length > 0 ? await setupFailure(world, inputs, options) : undefined;
+    const failure = inputs.objects.length > 0 ? await setupFailure(world, evidence, inputs, options) : undefined;
     signal.throwIfAborted();
     const lab = new RunningLab({ plan, leases, world, evidence, scenario, options, warnings, remove });
     if (!failure) return lab;
@@ -123,6 +123,7 @@ function apply(
 /** Waits until the manifests have settled, or a pod needs an image that the lab does not have. */
 async function setupFailure(
   world: MachineWorld,
+  evidence: EvidenceCollector,
   { imageNames }: LabInputs,
   { setupTimeoutMs = SETUP_MS, signal, onProgress }: LabOptions,
 ): Promise<TroupeError | undefined> {
@@ -140,6 +141,6 @@ async function setupFailure(
   if (!problem) return missing.signal.reason;
   return new TroupeError(
     'TIMEOUT',
-    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${problem.message}`,
+    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${evidence.redactor()(problem.message)}`,
   );
 }

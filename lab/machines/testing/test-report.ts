@@ -30,7 +30,7 @@ export async function writeTestReport(
   test: TestRecord,
 ): Promise<void> {
   const { scenario } = test.steps;
-  const history = historyText(test.checkers, evidence.redactor());
+  const history = historyText(test.checkers);
   const result = await evidence.addTo(resultOf(test));
   const report = singleRunReport(result, {
     scenario,
@@ -45,11 +45,9 @@ export async function writeTestReport(
   await writeFile(join(directory, 'history.json'), `${history}\n`);
 }
 
-/** The error of a driver can quote a Secret, such as the password in its URL. */
-function historyText(checkers: readonly WriteChecker[], redact: (text: string) => string): string {
+function historyText(checkers: readonly WriteChecker[]): string {
   const writes = checkers.map(({ name, verdict, history }) => ({ name, check: verdict, history }));
-  const file = { apiVersion: 'lab.troupe.dev/v1', kind: 'History', writes };
-  return JSON.stringify(file, (key, value) => (key === 'error' && value ? redact(value) : value));
+  return JSON.stringify({ apiVersion: 'lab.troupe.dev/v1', kind: 'History', writes });
 }
 
 export function resultOf(test: TestRecord): RunResult {

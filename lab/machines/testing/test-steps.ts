@@ -34,6 +34,7 @@ export interface TestStepsOptions {
   readonly state: () => ClusterState;
   /** Aborted when the lab stops, which ends all steps. */
   readonly signal: AbortSignal;
+  readonly redactor: () => (text: string) => string;
   readonly onViolation: (violation: Violation) => void;
 }
 
@@ -130,6 +131,13 @@ export class TestSteps {
     return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
   }
 
+  /** A test may write no report, and must still learn that a power cut has lost no data, for example. */
+  warn(warning: string): void {
+    if (this.#warned.has(warning)) return;
+    this.#warned.add(warning);
+    process.emitWarning(this.#options.redactor()(warning), { code: 'TROUPE_LAB' });
+  }
+
   async #parse(spec: unknown): Promise<Step> {
     const { world, signal } = this.#options;
     signal.throwIfAborted();
@@ -151,7 +159,7 @@ export class TestSteps {
   }
 
   #start(step: Step, onInjected?: () => void): StartedStep {
-    const { world, seed, elapsedMs, state, signal, onViolation } = this.#options;
+    const { world, seed, elapsedMs, state, signal, redactor, onViolation } = this.#options;
     signal.throwIfAborted();
     const phase = sharedAbortController();
     signal.addEventListener('abort', () => phase.abort(), { signal: phase.signal });
@@ -172,7 +180,7 @@ export class TestSteps {
       problemOf: (root) => convergenceProblem(state(), world.objects, root),
       onTimeout: ({ id, invariant, message, details }) =>
         onError(
-          new TroupeError(details?.isTimeout ? 'TIMEOUT' : 'RUNTIME', `${invariant} (${id}): ${message}`),
+          new TroupeError(details?.isTimeout ? 'TIMEOUT' : 'RUNTIME', `${invariant} (${id}): ${redactor()(message)}`),
         ),
     });
     // Without spare time, the seed delays no step.
@@ -192,12 +200,8 @@ export class TestSteps {
     return started;
   }
 
-  /** A test may write no report, and must still learn that a power cut has lost no data, for example. */
   #warnOf({ warnings }: Scheduler): void {
-    for (const warning of warnings) {
-      if (!this.#warned.has(warning)) process.emitWarning(warning, { code: 'TROUPE_LAB' });
-      this.#warned.add(warning);
-    }
+    for (const warning of warnings) this.warn(warning);
   }
 }
 

@@ -24,6 +24,8 @@ export interface CheckerContext {
   readonly elapsedMs: () => number;
   /** Aborted when the lab stops. */
   readonly signal: AbortSignal;
+  /** Returns a function that removes the values of all Secrets so far, which the error of a driver can quote. */
+  readonly redactor: () => (text: string) => string;
 }
 
 export interface CheckRecord {
@@ -64,7 +66,8 @@ export class WriteChecker implements Writes {
   }
 
   get history(): readonly WriteRecord[] {
-    return [...this.#records];
+    const redact = this.#context.redactor();
+    return this.#records.map((record) => (record.error ? { ...record, error: redact(record.error) } : record));
   }
 
   async acknowledged(count: number): Promise<void> {
@@ -179,8 +182,9 @@ export class WriteChecker implements Writes {
     }).catch((cause: unknown) => {
       signal.throwIfAborted();
       if (!retryIf(cause)) throw cause;
-      const reason = `no read succeeded within ${formatMs(this.#waitMs)}; last error: ${errorText(cause)}`;
-      throw new TroupeError('TIMEOUT', `${this.name}: ${reason}`, { cause });
+      // The error gets no `cause`, because test runners print its fields, which can hold a driver's credentials.
+      const reason = `no read succeeded within ${formatMs(this.#waitMs)}`;
+      throw new TroupeError('TIMEOUT', `${this.name}: ${reason}${this.#quote(errorText(cause))}`);
     });
   }
 
@@ -228,7 +232,11 @@ export class WriteChecker implements Writes {
 
   #lastError(): string {
     const last = this.#records.findLast(({ error }) => error !== undefined);
-    return last ? `; last error: ${last.error}` : '';
+    return last ? this.#quote(last.error!) : '';
+  }
+
+  #quote(error: string): string {
+    return `; last error: ${this.#context.redactor()(error)}`;
   }
 
   #now(): number {

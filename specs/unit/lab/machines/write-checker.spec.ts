@@ -1,4 +1,5 @@
 // The checker of `lab.writes`, against stores that lose, repeat and invent numbers, and drivers that fail or hang.
+import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { finalWarnings, resultOf } from '../../../../lab/machines/testing/test-report.ts';
 import type { WritesOptions } from '../../../../lab/machines/testing/types.ts';
@@ -9,6 +10,7 @@ import { ManualClock } from '../../../../messaging/memory/index.ts';
 
 const hang = () => new Promise<never>(() => {});
 const refuse = () => Promise.reject(new Error('refused'));
+const redactor = () => (text: string) => text.replaceAll('hunter22', '<redacted>');
 
 /** By default, the store is correct. */
 function start(options: Partial<WritesOptions> = {}, clock = new ManualClock()) {
@@ -17,7 +19,7 @@ function start(options: Partial<WritesOptions> = {}, clock = new ManualClock()) 
   const writes = new WriteChecker(
     'db',
     { add: async (n) => stored.push(n), read: () => stored, timeoutMs: 100, waitMs: 2_000, ...options },
-    { clock, elapsedMs: () => clock.monotonic(), signal: lab.signal },
+    { clock, elapsedMs: () => clock.monotonic(), signal: lab.signal, redactor },
   );
   return { clock, stored, writes, lab, check: () => clock.until(writes.check()) };
 }
@@ -128,6 +130,15 @@ test.each<[string, object]>([
   await clock.advance(25);
   await expect(check()).rejects.toThrow(message);
   expect(reportOf(writes).violation!.message).toContain(message);
+});
+
+test.each(['add', 'read'])('no error or history quotes a Secret from an error of %s', async (callback) => {
+  const error = Object.assign(new Error('denied: hunter22'), { command: ['AUTH', 'hunter22'] });
+  const { clock, check, writes } = start({ [callback]: () => Promise.reject(error) });
+  const waited = await clock.until(writes.acknowledged(1)).catch(inspect);
+  const checked = await check().catch(inspect);
+  expect(checked).toContain('last error: denied: <redacted>');
+  expect(JSON.stringify([waited, checked, writes.history, writes.verdict])).not.toContain('hunter22');
 });
 
 test('a read may take longer than a write', async () => {
