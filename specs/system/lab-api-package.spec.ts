@@ -19,9 +19,9 @@ import { text } from 'node:stream/consumers';
 import { startLab } from 'troupe/lab';`;
 
 /** Waits until `labs` labs are up, so that they overlap. */
-const testOf = (labs: number) => `
+const testOf = (labs: number, report: string) => `
 test('keeps its writes', async () => {
-  const lab = await startLab({ nodes: 1, manifests: ${JSON.stringify(numberStore('db', 'n1'))} });
+  const lab = await startLab({ nodes: 1, report: '${report}', manifests: ${JSON.stringify(numberStore('db', 'n1'))} });
   try {
     fs.appendFileSync('started', lab.name + ' ');
     while (fs.readFileSync('started', 'utf8').split(' ').length <= ${labs}) await lab.run({ type: 'wait', duration: '1s' });
@@ -35,7 +35,6 @@ test('keeps its writes', async () => {
     await (await lab.inject({ type: 'pod-pause' })).heal();
     await writes.acknowledged(3);
     await writes.check();
-    await lab.report(lab.name);
   } finally {
     await lab.stop();
   }
@@ -79,16 +78,16 @@ test.each([
   ],
 ])('passes and exits in %s', async (_runner, files, imports, command) => {
   writeFileSync(path('started'), '');
-  for (const file of files) writeFileSync(path(file), imports + testOf(files.length));
+  for (const file of files) writeFileSync(path(file), imports + testOf(files.length, `out/${file}`));
   await node(...command, ...files);
   const names = readFileSync(path('started'), 'utf8').trim().split(' ');
   expect(names).toHaveLength(files.length);
-  for (const name of names) {
-    expect(JSON.parse(readFileSync(path(name, 'report.json'), 'utf8'))).toMatchObject({
+  for (const name of names) expect(await leftovers(name)).toEqual([]);
+  for (const file of files) {
+    expect(JSON.parse(readFileSync(path('out', file, 'report.json'), 'utf8'))).toMatchObject({
       passed: true,
       warnings: [],
     });
-    expect(await leftovers(name)).toEqual([]);
   }
 });
 

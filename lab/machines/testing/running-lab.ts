@@ -3,7 +3,7 @@ import type { Client } from '../../../client/index.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { BUILT_IN } from '../../../schemas/kinds.ts';
-import { checkArgument, refuse, text } from '../../../schemas/options.ts';
+import { checkArgument, refuse } from '../../../schemas/options.ts';
 import { Monitor } from '../../engine/monitor.ts';
 import type { Violation } from '../../engine/result.ts';
 import { ClusterState } from '../../engine/state.ts';
@@ -103,12 +103,6 @@ export class RunningLab implements Lab {
     return checker;
   }
 
-  async report(directory: string): Promise<void> {
-    this.#running.signal.throwIfAborted();
-    checkArgument(text, directory, 'report: directory');
-    await this.#writeReport(directory);
-  }
-
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
@@ -125,24 +119,20 @@ export class RunningLab implements Lab {
   }
 
   async #stop(): Promise<void> {
-    const { options, remove } = this.#parts;
+    const { options, evidence, remove } = this.#parts;
     this.#running.abort(new TroupeError('UNAVAILABLE', 'the lab is stopped'));
     try {
       this.#monitor.stop();
       const [unseen] = await this.#steps.unseenErrors();
       for (const warning of finalWarnings(this.#record()))
         this.#steps.warn(warning);
-      if (options.report) await this.#writeReport(options.report);
+      if (options.report) await writeTestReport(options.report, evidence, this.#record());
       // An error of `stop` would hide that of a check which has failed.
       if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;
     } finally {
       await this.#forwarder.close();
       await remove();
     }
-  }
-
-  #writeReport(directory: string): Promise<void> {
-    return writeTestReport(directory, this.#parts.evidence, this.#record());
   }
 
   #record(): TestRecord {

@@ -49,8 +49,6 @@ export interface Lab extends AsyncDisposable {
   run(step: StepSpec): Promise<void>;
   /** Starts writing the numbers 1, 2, 3 and so on. Errors: `BAD_REQUEST`. */
   writes(options: WritesOptions): Writes;
-  /** Writes `report.html`, `report.json`, `junit.xml` and `history.json` for the test so far. */
-  report(directory: string): Promise<void>;
   /** Removes the lab with all its data. Idempotent. */
   stop(): Promise<void>;
 }
