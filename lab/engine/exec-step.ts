@@ -30,9 +30,12 @@ export async function runExec(
   context: ExecContext,
 ): Promise<Problem | undefined> {
   const candidates = candidateTargets(step, context.world, context.random);
-  const pods = candidates.slice(0, countAmong(step.count, candidates.length));
+  const count = countAmong(step.count, candidates.length);
+  const pods = candidates.slice(0, count);
   if (pods.length === 0)
     return { subject: step.id, message: 'its target and count select no pod', related: [] };
+  if (pods.length < count)
+    return { subject: step.id, message: `it found only ${pods.length} of its ${count} pods`, related: [] };
   const problems = await Promise.all(pods.map(({ name }) => runInPod(step, name, context)));
   if (context.signal.aborted) {
     outcome.noEffect = 'the fault phase ended before it finished';

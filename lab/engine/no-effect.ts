@@ -2,7 +2,7 @@
 import type { StreamDelivery } from '../../messaging/simulated-invocation.ts';
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 import { isFault } from './plan.ts';
-import type { RunResult } from './result.ts';
+import type { RunResult, StepResult } from './result.ts';
 
 /** What a step reports while it runs. */
 export interface StepOutcome {
@@ -59,5 +59,15 @@ export function noEffectWarnings(
     if (missed.length === byRun.length) return `${title}: ${first.noEffect}`;
     // A `random` group is meant to draw steps in orders that do not fit.
     return first.id === id ? `${title} in ${missed.length} of ${byRun.length} seeds: ${first.noEffect}` : [];
+  });
+}
+
+/** One warning for each fault that has hit, but has found fewer targets than its `count`. */
+export function shortfallWarnings({ steps }: Scenario, results: readonly StepResult[]): string[] {
+  return flattenSteps(steps).flatMap((step) => {
+    if (!isFault(step) || !('target' in step) || typeof step.count !== 'number') return [];
+    const { type, id, count } = step;
+    const short = results.find(({ stepId, hits, spans }) => stepId === id && hits > 0 && spans.length < count);
+    return short ? `${type} (${id}) found only ${short.spans.length} of its ${count} targets` : [];
   });
 }

@@ -1,5 +1,5 @@
 // Assembles a report from the results of runs.
-import { noEffectWarnings } from '../engine/no-effect.ts';
+import { noEffectWarnings, shortfallWarnings } from '../engine/no-effect.ts';
 import type { RunResult } from '../engine/result.ts';
 import { faultTotals } from '../engine/summary.ts';
 import type { Scenario } from '../scenarios/scenario.ts';
@@ -49,6 +49,7 @@ export function buildReport(parts: Heading & Outcome): Report {
       ...parts.warnings,
       ...[...new Set(runs.flatMap(({ warnings }) => warnings))].slice(0, MAX_RUN_WARNINGS),
       ...missed.map(({ stepId, type }) => `${type} (${stepId}) never hit anything, so it was not tested`),
+      ...(world === 'machines' ? runs.flatMap(({ steps }) => shortfallWarnings(scenario, steps)) : []),
       ...noEffectWarnings(scenario, runs),
       ...runs.flatMap(({ seed, divergence }) => (divergence ? [`seed ${seed}: ${divergence.message}`] : [])),
     ],

@@ -11,6 +11,7 @@ import { readLab } from '../../lab/machines/lab.ts';
 import { Forwarder } from '../../lab/machines/testing/forwarder.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import type { Report } from '../../lab/reports/report.ts';
+import type { StepSpec } from '../../lab/scenarios/spec.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { dockerArchive, ociArchive } from '../support/image-archives.ts';
 import { labLeftovers } from '../support/lab.ts';
@@ -125,10 +126,20 @@ test.each<[string, () => Promise<unknown>]>([
   ['target.name: Unsupported value: "n3"', () => lab.inject({ type: 'node-kill', target: 'n3' })],
   ['only troupe sim run supports watch-break', () => lab.inject({ type: 'watch-break' })],
   ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
+  ['only 2 of its 3 pods', () => lab.run({ type: 'exec', target: {}, count: 3, command: ['true'] })],
   ['duration: set it', () => lab.run({ type: 'node-kill' })],
   ['exited with code 3: <redacted>', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', `echo ${PASSWORD}; exit 3`] })],
 ])('rejects with "%s"', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
+});
+
+test.each<[string, StepSpec]>([
+  ['found only 2 of its 3 targets', { type: 'pod-pause', count: 3, duration: '1ms' }],
+  ['had no effect', { type: 'apply', file: join(work, 'secret.yaml') }],
+])('a step warns that it %s', async (message, step) => {
+  using emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  await lab.run(step);
+  expect(emitWarning.mock.calls).toEqual([[expect.stringContaining(message), { code: 'TROUPE_LAB' }]]);
 });
 
 test('data flows between the request for a power cut and the cut', async () => {
@@ -185,6 +196,7 @@ test('stop ends a fault, writes the report without Secrets, and leaves nothing',
   ]);
   expect(Object.fromEntries(hasLoss)).toEqual({ sync: false, add: true });
   expect(read('report.html')).toContain(violation!.message);
+  expect(read('report.html')).toContain('found only 2 of its 3 targets');
   expect(JSON.parse(read('history.json')).writes[0].history.slice(0, 2)).toMatchObject([
     { n: 1, outcome: 'unknown', error: 'denied: <redacted>' },
     { n: 2, outcome: 'acknowledged' },

@@ -22,7 +22,8 @@ export interface LabInputs {
 /** Errors: `BAD_REQUEST`. */
 export async function readLabInputs(options: LabOptions): Promise<LabInputs> {
   const { images: listed = [] } = options;
-  const { manifests, warnings } = await readManifests([options.manifests ?? []].flat());
+  const { manifests, labDocuments, warnings } = await readManifests([options.manifests ?? []].flat());
+  for (const { file } of labDocuments) warnings.push(`${file} is not used: pass its steps to lab.run`);
   const objects = withNamespaces(manifests.map(({ value }) => value as KubeObject));
   const archived = await checkImages(listed);
   const text = JSON.stringify(objects);

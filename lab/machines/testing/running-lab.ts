@@ -74,8 +74,9 @@ export class RunningLab implements Lab {
     this.#monitor = new Monitor({ world, checks: [], state, onViolation, onError });
     this.#steps = new TestSteps({ ...this.#context, world, scenario, seed: this.#seed, state, onViolation });
     this.#forwarder = new Forwarder({ plan, leases, objects: world.objects, clock });
-    // A later call of `stop` gets the error.
-    options.signal?.addEventListener('abort', () => void this.stop().catch(() => {}), { signal });
+    // A later call of `stop` gets the error, but the test may make none.
+    const stop = (): void => void this.stop().catch(({ message }: Error) => this.#steps.warn(message));
+    options.signal?.addEventListener('abort', stop, { signal });
   }
 
   async forward(target: string, options: LabForwardOptions = {}): Promise<LabForward> {

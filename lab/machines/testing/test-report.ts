@@ -87,16 +87,18 @@ function gapsOfPass(steps: readonly StepResult[], checkers: readonly WriteChecke
   if (faults.length === 0) return ['the test has injected no fault'];
   const checkedAtMs = Math.max(
     ...checkers.map(({ verdict }) => verdict!.atMs),
-    ...steps.flatMap(({ type, spans }) => (type === 'exec' ? spans.map(({ endMs }) => endMs) : [])),
+    ...steps.flatMap(({ type, hits, spans }) => (type === 'exec' && hits > 0 ? spans.map(({ endMs }) => endMs) : [])),
   );
   const unfollowed = faults
     .filter(({ spans }) => spans.some(({ startMs }) => startMs >= checkedAtMs))
     .map(({ type, stepId }) => `no check() or exec step ran after ${type} (${stepId})`);
   if (unfollowed.length > 0) return unfollowed;
-  const firstFaultMs = Math.min(...faults.flatMap(({ spans }) => spans.map(({ startMs }) => startMs)));
+  const spans = faults.flatMap((fault) => fault.spans);
+  const hasMetFault = ({ startMs, verdict }: WriteChecker): boolean =>
+    spans.some((span) => span.startMs < verdict!.atMs && span.endMs > startMs);
   return checkers
-    .filter(({ verdict }) => verdict!.atMs <= firstFaultMs)
-    .map(({ name }) => `${name}: the last check() ran before any fault`);
+    .filter((checker) => !hasMetFault(checker))
+    .map(({ name }) => `${name}: no fault was in force between its first write and its last check()`);
 }
 
 /** What a test that writes no report must still learn. Its steps have emitted their own warnings. */

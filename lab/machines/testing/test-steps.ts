@@ -9,6 +9,7 @@ import { BUILT_IN } from '../../../schemas/kinds.ts';
 import { decodeText } from '../../../schemas/yaml/encoding.ts';
 import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
+import { noEffectWarnings, shortfallWarnings } from '../../engine/no-effect.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { StepResult, Violation } from '../../engine/result.ts';
 import { Scheduler } from '../../engine/scheduler.ts';
@@ -93,7 +94,7 @@ export class TestSteps {
       signal.throwIfAborted();
       throw new TroupeError('NOT_FOUND', `${step.type} (${step.id}) found fewer targets than its count`);
     }
-    this.#warnOf(scheduler);
+    this.#warnOf(step, scheduler);
     this.#unwatched.add(started);
     const watch = (): Promise<void> => {
       this.#unwatched.delete(started);
@@ -190,7 +191,7 @@ export class TestSteps {
       phase.abort();
       if (errors.length > 0) throw errors[0];
       requireHits(step, scheduler);
-      this.#warnOf(scheduler);
+      this.#warnOf(step, scheduler);
     });
     ended.catch(({ message }: Error) =>
       onViolation(violationAt(Math.round(elapsedMs()), step.id, step.name ?? step.type, message)),
@@ -200,7 +201,10 @@ export class TestSteps {
     return started;
   }
 
-  #warnOf({ warnings }: Scheduler): void {
+  #warnOf(step: Step, scheduler: Scheduler): void {
+    const scenario = { ...this.#options.scenario, steps: [step] };
+    const steps = scheduler.results(0);
+    const warnings = [...scheduler.warnings, ...shortfallWarnings(scenario, steps), ...noEffectWarnings(scenario, [{ steps }])];
     for (const warning of warnings) this.warn(warning);
   }
 }

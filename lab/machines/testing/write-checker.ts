@@ -43,6 +43,7 @@ class CallbackError extends TroupeError {
 
 export class WriteChecker implements Writes {
   readonly name: string;
+  readonly startMs: number;
   /** The first check that failed, or else the last one. */
   verdict: CheckRecord | undefined;
   readonly #options: WritesOptions;
@@ -59,6 +60,7 @@ export class WriteChecker implements Writes {
     this.name = name;
     this.#options = options;
     this.#context = context;
+    this.startMs = this.#now();
     this.#timeoutMs = options.timeoutMs ?? 5_000;
     this.#waitMs = options.waitMs ?? 60_000;
     context.signal.addEventListener('abort', () => this.#writing.abort());

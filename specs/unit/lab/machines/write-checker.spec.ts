@@ -24,7 +24,7 @@ function start(options: Partial<WritesOptions> = {}, clock = new ManualClock()) 
   return { clock, stored, writes, lab, check: () => clock.until(writes.check()) };
 }
 
-function reportOf(writes: WriteChecker, faultAtMs = 0) {
+function reportOf(writes: WriteChecker, faultAtMs = 1) {
   const spans = [{ startMs: faultAtMs, endMs: faultAtMs }];
   const fault = {
     id: 'f',
@@ -183,17 +183,21 @@ test('a report fails before a check, warns of a later fault, and keeps the first
   expect(timeline.writes![0]!.spans[1]).toEqual({ startMs: 10, endMs: 30, outcome: 'lost', count: 3 });
 });
 
+const NO_FAULT = 'a: no fault was in force between its first write and its last check()';
+
 test.each([
-  ['after the fault', { atMs: 600 }, []],
-  ['only before the fault', { atMs: 400 }, ['a: the last check() ran before any fault']],
-  ['never', undefined, ['a: the test has not finished a check()']],
+  ['is checked after the fault', { verdict: { atMs: 600 } }, []],
+  ['starts during the fault', { startMs: 520, verdict: { atMs: 600 } }, []],
+  ['is checked only before the fault', { verdict: { atMs: 400 } }, [NO_FAULT]],
+  ['starts only after the fault', { startMs: 550, verdict: { atMs: 600 } }, [NO_FAULT]],
+  ['is never checked', {}, ['a: the test has not finished a check()']],
 ])(
-  'a test without a report learns of its gaps if one of two writers is checked %s',
-  (_, verdict, warnings) => {
+  'a test without a report learns of its gaps if one of two writers %s',
+  (_, writer, warnings) => {
     const fault = { isFault: true, type: 'node-kill', stepId: 'f', spans: [{ startMs: 500, endMs: 550 }] };
     const checkers = [
-      { name: 'a', verdict },
-      { name: 'b', verdict: { atMs: 700 } },
+      { name: 'a', startMs: 0, ...writer },
+      { name: 'b', startMs: 0, verdict: { atMs: 700 } },
     ];
     const record = { checkers, steps: { results: () => [fault] }, warnings: [], endMs: 900 };
     expect(finalWarnings(record as never)).toEqual(warnings);
