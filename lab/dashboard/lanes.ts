@@ -18,6 +18,7 @@ const WRITE_OUTCOMES: Readonly<Record<WriteOutcome, { label: string; tone: Tone 
   unknown: { label: 'Outcome unknown', tone: 'idle' },
   lost: { label: 'Acknowledged, then lost', tone: 'bad' },
   duplicated: { label: 'Duplicated', tone: 'warn' },
+  'never-sent': { label: 'Read, but never sent', tone: 'bad' },
 };
 
 const MAX_POD_LANES = 60;

@@ -72,7 +72,7 @@ export type PodState =
   | 'Failed';
 
 /** A `lost` write was acknowledged, and is absent. An `unknown` one failed or timed out. */
-export type WriteOutcome = 'acknowledged' | 'unknown' | 'lost' | 'duplicated';
+export type WriteOutcome = 'acknowledged' | 'unknown' | 'lost' | 'duplicated' | 'never-sent';
 
 export interface RunTimeline {
   readonly pods: readonly {

@@ -54,17 +54,13 @@ export function resultOf(test: TestRecord): RunResult {
   const { seed, endMs, checkers, timeline } = test;
   const steps = test.steps.results(endMs);
   const violation = violationOf(test);
-  const lanes = checkers.map((checker) => laneOf(checker, endMs));
+  const writes = checkers.map((checker) => laneOf(checker, endMs));
   return {
     scenario: test.steps.scenario.name,
     seed,
     endMs,
     steps,
-    timeline: {
-      ...structuredClone(timeline),
-      writes: lanes.map(({ name, spans }) => ({ name, spans: spans.slice(0, MAX_LANE_SPANS) })),
-      isTruncated: timeline.isTruncated || lanes.some(({ spans }) => spans.length > MAX_LANE_SPANS),
-    },
+    timeline: { ...timeline, writes },
     violation,
     explanation: violation ? explain(steps, violation) : [],
     warnings: [...test.warnings, ...test.steps.warnings, ...(violation ? [] : gapsOfPass(steps, checkers))],
@@ -109,18 +105,22 @@ export function finalWarnings({ checkers, steps, warnings, endMs }: TestRecord):
   return [...warnings, ...unchecked, ...(isChecked ? gapsOfPass(steps.results(endMs), checkers) : [])];
 }
 
+/** After `MAX_LANE_SPANS`, each outcome gets one more span, so that the lane still counts every write. */
 function laneOf({ name, history, verdict }: WriteChecker, nowMs: number) {
-  const { lost = [], duplicated = [] } = verdict?.result ?? {};
+  const { lost = [], duplicated = [], neverSent = [] } = verdict?.result ?? {};
   const anomalies = new Map<number, WriteOutcome>();
   for (const n of lost) anomalies.set(n, 'lost');
   for (const n of duplicated) anomalies.set(n, 'duplicated');
   const spans: { startMs: number; endMs: number; outcome: WriteOutcome; count: number }[] = [];
   for (const { n, startMs, endMs = nowMs, outcome: recorded } of history) {
     const outcome = anomalies.get(n) ?? recorded;
-    if (spans.at(-1)?.outcome !== outcome) spans.push({ startMs, endMs, outcome, count: 0 });
-    const span = spans.at(-1)!;
+    const open = spans.slice(Math.min(spans.length - 1, MAX_LANE_SPANS));
+    const span = open.find((one) => one.outcome === outcome) ?? { startMs, endMs, outcome, count: 0 };
+    if (span.count === 0) spans.push(span);
     span.endMs = Math.max(span.endMs, endMs);
     span.count += 1;
   }
+  if (verdict && neverSent.length > 0)
+    spans.push({ startMs: verdict.atMs, endMs: verdict.atMs, outcome: 'never-sent', count: neverSent.length });
   return { name, spans };
 }

@@ -48,6 +48,20 @@ function reportOf(writes: WriteChecker, faultAtMs = 1) {
   });
 }
 
+/** How many writes with this outcome the timeline shows. */
+function drawn(writes: WriteChecker, outcome: string): number {
+  const { spans } = reportOf(writes).timeline.writes![0]!;
+  return spans.reduce((sum, span) => sum + (span.outcome === outcome ? span.count : 0), 0);
+}
+
+test('a lane with too many spans still shows a late loss', () => {
+  const outcomes = ['unknown', 'acknowledged'];
+  const history = Array.from({ length: 6_000 }, (_, at) => ({ n: at + 1, startMs: at, outcome: outcomes[at % 2] }));
+  const writes = { history, verdict: { error: 'lost', atMs: 7_000, result: { lost: [6_000] } } } as never;
+  expect([...outcomes, 'lost'].map((one) => drawn(writes, one))).toEqual([3_000, 2_999, 1]);
+  expect(reportOf(writes).timeline.writes![0]!.spans).toHaveLength(5_003);
+});
+
 test('a check names exactly the anomalies of any history, and passes only without one', async () => {
   const fate = fc.record({
     reply: fc.constantFrom('ok', 'late', 'reject', 'throw', 'hang', 'during read'),
@@ -105,6 +119,10 @@ test('a check names exactly the anomalies of any history, and passes only withou
     expect(outcome).toMatchObject(
       { untested: { code: 'UNAVAILABLE' }, failed: { result }, passed: result }[verdict],
     );
+    if (verdict !== 'untested')
+      expect(['lost', 'duplicated', 'never-sent'].map((one) => drawn(writes, one))).toEqual(
+        [lost, duplicated, invented].map(({ length }) => length),
+      );
     expect([reportOf(writes).violation === undefined, clock.armed]).toEqual([verdict === 'passed', 0]);
   });
   await fc.assert(property, { seed: 1, numRuns: 200 });
