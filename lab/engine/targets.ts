@@ -82,7 +82,7 @@ export interface FaultSides extends Pick<Injection, 'targets' | 'peers'> {
   readonly fault: FaultStep;
 }
 
-/** Finds the peers of the chosen targets. If every peer is a target, the fault lies between each pair of them. */
+/** Finds the peers of the chosen targets. If only targets match, the peers are picked among them, once for all. */
 export function sidesOf(
   fault: TargetedFault,
   targets: readonly FaultTarget[],
@@ -92,19 +92,15 @@ export function sidesOf(
   if (targets.length === 0) return [];
   if (!('peers' in fault && fault.peers)) return [{ fault, targets }];
   const matching = candidateTargets({ ...fault, target: fault.peers }, world, random);
-  const peersOf = (side: readonly FaultTarget[]): FaultTarget[] => {
-    const others = matching.filter((peer) => !side.some((target) => contains(target, peer)));
-    return others.slice(0, countAmong(fault.peerCount ?? 'all', others.length));
-  };
-  const peers = peersOf(targets);
-  if (peers.length > 0) return [{ fault, targets, peers }];
+  const pick = (candidates: readonly FaultTarget[]): FaultTarget[] =>
+    candidates.slice(0, countAmong(fault.peerCount ?? 'all', candidates.length));
+  const outside = matching.filter((peer) => !targets.some((target) => contains(target, peer)));
+  const peers = pick(outside.length > 0 ? outside : matching);
+  if (outside.length > 0) return peers.length > 0 ? [{ fault, targets, peers }] : [];
   return targets.flatMap((target) => {
-    const others = peersOf([target]);
+    const others = peers.filter((peer) => !contains(target, peer));
     // Between two targets that are each other's peers, `out` on each side covers both directions once.
-    const isMutual =
-      fault.direction === 'both' &&
-      (fault.peerCount ?? 'all') === 'all' &&
-      matching.some(({ name }) => name === target.name);
+    const isMutual = fault.direction === 'both' && peers.some(({ name }) => name === target.name);
     const direction = isMutual ? 'out' : fault.direction;
     return others.length > 0 ? { fault: { ...fault, direction }, targets: [target], peers: others } : [];
   });
