@@ -1,7 +1,7 @@
 // Builds an image from programs of this computer, so that the examples need neither Docker nor a registry.
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 
@@ -13,13 +13,13 @@ const LAYER = `umask 022; mkdir -p root/bin root/etc root/usr/local/bin; mkdir -
   tar -cf layer.tar -C root .`;
 
 /**
- * Returns the path of an archive like that of `docker save`, which is deleted when the process exits. `files` are
+ * Returns the path of an archive like that of `docker save`, which is deleted when the process ends. `files` are
  * programs on PATH, or paths of files and directories. The image also gets their libraries, and busybox.
  */
 export function imageOf(name, files) {
   const paths = ['busybox', ...files].map(locate);
   const cwd = mkdtempSync(join(tmpdir(), 'troupe-image-'));
-  process.once('exit', () => rmSync(cwd, { recursive: true, force: true }));
+  removeAtEnd(cwd);
   execFileSync('sh', ['-ec', LAYER, 'sh', ...new Set([...paths, ...paths.flatMap(librariesOf)])], { cwd });
   const digest = createHash('sha256').update(readFileSync(join(cwd, 'layer.tar')));
   const config = {
@@ -35,6 +35,14 @@ export function imageOf(name, files) {
   return join(cwd, 'image.tar');
 }
 
+/** The shell's input ends with this process, even if it is killed. */
+function removeAtEnd(directory) {
+  const options = { detached: true, stdio: ['pipe', 'ignore', 'ignore'] };
+  const shell = spawn('sh', ['-c', 'read -r line; rm -rf "$0"', directory], options);
+  shell.unref();
+  shell.stdin.unref();
+}
+
 function locate(file) {
   if (file.includes('/')) return resolve(file);
   const path = String(spawnSync('sh', ['-c', 'command -v "$0"', file]).stdout).trim();
@@ -43,5 +51,6 @@ function locate(file) {
 }
 
 function librariesOf(path) {
-  return String(spawnSync('ldd', [path]).stdout).match(/\/\S+(?= \(0x)/g) ?? [];
+  const programs = '-type f ( -perm -u+x -o -name *.so* ) -exec ldd {} +'.split(' ');
+  return String(spawnSync('find', ['-L', path, ...programs]).stdout).match(/\/\S+(?= \(0x)/g) ?? [];
 }
