@@ -18,7 +18,9 @@ import {
 } from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
+import { usedLabImages } from '../../lab/machines/used-images.ts';
 import { singleRunReport, strictReport } from '../../lab/reports/build.ts';
+import { appliedObjects } from '../../lab/scenarios/scenario.ts';
 import { UsageError } from '../errors.ts';
 import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
@@ -70,7 +72,9 @@ async function runInLab(
     hosts: `${scenario.cluster.hosts}`,
   };
   const requested = parseLabTopology(session, topology);
-  await checkImages(images);
+  const archived = await checkImages(images);
+  // An archive replaces the default of --image, but a check beside the user's program often runs in busybox.
+  if (archived.length > 0) images.push(...usedLabImages([...objects, ...appliedObjects(scenario.steps)], archived));
   requireRoot();
   const existing = readLab(requested.directory);
   if (existing) {

@@ -1,8 +1,10 @@
-// The recipe of the lab's guide for users who have only Docker, under a real dockerd.
+// The recipe of the lab's guide for users who have only Docker, and the archives of a real dockerd.
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
+import { buildBusybox } from '../../lab/registry/images.ts';
+import { object } from '../sim/support/apps.ts';
 import { expectLostTails, readReport } from '../support/chaos/examples.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import {
@@ -12,6 +14,7 @@ import {
   startDockerMachine,
 } from '../support/docker/index.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
+import { troupe } from '../support/real-cluster.ts';
 
 jest.setTimeout(DOCKER_TIMEOUT_MS);
 
@@ -41,4 +44,39 @@ test('a user without root finds the loss of JetStream in the image', async () =>
   expectLostTails(report, ['default']);
   expect(report.lanes['sync-always']).toEqual(['acknowledged']);
   expect(await machine.run('docker ps --all --quiet; docker volume ls --quiet')).toBe('');
+});
+
+test("lab run takes what docker save writes from each image store, and still has the lab's busybox", async () => {
+  const path = (name: string) => `${machine.directory}/${name}`;
+  writeFileSync(path('layer.tgz'), (await buildBusybox(path('busybox'))).layer);
+  // The two images of an archive share a layer.
+  const save = (store: string) =>
+    machine.run(`docker import layer.tgz ${store}
+      printf 'FROM ${store}\\nRUN rm /bin/yes\\n' | docker build --tag registry.example/team/${store}:2 -
+      docker save --output ${store}.tar ${store} registry.example/team/${store}:2`);
+  await save('classic');
+  await machine.run(`echo '{"features": {"containerd-snapshotter": true}}' >/etc/docker/daemon.json
+    kill "$(cat /run/docker.pid)"`);
+  await machine.eventually('docker info | grep io.containerd.snapshotter');
+  await save('containerd');
+
+  const stores = ['classic', 'containerd'];
+  const images = ['busybox', ...stores.flatMap((store) => [store, `registry.example/team/${store}:2`])];
+  const containers = images.map((image, index) => ({ name: `c${index}`, image, command: ['sleep', '999'] }));
+  const steps = containers.map(({ name, image }) => ({
+    type: 'exec',
+    target: 'all',
+    container: name,
+    command: ['sh', '-c', `${image.endsWith(':2') ? '!' : ''} test -e /bin/yes`],
+  }));
+  const spec = { cluster: { nodes: 1, hosts: 1 }, setupTimeout: '2m', endAfterSteps: true, steps };
+  const scenario = { apiVersion: 'lab.troupe.dev/v1', kind: 'Scenario', metadata: { name: 'saved' }, spec };
+  writeFileSync(path('pod.json'), JSON.stringify(object('v1', 'Pod', 'all', { containers })));
+  writeFileSync(path('scenario.json'), JSON.stringify(scenario));
+  const result = await troupe([
+    ...['lab', 'run', '--strict', '--name', `saved${process.pid}`],
+    ...['-f', path('pod.json'), '--scenario', path('scenario.json')],
+    ...stores.flatMap((store) => ['--image', path(`${store}.tar`)]),
+  ]);
+  expect(result).toEqual({ code: 0, stdout: expect.stringMatching(/^PASS/m), stderr: expect.any(String) });
 });

@@ -7,6 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { refuse } from '../../../schemas/options.ts';
 import { parseSources, type Source, withNamespaces } from '../../check/input.ts';
 import { checkImages, LAB_IMAGES, type LabImage } from '../images.ts';
+import { usedLabImages } from '../used-images.ts';
 import type { LabOptions } from './types.ts';
 
 export interface LabInputs {
@@ -26,11 +27,8 @@ export async function readLabInputs(options: LabOptions): Promise<LabInputs> {
   for (const { file } of labDocuments) warnings.push(`${file} is not used: pass its steps to lab.run`);
   const objects = withNamespaces(manifests.map(({ value }) => value as KubeObject));
   const archived = await checkImages(listed);
-  const text = JSON.stringify(objects);
-  const isMissing = (name: string): boolean =>
-    new RegExp(`"image":"(docker\\.io/)?(library/)?${name}(:latest)?"`).test(text) &&
-    !archived.includes(fullImageName(name));
-  const built = LAB_IMAGES.filter((name) => listed.includes(name) || isMissing(name));
+  const used = usedLabImages(objects, archived);
+  const built = LAB_IMAGES.filter((name) => listed.includes(name) || used.includes(name));
   const imageNames = [...built.map(fullImageName), ...archived];
   return { objects, manifests, warnings, images: [...built, ...listed], imageNames };
 }
