@@ -74,7 +74,8 @@ async function runInLab(
   const requested = parseLabTopology(session, topology);
   const archived = await checkImages(images);
   // An archive replaces the default of --image, but a check beside the user's program often runs in busybox.
-  if (archived.length > 0) images.push(...usedLabImages([...objects, ...appliedObjects(scenario.steps)], archived));
+  if (archived.length > 0)
+    images.push(...usedLabImages([...objects, ...appliedObjects(scenario.steps)], archived));
   requireRoot();
   const existing = readLab(requested.directory);
   if (existing) {

@@ -67,7 +67,9 @@ export function shortfallWarnings({ steps }: Scenario, results: readonly StepRes
   return flattenSteps(steps).flatMap((step) => {
     if (!isFault(step) || !('target' in step) || typeof step.count !== 'number') return [];
     const { type, id, count } = step;
-    const short = results.find(({ stepId, hits, spans }) => stepId === id && hits > 0 && spans.length < count);
+    const short = results.find(
+      ({ stepId, hits, spans }) => stepId === id && hits > 0 && spans.length < count,
+    );
     return short ? `${type} (${id}) found only ${short.spans.length} of its ${count} targets` : [];
   });
 }

@@ -128,7 +128,10 @@ test.each<[string, () => Promise<unknown>]>([
   ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
   ['only 2 of its 3 pods', () => lab.run({ type: 'exec', target: {}, count: 3, command: ['true'] })],
   ['duration: set it', () => lab.run({ type: 'node-kill' })],
-  ['exited with code 3: <redacted>', () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', `echo ${PASSWORD}; exit 3`] })],
+  [
+    'exited with code 3: <redacted>',
+    () => lab.run({ type: 'exec', target: 'a', command: ['sh', '-c', `echo ${PASSWORD}; exit 3`] }),
+  ],
 ])('rejects with "%s"', async (message, call) => {
   await expect(call()).rejects.toThrow(message);
 });

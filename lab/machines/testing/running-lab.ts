@@ -125,8 +125,7 @@ export class RunningLab implements Lab {
     try {
       this.#monitor.stop();
       const [unseen] = await this.#steps.unseenErrors();
-      for (const warning of finalWarnings(this.#record()))
-        this.#steps.warn(warning);
+      for (const warning of finalWarnings(this.#record())) this.#steps.warn(warning);
       if (options.report) await writeTestReport(options.report, evidence, this.#record());
       // An error of `stop` would hide that of a check which has failed.
       if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;

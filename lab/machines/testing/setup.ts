@@ -54,7 +54,8 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
     evidence = new EvidenceCollector(world);
     await labelNodes(world, scenario.cluster);
     const warnings = [...inputs.warnings, ...(await apply(world, scenario, inputs))];
-    const failure = inputs.objects.length > 0 ? await setupFailure(world, evidence, inputs, options) : undefined;
+    const failure =
+      inputs.objects.length > 0 ? await setupFailure(world, evidence, inputs, options) : undefined;
     signal.throwIfAborted();
     const lab = new RunningLab({ plan, leases, world, evidence, scenario, options, warnings, remove });
     if (!failure) return lab;

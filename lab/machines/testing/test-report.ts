@@ -83,7 +83,9 @@ function gapsOfPass(steps: readonly StepResult[], checkers: readonly WriteChecke
   if (faults.length === 0) return ['the test has injected no fault'];
   const checkedAtMs = Math.max(
     ...checkers.map(({ verdict }) => verdict!.atMs),
-    ...steps.flatMap(({ type, hits, spans }) => (type === 'exec' && hits > 0 ? spans.map(({ endMs }) => endMs) : [])),
+    ...steps.flatMap(({ type, hits, spans }) =>
+      type === 'exec' && hits > 0 ? spans.map(({ endMs }) => endMs) : [],
+    ),
   );
   const unfollowed = faults
     .filter(({ spans }) => spans.some(({ startMs }) => startMs >= checkedAtMs))
@@ -121,6 +123,11 @@ function laneOf({ name, history, verdict }: WriteChecker, nowMs: number) {
     span.count += 1;
   }
   if (verdict && neverSent.length > 0)
-    spans.push({ startMs: verdict.atMs, endMs: verdict.atMs, outcome: 'never-sent', count: neverSent.length });
+    spans.push({
+      startMs: verdict.atMs,
+      endMs: verdict.atMs,
+      outcome: 'never-sent',
+      count: neverSent.length,
+    });
   return { name, spans };
 }

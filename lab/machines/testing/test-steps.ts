@@ -181,7 +181,10 @@ export class TestSteps {
       problemOf: (root) => convergenceProblem(state(), world.objects, root),
       onTimeout: ({ id, invariant, message, details }) =>
         onError(
-          new TroupeError(details?.isTimeout ? 'TIMEOUT' : 'RUNTIME', `${invariant} (${id}): ${redactor()(message)}`),
+          new TroupeError(
+            details?.isTimeout ? 'TIMEOUT' : 'RUNTIME',
+            `${invariant} (${id}): ${redactor()(message)}`,
+          ),
         ),
     });
     // Without spare time, the seed delays no step.
@@ -204,7 +207,11 @@ export class TestSteps {
   #warnOf(step: Step, scheduler: Scheduler): void {
     const scenario = { ...this.#options.scenario, steps: [step] };
     const steps = scheduler.results(0);
-    const warnings = [...scheduler.warnings, ...shortfallWarnings(scenario, steps), ...noEffectWarnings(scenario, [{ steps }])];
+    const warnings = [
+      ...scheduler.warnings,
+      ...shortfallWarnings(scenario, steps),
+      ...noEffectWarnings(scenario, [{ steps }]),
+    ];
     for (const warning of warnings) this.warn(warning);
   }
 }

@@ -69,7 +69,9 @@ export class WriteChecker implements Writes {
 
   get history(): readonly WriteRecord[] {
     const redact = this.#context.redactor();
-    return this.#records.map((record) => (record.error ? { ...record, error: redact(record.error) } : record));
+    return this.#records.map((record) =>
+      record.error ? { ...record, error: redact(record.error) } : record,
+    );
   }
 
   async acknowledged(count: number): Promise<void> {

@@ -73,12 +73,25 @@ test('a fault whose peers match nothing warns, and does not apply to all traffic
   });
 });
 
-test.each(['both', 'in', 'out'] as const)('all pods share one peer among them, in direction %s', async (direction) => {
-  const { calls } = await schedule({ type: 'partition', target: DB, count: 'all', peers: DB, peerCount: 1, direction });
-  const { peers } = calls[0]!;
-  expect(calls).toMatchObject([{ peers, direction }, { peers, direction }]);
-  expect([...calls.flatMap(({ targets }) => targets), ...peers].sort()).toEqual(['db-0', 'db-1', 'db-2']);
-});
+test.each(['both', 'in', 'out'] as const)(
+  'all pods share one peer among them, in direction %s',
+  async (direction) => {
+    const { calls } = await schedule({
+      type: 'partition',
+      target: DB,
+      count: 'all',
+      peers: DB,
+      peerCount: 1,
+      direction,
+    });
+    const { peers } = calls[0]!;
+    expect(calls).toMatchObject([
+      { peers, direction },
+      { peers, direction },
+    ]);
+    expect([...calls.flatMap(({ targets }) => targets), ...peers].sort()).toEqual(['db-0', 'db-1', 'db-2']);
+  },
+);
 
 test('a delay within one set of pods applies once to each affected direction of a pair', async () => {
   const directions = fc.constantFrom('both' as const, 'in' as const, 'out' as const);

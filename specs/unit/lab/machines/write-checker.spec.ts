@@ -56,7 +56,11 @@ function drawn(writes: WriteChecker, outcome: string): number {
 
 test('a lane with too many spans still shows a late loss', () => {
   const outcomes = ['unknown', 'acknowledged'];
-  const history = Array.from({ length: 6_000 }, (_, at) => ({ n: at + 1, startMs: at, outcome: outcomes[at % 2] }));
+  const history = Array.from({ length: 6_000 }, (_, at) => ({
+    n: at + 1,
+    startMs: at,
+    outcome: outcomes[at % 2],
+  }));
   const writes = { history, verdict: { error: 'lost', atMs: 7_000, result: { lost: [6_000] } } } as never;
   expect([...outcomes, 'lost'].map((one) => drawn(writes, one))).toEqual([3_000, 2_999, 1]);
   expect(reportOf(writes).timeline.writes![0]!.spans).toHaveLength(5_003);
@@ -209,15 +213,12 @@ test.each([
   ['is checked only before the fault', { verdict: { atMs: 400 } }, [NO_FAULT]],
   ['starts only after the fault', { startMs: 550, verdict: { atMs: 600 } }, [NO_FAULT]],
   ['is never checked', {}, ['a: the test has not finished a check()']],
-])(
-  'a test without a report learns of its gaps if one of two writers %s',
-  (_, writer, warnings) => {
-    const fault = { isFault: true, type: 'node-kill', stepId: 'f', spans: [{ startMs: 500, endMs: 550 }] };
-    const checkers = [
-      { name: 'a', startMs: 0, ...writer },
-      { name: 'b', startMs: 0, verdict: { atMs: 700 } },
-    ];
-    const record = { checkers, steps: { results: () => [fault] }, warnings: [], endMs: 900 };
-    expect(finalWarnings(record as never)).toEqual(warnings);
-  },
-);
+])('a test without a report learns of its gaps if one of two writers %s', (_, writer, warnings) => {
+  const fault = { isFault: true, type: 'node-kill', stepId: 'f', spans: [{ startMs: 500, endMs: 550 }] };
+  const checkers = [
+    { name: 'a', startMs: 0, ...writer },
+    { name: 'b', startMs: 0, verdict: { atMs: 700 } },
+  ];
+  const record = { checkers, steps: { results: () => [fault] }, warnings: [], endMs: 900 };
+  expect(finalWarnings(record as never)).toEqual(warnings);
+});
