@@ -94,6 +94,7 @@ test("only the package's owner keeps a compile cache, and a damaged one is ignor
 
   chownSync(dist, uid, gid);
   await help();
+  expect(statSync(cache).mode & 0o777).toBe(0o700);
   const folder = join(cache, readdirSync(cache)[0]!);
   const entries = readdirSync(folder).map((name) => join(folder, name));
   expect(entries.length).toBeGreaterThan(2);
