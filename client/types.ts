@@ -241,8 +241,10 @@ export interface CopyOptions {
 }
 
 export interface WriteFileOptions extends CopyOptions {
-  /** The file's permissions. Default: `0o644`. */
+  /** The file's permissions. Default: `0o644`, or with `atomic` those of the existing file. */
   readonly mode?: number;
+  /** Writes a temporary file and renames it, so that the file has its old or its new content, even after a failure. */
+  readonly atomic?: boolean;
 }
 
 export interface CopyOutOptions extends CopyOptions {

@@ -2,13 +2,14 @@
 import { lstat, mkdir } from 'node:fs/promises';
 import { basename, join, posix, resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
-import { checkArgument, fields, limit, must, type Rule } from '../../schemas/options.ts';
+import { checkArgument, fields, limit, must, ofType, type Rule } from '../../schemas/options.ts';
 import { asOperand } from '../../schemas/protocols/command-setup.ts';
 import type { Client } from '../client.ts';
 import { BoundedOutput, needing } from '../command-output.ts';
 import { IN_CONTAINER, isContent, PATH } from '../run.ts';
 import type { CopyOptions, CopyOutOptions, WriteFileOptions } from '../types.ts';
 import { packBytes } from './pack.ts';
+import { replaceFile } from './replace-file.ts';
 import {
   download,
   exitCodeOf,
@@ -28,6 +29,7 @@ const COPY_OPTIONS = fields<CopyOptions>(IN_CONTAINER);
 const COPY_OUT_OPTIONS = fields<CopyOutOptions>({ maxBytes: limit, ...IN_CONTAINER });
 const WRITE_OPTIONS = fields<WriteFileOptions>({
   mode: must('an integer from 0o1 to 0o777', (mode) => mode !== 0 && (Number(mode) & 0o777) === mode),
+  atomic: ofType('boolean'),
   ...IN_CONTAINER,
 });
 
@@ -47,7 +49,9 @@ export class PodFiles {
     const bytes = typeof content === 'string' ? Buffer.from(content) : content;
     const pack = (name: string) => packBytes(name, bytes, options.mode ?? 0o644);
     await this.#withParents(path, options, () =>
-      this.#attempt('writeFile', path, options, WRITE_OPTIONS, (remote) => extractAt(path, pack, remote)),
+      this.#attempt('writeFile', path, options, WRITE_OPTIONS, (remote) =>
+        options.atomic ? replaceFile(remote, bytes, options.mode) : extractAt(path, pack, remote),
+      ),
     );
   }
 

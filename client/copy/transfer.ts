@@ -47,25 +47,34 @@ export function upload(
 }
 
 /** `pack` returns an archive whose top-level entry has the given name. Resolves to the exit code of tar. */
-export async function extractAt(
+export function extractAt(
   target: string,
   pack: (name: string) => AsyncIterable<Uint8Array>,
   remote: Remote,
   flags: readonly string[] = [],
 ): Promise<number> {
   const command = [...tarInParentOf(target), ...flags, '-xmf', '-'];
-  await using tar = await remote.run(command, true);
-  const exit = exitCodeOf(remote, tar).catch(needing(command[0]!, remote.operation));
+  return sendTo(remote, command, pack(path.posix.basename(target)));
+}
+
+/** Runs a command with the given standard input, and resolves to its exit code. */
+export async function sendTo(
+  remote: Remote,
+  command: readonly string[],
+  input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): Promise<number> {
+  await using receiver = await remote.run(command, true);
+  const exit = exitCodeOf(remote, receiver).catch(needing(command[0]!, remote.operation));
   let hasEnded = false;
   const onEnd = (): void => {
     hasEnded = true;
   };
   exit.then(onEnd, onEnd);
-  for await (const bytes of pack(path.posix.basename(target))) {
+  for await (const bytes of input) {
     if (hasEnded) break;
-    await tar.stdin.write(bytes).catch(() => exit);
+    await receiver.stdin.write(bytes).catch(() => exit);
   }
-  await tar.stdin.end();
+  await receiver.stdin.end();
   return await exit;
 }
 
