@@ -37,7 +37,10 @@ export async function runLabScenario(session: Session, names: string[], flags: F
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab run');
   if (!flags.scenario) throw new UsageError('lab run needs --scenario', 'lab run');
   if (flags.nodes ?? flags.hosts)
-    throw new UsageError('set nodes and hosts in spec.cluster of the scenario', 'lab run');
+    throw new UsageError(
+      'set nodes and hosts in spec.cluster of the scenario. Chaos Mesh experiments always run with its defaults',
+      'lab run',
+    );
   if (flags.members) throw new UsageError('start the members first, with lab up --members', 'lab run');
   const startedAt = session.clock.monotonic();
   const inputs = await readInputs(session, { ...flags, world: 'machines' });

@@ -34,7 +34,7 @@ export function declareLab(lab: Command): void {
     description,
     '-f app/ --image app.tar --scenario node-loss.yaml --strict --report out/',
   );
-  declareModulesAndReport(declareInputs(run))
+  declareModulesAndReport(declareInputs(declareImages(run)))
     .option('--seed <number>', 'picks targets and moments (default: 1)')
     .option('--strict', 'fail the run if it has a warning, such as a fault that hit nothing');
 }
@@ -63,13 +63,16 @@ function declareTopology(up: Command): void {
     .option('--shared', "run hosts and NATS servers on the nodes' machines")
     .option('--leaf <node>', 'connect this node through a NATS leaf node; may be repeated', collectRepeated)
     .option('--cpu <quantity>', 'CPU capacity of each node (default: its share of this computer)')
-    .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)')
-    .option(
-      '--image <name>',
-      'image to serve: busybox, nginx or the path of an image archive; may be repeated (default: busybox and nginx)',
-      collectRepeated,
-    );
-  declareServices(declareLiveness(up));
+    .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)');
+  declareServices(declareLiveness(declareImages(up)));
+}
+
+function declareImages(verb: Command): Command {
+  return verb.option(
+    '--image <name>',
+    'image to serve: busybox, nginx or the path of an image archive; may be repeated (default: busybox and nginx)',
+    collectRepeated,
+  );
 }
 
 function declareFaults(lab: Command): void {
