@@ -8,24 +8,31 @@ type Job = KindsByName['Job'];
 
 export class JobWatch {
   readonly #objects: ObjectIndex;
-  readonly #paths: ReadonlySet<string>;
+  readonly #paths = new Set<string>();
   /** The UIDs of the Jobs that had ended before the run. Applying them again does not run them. */
   readonly #earlier: ReadonlySet<string | undefined>;
   readonly #failures = new Map<string, Problem>();
 
   /** Call it before the manifests are applied. */
   constructor(objects: ObjectIndex, manifests: readonly KubeObject[]) {
-    const jobs = manifests.filter((object) => object?.kind === 'Job');
     this.#objects = objects;
-    this.#paths = new Set(
-      jobs.map(({ metadata }) => `${metadata?.namespace || 'default'}/${metadata?.name}`),
-    );
+    this.follow(manifests);
     this.#earlier = new Set(
       this.#jobs()
         .filter(hasEnded)
         .map(({ metadata }) => metadata.uid),
     );
     objects.onChange(({ object }) => isKind(object, 'Job') && this.#note(object));
+  }
+
+  /** Adds the Jobs among manifests that are about to be applied. */
+  follow(manifests: readonly KubeObject[]): void {
+    for (const { metadata } of manifests.filter((object) => object?.kind === 'Job'))
+      this.#paths.add(`${metadata?.namespace || 'default'}/${metadata?.name}`);
+  }
+
+  get failures(): Problem[] {
+    return [...this.#failures.values()];
   }
 
   get isAnyRunning(): boolean {
@@ -38,13 +45,13 @@ export class JobWatch {
       name: name ?? type,
       mode: 'always',
       limitMs: 0,
-      problems: () => [...this.#failures.values()],
+      problems: () => this.failures,
     };
   }
 
   /** For a run that passed: one warning for each Job that did not succeed in it. */
   warnings(): string[] {
-    const failed = [...this.#failures.values()].map(
+    const failed = this.failures.map(
       ({ message }) => `${message}. To fail the run, add the invariant jobs-succeed`,
     );
     const undecided = this.#jobs().flatMap((job) => {

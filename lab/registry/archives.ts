@@ -16,6 +16,7 @@ const DOCKER_CONFIG_TYPE = 'application/vnd.docker.container.image.v1+json';
 /** containerd detects the compression of a layer of this type. */
 const DOCKER_LAYER_TYPE = 'application/vnd.docker.image.rootfs.diff.tar';
 const NEEDS_NAME = 'its image has no name: save it by name, as in "docker save -o FILE NAME:TAG"';
+const NEEDS_FILE = 'The lab pulls no image, so create an archive with "docker save -o FILE NAME:TAG"';
 
 interface Descriptor {
   readonly digest: string;
@@ -45,7 +46,9 @@ export async function openArchives(paths: readonly string[]): Promise<ImageArchi
   for (const path of paths) {
     const refusal = (reason: string) => new LocalError(`cannot import ${path}: ${reason}`);
     const archive = await openImageArchive({ path, source: path, tag: undefined }).catch((error: Error) => {
-      throw new LocalError(error.message.replace(UNNAMED, NEEDS_NAME));
+      throw new LocalError(
+        error.message.replace(UNNAMED, NEEDS_NAME).replace(/no such file or directory$/, `$&. ${NEEDS_FILE}`),
+      );
     });
     for (const [name, architectures] of archive.images) {
       if (!architectures.includes(own))

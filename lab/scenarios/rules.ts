@@ -43,18 +43,28 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
     const { id, target, count } = step;
     const peers = 'peers' in step ? step.peers : undefined;
     if (peers?.kind === 'Node' && peers.name !== undefined && !nodes.includes(peers.name))
-      findings.unsupported(`${id}.peers.name`, peers.name, nodes);
+      refuseNode(`${id}.peers.name`, peers.name, nodes, findings);
     if (target.state !== undefined && String(count).endsWith('%'))
       findings.invalid(`${id}.count`, count, 'may not be a percentage if the target has a state');
     const names = target.kind === 'Node' ? nodes : target.kind === 'Host' ? hosts : undefined;
     if (!names) continue;
     if (target.name !== undefined && !names.includes(target.name)) {
-      findings.unsupported(`${id}.target.name`, target.name, names);
+      if (peers && target.kind === 'Node') refuseNode(`${id}.target.name`, target.name, nodes, findings);
+      else findings.unsupported(`${id}.target.name`, target.name, names);
     }
     if (typeof count === 'number' && count > names.length) {
       findings.invalid(`${id}.count`, count, `the cluster has only ${names.join(', ')}`);
     }
   }
+}
+
+/** The sides of a partition are nodes by default, unlike those of delay and loss. */
+function refuseNode(path: string, name: string, nodes: readonly string[], findings: Findings): void {
+  findings.invalid(
+    path,
+    name,
+    `the nodes are ${nodes.join(', ')}. For a pod, write {kind: Pod, name: ${name}}`,
+  );
 }
 
 /** Returns the earliest time at which a step can end, and reports steps that could never start. */

@@ -124,12 +124,30 @@ test('a missing image fails the start with a report, and the lab is removed', as
   expect(labNames()).toEqual([]);
 });
 
+test('a failed Job fails the stop, and its log is in the report', async () => {
+  const containers = [
+    { name: 'main', image: 'busybox', command: ['sh', '-c', 'echo lost $((3 + 4)); exit 1'] },
+  ];
+  const spec = { backoffLimit: 0, template: { spec: { restartPolicy: 'Never', containers } } };
+  const job = { apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'check' }, spec };
+  const program = `${IMPORTS}
+    const lab = await startLab({ nodes: 1, images: ['busybox'], report: 'job' });
+    await lab.run({ type: 'apply', objects: [${JSON.stringify(job)}] });
+    while (!(await lab.client.resource('jobs').get('check')).status?.failed) await lab.run({ type: 'wait', duration: '1s' });
+    await lab.run({ type: 'settle' });
+    await lab.stop();`;
+  writeFileSync(path('job.js'), program);
+  await expect(node('job.js')).rejects.toThrow('Job default/check failed');
+  expect(readFileSync(path('job/report.html'), 'utf8')).toMatch(/violated jobs-succeed.*lost 7/s);
+  expect(labNames()).toEqual([]);
+});
+
 test.each([
   ['process.setuid(65534); startLab()', /needs root.*docker run/],
   ["Object.defineProperty(process, 'platform', { value: 'darwin' }); startLab()", /needs Linux.*docker run/],
   ['startLab({ node: 1 })', /options.node: unknown option/],
   ["startLab({ manifests: 'app/' })", /options.manifests: the path "app\/" does not exist/],
-  ["startLab({ images: ['db.tar'] })", /cannot import db.tar: no such file/],
+  ["startLab({ images: ['db.tar'] })", /cannot import db.tar: no such file.*docker save/],
   ['const c = new AbortController(); startLab({ signal: c.signal, onProgress: () => c.abort() })', /aborted/],
 ])('%s is rejected, and leaves no lab', async (call, message) => {
   const program = `const { startLab } = require('troupe/lab'); ${call}.catch((error) => console.log(error.message))`;

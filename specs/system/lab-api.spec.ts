@@ -87,7 +87,7 @@ test.each([
 
 test('ports and faults work while the control plane is down', async () => {
   const outage = await lab.inject({ type: 'store-outage' });
-  const connection = await openStore(await lab.forward('service/b', { from: 'pod/a' }));
+  const connection = await openStore(await lab.forward('service/b', { from: 'pod/a', port: '7000' }));
   const pause = await lab.inject({ type: 'pod-pause', target: 'b' });
   expect(pause.targets).toEqual(['default/b']);
   connection.socket.write('add paused 1\n');
@@ -127,6 +127,12 @@ test.each<[string, () => Promise<unknown>]>([
   ['only troupe sim run supports watch-break', () => lab.inject({ type: 'watch-break' })],
   ['settle is not a fault', () => lab.inject({ type: 'settle' } as never)],
   ['only 2 of its 3 pods', () => lab.run({ type: 'exec', target: {}, count: 3, command: ['true'] })],
+  ['is undefined', () => lab.inject({ type: 'pod-pause', target: undefined })],
+  [
+    'is undefined',
+    () => lab.run({ type: 'serial', steps: [{ type: 'pod-kill', target: { name: undefined } }] }),
+  ],
+  ['{kind: Pod, name: a}', () => lab.inject({ type: 'partition', target: 'a', peers: 'b' })],
   ['duration: set it', () => lab.run({ type: 'node-kill' })],
   [
     'exited with code 3: <redacted>',

@@ -31,7 +31,9 @@ export function pathIn(reference: string): string {
 
 /** Errors: `NOT_FOUND`, and `BAD_REQUEST` for the port. */
 export function resolverOf(objects: ObjectIndex, target: string, wanted: WantedPort): Resolver {
-  return (target.startsWith('pod/') ? podResolver : serviceResolver)(objects, pathIn(target), wanted);
+  // The name of a port has a letter.
+  const port = /^\d+$/.test(`${wanted}`) ? Number(wanted) : wanted;
+  return (target.startsWith('pod/') ? podResolver : serviceResolver)(objects, pathIn(target), port);
 }
 
 export const notFound = (kind: string, path: string): TroupeError =>

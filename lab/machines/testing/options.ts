@@ -23,10 +23,8 @@ export const FORWARD_TARGET = must(
 );
 
 export const LAB_FORWARD_OPTIONS = fields<LabForwardOptions>({
-  port: must(
-    'the number or name of a port',
-    (port) =>
-      typeof port === 'string' || (Number.isInteger(port) && Number(port) > 0 && Number(port) < 65_536),
+  port: must('the number or name of a port', (port) =>
+    /^\d+$/.test(String(port)) ? Number(port) > 0 && Number(port) < 65_536 : typeof port === 'string',
   ),
   from: must(
     'node/NAME, pod/NAME or pod/NAMESPACE/NAME',

@@ -4,6 +4,7 @@ import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { BUILT_IN } from '../../../schemas/kinds.ts';
 import { checkArgument, refuse } from '../../../schemas/options.ts';
+import type { JobWatch } from '../../engine/jobs.ts';
 import { Monitor } from '../../engine/monitor.ts';
 import type { Violation } from '../../engine/result.ts';
 import { ClusterState } from '../../engine/state.ts';
@@ -33,6 +34,7 @@ interface LabParts {
   readonly leases: LeaseClient;
   readonly world: MachineWorld;
   readonly evidence: EvidenceCollector;
+  readonly jobs: JobWatch;
   /** It has no steps. */
   readonly scenario: Scenario;
   readonly options: LabOptions;
@@ -56,7 +58,7 @@ export class RunningLab implements Lab {
   #stopped: Promise<void> | undefined;
 
   constructor(parts: LabParts) {
-    const { plan, leases, world, evidence, scenario, options, warnings } = parts;
+    const { plan, leases, world, evidence, jobs, scenario, options, warnings } = parts;
     const { clock } = world;
     const startedAt = clock.monotonic();
     const elapsedMs = (): number => clock.monotonic() - startedAt;
@@ -72,7 +74,15 @@ export class RunningLab implements Lab {
     this.#context = { clock, elapsedMs, signal, redactor: () => evidence.redactor() };
     this.#seed = options.seed ?? 1;
     this.#monitor = new Monitor({ world, checks: [], state, onViolation, onError });
-    this.#steps = new TestSteps({ ...this.#context, world, scenario, seed: this.#seed, state, onViolation });
+    this.#steps = new TestSteps({
+      ...this.#context,
+      world,
+      jobs,
+      scenario,
+      seed: this.#seed,
+      state,
+      onViolation,
+    });
     this.#forwarder = new Forwarder({ plan, leases, objects: world.objects, clock });
     // A later call of `stop` gets the error, but the test may make none.
     const stop = (): void => void this.stop().catch(({ message }: Error) => this.#steps.warn(message));
@@ -121,10 +131,12 @@ export class RunningLab implements Lab {
 
   async #stop(): Promise<void> {
     const { options, evidence, remove } = this.#parts;
-    this.#running.abort(new TroupeError('UNAVAILABLE', 'the lab is stopped'));
+    this.#running.abort(
+      new TroupeError('UNAVAILABLE', 'the lab is stopped: await each call before the test stops it'),
+    );
     try {
       this.#monitor.stop();
-      const [unseen] = await this.#steps.unseenErrors();
+      const [unseen] = [...(await this.#steps.unseenErrors()), ...this.#checkJobs()];
       for (const warning of finalWarnings(this.#record())) this.#steps.warn(warning);
       if (options.report) await writeTestReport(options.report, evidence, this.#record());
       // An error of `stop` would hide that of a check which has failed.
@@ -133,6 +145,16 @@ export class RunningLab implements Lab {
       await this.#forwarder.close();
       await remove();
     }
+  }
+
+  /** Adds the Jobs that did not succeed to the report, and returns an error for each that failed. */
+  #checkJobs(): TroupeError[] {
+    const { jobs, warnings } = this.#parts;
+    const atMs = Math.round(this.#context.elapsedMs());
+    if (jobs.failures.length === 0) warnings.push(...jobs.warnings());
+    for (const problem of jobs.failures)
+      this.#violations.push({ id: 'jobs', invariant: 'jobs-succeed', ...problem, sinceMs: atMs, atMs });
+    return jobs.failures.map(({ message }) => new TroupeError('RUNTIME', message));
   }
 
   #record(): TestRecord {

@@ -10,6 +10,7 @@ import { systemClock } from '../../../messaging/system/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { locate } from '../../../schemas/manifest.ts';
 import { formatMs } from '../../engine/explanation.ts';
+import { JobWatch } from '../../engine/jobs.ts';
 import { applyManifests, settle } from '../../engine/run.ts';
 import { prepareDirectory } from '../../explore/report-files.ts';
 import { runAtEnd } from '../../programs/real/watchdog.ts';
@@ -53,11 +54,12 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
     world = await MachineWorld.open(plan, leases, clock, signal);
     evidence = new EvidenceCollector(world);
     await labelNodes(world, scenario.cluster);
+    const jobs = new JobWatch(world.objects, inputs.objects);
     const warnings = [...inputs.warnings, ...(await apply(world, scenario, inputs))];
     const failure =
       inputs.objects.length > 0 ? await setupFailure(world, evidence, inputs, options) : undefined;
     signal.throwIfAborted();
-    const lab = new RunningLab({ plan, leases, world, evidence, scenario, options, warnings, remove });
+    const lab = new RunningLab({ plan, leases, world, evidence, jobs, scenario, options, warnings, remove });
     if (!failure) return lab;
     await lab.stopAfterFailedSetup(failure.message);
     throw failure;

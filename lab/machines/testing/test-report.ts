@@ -62,7 +62,12 @@ export function resultOf(test: TestRecord): RunResult {
     steps,
     timeline: { ...timeline, writes },
     violation,
-    explanation: violation ? explain(steps, violation) : [],
+    explanation: violation
+      ? explain(
+          steps.filter(({ spans }) => spans.some(({ startMs }) => startMs <= violation.atMs)),
+          violation,
+        )
+      : [],
     warnings: [...test.warnings, ...test.steps.warnings, ...(violation ? [] : gapsOfPass(steps, checkers))],
   };
 }

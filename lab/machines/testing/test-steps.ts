@@ -9,6 +9,7 @@ import { BUILT_IN } from '../../../schemas/kinds.ts';
 import { decodeText } from '../../../schemas/yaml/encoding.ts';
 import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
+import type { JobWatch } from '../../engine/jobs.ts';
 import { noEffectWarnings, shortfallWarnings } from '../../engine/no-effect.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { StepResult, Violation } from '../../engine/result.ts';
@@ -17,7 +18,7 @@ import type { ClusterState } from '../../engine/state.ts';
 import { isTrafficFault } from '../../engine/targets.ts';
 import type { LabWorld } from '../../engine/world.ts';
 import { checkScenario } from '../../scenarios/rules.ts';
-import { flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
+import { appliedObjects, flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
 import { stepReader } from '../../scenarios/step-schema.ts';
 import { checkMachineSupport } from '../scenario/support.ts';
 import type { LabFault } from './types.ts';
@@ -29,6 +30,7 @@ const readStep = stepReader((file) => decodeText(readFileSync(file), file));
 
 export interface TestStepsOptions {
   readonly world: LabWorld;
+  readonly jobs: JobWatch;
   readonly scenario: Scenario;
   readonly seed: number;
   readonly elapsedMs: () => number;
@@ -121,6 +123,7 @@ export class TestSteps {
       if ('target' in one && one.target.state !== undefined)
         throw invalidField(`${one.id}.target.state`, 'use lab.inject to wait for a state');
     }
+    this.#options.jobs.follow(appliedObjects([step]));
     await this.#start(step).ended;
     this.#options.signal.throwIfAborted();
   }
@@ -145,6 +148,7 @@ export class TestSteps {
     const findings = new Findings();
     const step = readStep(spec, `steps[${this.#count++}]`, findings);
     const scenario = { ...this.#options.scenario, steps: [step] };
+    if (findings.clean) refuseUndefinedSides(spec as GivenStep, step.id, findings);
     if (findings.clean) checkScenario(scenario, findings);
     const { causes } = findings;
     if (causes.length > 0) throw new TroupeError('INVALID', causesText(causes), { details: { causes } });
@@ -219,6 +223,23 @@ export class TestSteps {
 /** The hits of such a fault are packets, which are counted when it ends. */
 function countsPackets(step: Step): boolean {
   return 'target' in step && isTrafficFault(step);
+}
+
+type GivenStep = Record<string, unknown> & { readonly steps?: readonly GivenStep[] };
+
+/** If a test's search for a leader finds none, the default would let the seed pick any other target. */
+function refuseUndefinedSides(spec: GivenStep, path: string, findings: Findings): void {
+  for (const side of ['target', 'peers'].filter((key) => key in spec)) {
+    const fields = Object(spec[side]);
+    const isUndefined = (key: string): boolean => key in fields && fields[key] === undefined;
+    if (spec[side] === undefined || ['name', 'selector'].some(isUndefined))
+      findings.required(
+        `${path}.${side}`,
+        'it or its name or selector is undefined: omit that field to match all',
+      );
+  }
+  for (const [index, one] of (spec.steps ?? []).entries())
+    refuseUndefinedSides(one, `${path}.steps[${index}]`, findings);
 }
 
 function requireHits(root: Step, scheduler: Scheduler): void {

@@ -248,10 +248,15 @@ export class WriteChecker implements Writes {
   }
 }
 
+/** `fetch` names the reason only in the cause. */
 function errorText(error: unknown): string {
+  const texts = new Set([error, Object(error).cause].flatMap((one) => messageOf(one) ?? []));
+  return lastLines([...texts].join(': ') || 'an error without a message', MAX_ERROR_LENGTH);
+}
+
+function messageOf(error: unknown): string | undefined {
   const { message, code } = Object(error) as { message?: unknown; code?: unknown };
-  const text = [message, code, error].find((one) => typeof one === 'string' && one !== '');
-  return lastLines(String(text ?? 'an error without a message'), MAX_ERROR_LENGTH);
+  return [message, code, error].find((one): one is string => typeof one === 'string' && one !== '');
 }
 
 /** Does not quote data, which could be secret. */

@@ -138,6 +138,10 @@ test.each<[string, object]>([
   ['no read succeeded within 2s; last error: refused', { read: refuse }],
   ['nothing was tested; last error: no reply within 0.1s', { add: hang }],
   ['nothing was tested; last error: an error without a message', { add: () => Promise.reject() }],
+  [
+    'fetch failed: ECONNRESET',
+    { add: () => Promise.reject(new Error('fetch failed', { cause: { code: 'ECONNRESET' } })) },
+  ],
   ['add must return a promise', { add: () => {} }],
   ...[undefined, '123', 3, { rows: [1, 2, 3] }, Buffer.from([1, 2, 3])].map((all): [string, object] => [
     'read must return an array',
