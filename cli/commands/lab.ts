@@ -22,12 +22,13 @@ import {
   startLab,
   startMachine,
 } from '../../lab/machines/lab.ts';
+import { addManualFaults, MANUAL_PAUSES, removeManualFaults } from '../../lab/machines/manual-faults.ts';
 import { memberEnvironment } from '../../lab/machines/members.ts';
 import { serveNats } from '../../lab/machines/nats-unit.ts';
 import { setDiskFaults } from '../../lab/machines/node-disk.ts';
 import { partitionCuts } from '../../lab/machines/partitions.ts';
 import { type LabPlan, labPaths, type MachinePlan } from '../../lab/machines/plan.ts';
-import { enterMachineCommand } from '../../lab/machines/power.ts';
+import { enterMachineCommand, powerOf } from '../../lab/machines/power.ts';
 import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machines/processes.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -79,14 +80,20 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const machines = findLabMachines(plan, names);
     const processes = parseProcessNames(flags);
     checkRunsProcesses(machines, processes ?? []);
+    for (const machine of machines)
+      removeManualFaults(directoryOf(plan, machine), processes ?? MANUAL_PAUSES);
     if (processes) {
       for (const machine of machines) killProcesses(directoryOf(plan, machine), processes);
       return;
     }
+    for (const machine of machines) addManualFaults(directoryOf(plan, machine), ['off']);
     for (const warning of await killMachines(plan, machines, tools)) session.warn(`Warning: ${warning}`);
   }),
   start: onMachines('start', async (plan, names, _flags, tools) => {
-    for (const machine of findLabMachines(plan, names)) await startMachine(plan, machine, tools);
+    for (const machine of findLabMachines(plan, names)) {
+      removeManualFaults(directoryOf(plan, machine), ['off']);
+      await startMachine(plan, machine, tools);
+    }
   }),
   pause: onMachines('pause', async (plan, names, flags, tools) => {
     const machines = findLabMachines(plan, names);
@@ -95,6 +102,8 @@ const VERBS: Readonly<Record<string, Verb>> = {
     for (const machine of machines) {
       if (processes) await pauseProcesses(directoryOf(plan, machine), processes, tools.clock);
       else await pauseMachine(plan, machine, tools);
+      if (powerOf(directoryOf(plan, machine)) !== 'off')
+        addManualFaults(directoryOf(plan, machine), processes ?? ['pause']);
     }
   }),
   resume: onMachines('resume', async (plan, names, flags) => {
@@ -102,6 +111,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const processes = parseProcessNames(flags);
     checkRunsProcesses(machines, processes ?? []);
     for (const machine of machines) {
+      removeManualFaults(directoryOf(plan, machine), processes ?? MANUAL_PAUSES);
       if (processes) resumeProcesses(directoryOf(plan, machine), processes);
       else resumeMachine(plan, machine);
     }
@@ -115,7 +125,10 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const nodes = machines.filter(({ roles }) => roles.includes('node') && !roles.includes('nats'));
     const servers = machines.filter((machine) => !nodes.includes(machine));
     checkRunsProcesses(servers, ['nats']);
-    for (const node of nodes) await setDiskFaults(directoryOf(plan, node), { isFull: true });
+    for (const node of nodes) {
+      await setDiskFaults(directoryOf(plan, node), { isFull: true });
+      addManualFaults(directoryOf(plan, node), ['disk-full']);
+    }
     await fillDisks(
       plan,
       servers.map(({ name }) => name),

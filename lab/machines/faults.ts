@@ -16,9 +16,10 @@ import { type Cut, cutsAfterHealing, cutTable } from './partitions.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
 import { freezerOf } from './pod-pause.ts';
 import { powerOf } from './power.ts';
+import { isCutUnfinished } from './power-cut.ts';
 import { connectedMachines } from './switch.ts';
 import { namespacePath } from './tools.ts';
-import { applyTraffic } from './traffic/tables.ts';
+import { applyTraffic, packetCounts } from './traffic/tables.ts';
 
 export interface Faults {
   /** Network partitions, each in one direction. */
@@ -110,33 +111,41 @@ export async function restoreFaults(plan: LabPlan, clock: Clock): Promise<void> 
   });
 }
 
-/** Applies the stored faults to new sandboxes, and to paused pods that something else has thawed. */
-export function refreshPodFaults(plan: LabPlan, clock: Clock): Promise<void> {
+/**
+ * Applies the stored faults to new sandboxes, and to paused pods that something else has thawed. Resolves to the pauses
+ * whose pods were running.
+ */
+export function refreshPodFaults(plan: LabPlan, clock: Clock) {
   return withFaults(plan, clock, async (faults) => {
+    const interrupted = thawedPods(plan, faults).filter((pause) => freezerOf(plan, pause).runsProcesses);
     await applyPauses(plan, faults, faults, clock);
     await applyTraffic(plan, await connectedMachines(plan), trafficOf(faults), trafficOf(faults), clock);
+    return interrupted;
   });
 }
 
 /** The paused pods that are not frozen. A machine that is losing power thaws its pods, so that they can exit. */
 export function thawedPods(plan: LabPlan, faults: Faults) {
-  return pausesOf(faults).filter(
-    (pause) =>
-      freezerOf(plan, pause).isThawed && powerOf(labPaths(plan.directory).machine(pause.machine)) !== 'off',
-  );
+  return pausesOf(faults).filter((pause) => {
+    const directory = labPaths(plan.directory).machine(pause.machine);
+    return freezerOf(plan, pause).isThawed && !isCutUnfinished(directory) && powerOf(directory) !== 'off';
+  });
 }
+
+/** The name of the switch's counter for a leased cut. */
+export const cutCounterName = (lease: string, machine: string) => `${lease}_${machine}`;
 
 const trafficOf = ({ leased = [] }: Faults) => leased.filter((fault) => fault.type === 'traffic');
 const pausesOf = ({ leased = [] }: Faults) => leased.filter((fault) => fault.type === 'pod-pause');
 
-function withFaults(plan: LabPlan, clock: Clock, work: (stored: Faults) => Promise<void>): Promise<void> {
+function withFaults<T>(plan: LabPlan, clock: Clock, work: (stored: Faults) => Promise<T>): Promise<T> {
   return withLock(
     labPaths(plan.directory).machine(SWITCH),
     "another command has held the lock of the lab's faults",
     async () => {
       const { pending, ...stored } = readFile(plan);
       if (pending) await undo(plan, pending, stored, clock);
-      await work(stored);
+      return work(stored);
     },
   );
 }
@@ -166,7 +175,7 @@ async function applyPauses(plan: LabPlan, before: Faults, faults: Faults, clock:
 function applyToNetwork(plan: LabPlan, before: Faults, faults: Faults, clock: Clock): Promise<void> {
   return retry({ clock, delayMs: NETWORK_RETRY_MS, maxAttempts: NETWORK_ATTEMPTS }, undefined, async () => {
     const connected = await connectedMachines(plan);
-    await applyCuts(plan, faults.partitions, connected);
+    await applyCuts(plan, faults, connected);
     await applyTraffic(plan, connected, trafficOf(before), trafficOf(faults), clock);
     for (const machine of plan.machines) {
       const { name } = machine;
@@ -189,8 +198,18 @@ async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): P
   }
 }
 
-async function applyCuts(plan: LabPlan, cuts: readonly Cut[], connected: readonly string[]): Promise<void> {
-  const table = cutTable(plan, cuts, connected);
+async function applyCuts(
+  plan: LabPlan,
+  { partitions, leased = [] }: Faults,
+  connected: readonly string[],
+): Promise<void> {
+  const cuts = leased.filter((fault) => fault.type === 'cut');
+  const counts = cuts.length > 0 ? await packetCounts(plan, SWITCH) : undefined;
+  const counters = cuts.map(({ lease, machine, oneWay }) => {
+    const name = cutCounterName(lease, machine);
+    return { name, machine, oneWay, packets: counts?.get(name) ?? 0 };
+  });
+  const table = cutTable(plan, partitions, connected, counters);
   const where = `--net=${namespacePath(namespaceOf(plan.name, SWITCH))}`;
   const { exitCode, stderr } = await runProgram('nsenter', [where, '--', 'nft', '-f', '-'], table);
   if (exitCode === 0) return;

@@ -13,6 +13,7 @@ import { applicationFaultsOf } from './leased-faults.ts';
 import { removeRelay } from './link-impairment.ts';
 import { keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
+import { removeManualFaults } from './manual-faults.ts';
 import { formCluster } from './members.ts';
 import { writeNatsSettings } from './nats-unit.ts';
 import { createNodeDisk, diskFaultsOf, isDiskMissing, remountDisk, setDiskFaults } from './node-disk.ts';
@@ -252,6 +253,7 @@ export async function heal(plan: LabPlan, machines: readonly string[], tools: Cl
   for (const machine of plan.machines) {
     if (machines.length > 0 && !machines.includes(machine.name)) continue;
     const directory = labPaths(plan.directory).machine(machine.name);
+    removeManualFaults(directory);
     await setDiskFaults(directory, { isFull: false, isStalled: false });
     // This also resumes processes that were paused individually.
     resume(directory);

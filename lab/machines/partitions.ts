@@ -20,6 +20,14 @@ export interface PartitionOptions {
   readonly oneWay?: 'in' | 'out';
 }
 
+/** Counts the IPv4 packets that cutting off one machine drops. */
+export interface CutCounter extends Pick<PartitionOptions, 'oneWay'> {
+  readonly name: string;
+  readonly machine: string;
+  /** The count so far, which replacing the table would reset. */
+  readonly packets: number;
+}
+
 export function partitionCuts({ machines, others, oneWay }: PartitionOptions): Cut[] {
   const peers = others.length === 0 ? [ALL] : others;
   const cuts: Cut[] = [];
@@ -52,14 +60,31 @@ export function cutsAfterHealing(cuts: readonly Cut[], machines: readonly string
  * An nftables script that replaces the table in one transaction. `ports` lists the connected ports. Other ports get
  * their rules when they are connected.
  */
-export function cutTable(plan: LabPlan, cuts: readonly Cut[], ports: readonly string[]): string {
+export function cutTable(
+  plan: LabPlan,
+  cuts: readonly Cut[],
+  ports: readonly string[],
+  counters: readonly CutCounter[] = [],
+): string {
+  const count = (port: string, direction: 'in' | 'out') =>
+    counters
+      .filter(({ machine, oneWay = direction }) => machine === port && oneWay === direction)
+      .map(({ name }) => `ether type ip counter name ${name}`);
   const chains = plan.machines
     .filter(({ name }) => ports.includes(name))
     .flatMap(({ name }) => [
-      ...chain(name, 'ingress', cuts.some(({ from, to }) => from === name && to === ALL) ? ['drop'] : []),
-      ...chain(name, 'egress', egressRules(plan, cuts, name)),
+      ...chain(
+        name,
+        'ingress',
+        cuts.some(({ from, to }) => from === name && to === ALL) ? [...count(name, 'out'), 'drop'] : [],
+      ),
+      ...chain(name, 'egress', [...count(name, 'in'), ...egressRules(plan, cuts, name)]),
     ]);
-  return `add table netdev cuts\ndelete table netdev cuts\ntable netdev cuts {\n${chains.join('\n')}\n}\n`;
+  const lines = [
+    ...counters.map(({ name, packets }) => `  counter ${name} { packets ${packets} bytes 0; }`),
+    ...chains,
+  ];
+  return `add table netdev cuts\ndelete table netdev cuts\ntable netdev cuts {\n${lines.join('\n')}\n}\n`;
 }
 
 function egressRules(plan: LabPlan, cuts: readonly Cut[], name: string): string[] {

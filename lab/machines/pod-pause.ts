@@ -1,11 +1,13 @@
 // Pauses a pod by freezing its cgroup, on cgroup v1 or v2. Its processes get no signal and keep their connections.
-import { readFileSync, writeFileSync } from 'node:fs';
+//
+// The cgroup of each container is frozen too, because the agent thaws that of the pod when it starts and after a
+// snapshot. The cgroup of the pod holds the containers that are created later.
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CGROUP_ROOT } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
 import { freezerAt, IS_FROZEN } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
-import { namesIn } from '../../daemon/state/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { type LabPlan, labPaths } from './plan.ts';
@@ -25,6 +27,11 @@ export function freezerOf(plan: LabPlan, { machine, uid }: PodPause): CgroupFree
   return new CgroupFreezer(`${cgroupRoot}/pod${uid}`);
 }
 
+/** Thaws all pods of the machine with this directory. On cgroup v1, a killed process exits only once it is thawed. */
+export function thawMachine(directory: string): void {
+  new CgroupFreezer(nodeResourceNames(directory).cgroupRoot).thaw();
+}
+
 /** The agent can remove a pod's cgroup at any time. A missing cgroup is neither thawed nor holds processes. */
 export class CgroupFreezer {
   readonly #files: ReturnType<typeof freezerAt>;
@@ -35,13 +42,21 @@ export class CgroupFreezer {
     this.#folder = join(root, this.#files.tree, group);
   }
 
+  /** True if the cgroup, or one below it, has not been frozen itself. */
   get isThawed(): boolean {
-    return this.#read(this.#files.control) === this.#files.off;
+    return this.#groups().some((group) => this.#isThawed(group));
   }
 
-  /** True if the cgroup is frozen and one of its containers has a process. */
+  /** True if a container has a process, and none of them can run. */
   get holdsProcesses(): boolean {
-    return !this.isThawed && namesIn(this.#folder).some((child) => this.#read(`${child}/cgroup.procs`));
+    return !this.runsProcesses && this.#groups().some((group) => this.#read(`${group}/cgroup.procs`));
+  }
+
+  get runsProcesses(): boolean {
+    return (
+      this.#isThawed('.') &&
+      this.#groups().some((group) => this.#isThawed(group) && this.#read(`${group}/cgroup.procs`))
+    );
   }
 
   /** The wait is limited, because a thread that waits for a stalled disk freezes only when its system call returns. */
@@ -57,12 +72,28 @@ export class CgroupFreezer {
     this.#write(this.#files.off);
   }
 
+  /** Relative paths, each parent before its children. */
+  #groups(parent = '.'): string[] {
+    const entries =
+      unlessMissing(() => readdirSync(join(this.#folder, parent), { withFileTypes: true })) ?? [];
+    const children = entries.filter((entry) => entry.isDirectory());
+    return [parent, ...children.flatMap(({ name }) => this.#groups(join(parent, name)))];
+  }
+
+  /** On cgroup v1, the control file also shows the state that a cgroup inherits. */
+  #isThawed(group: string): boolean {
+    return (this.#read(`${group}/freezer.self_freezing`) ?? this.#read(`${group}/cgroup.freeze`)) === '0';
+  }
+
   #read(file: string): string | undefined {
     return unlessMissing(() => readFileSync(join(this.#folder, file), 'utf8').trim());
   }
 
   #write(value: string): void {
-    unlessMissing(() => writeFileSync(join(this.#folder, this.#files.control), value, { flag: 'r+' }));
+    for (const group of this.#groups())
+      unlessMissing(() =>
+        writeFileSync(join(this.#folder, group, this.#files.control), value, { flag: 'r+' }),
+      );
   }
 }
 

@@ -5,7 +5,6 @@ import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename, join } from 'node:path';
-import { thawPods } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import {
   commandLine,
   processPolling,
@@ -13,7 +12,6 @@ import {
   systemPath,
   withDescendants,
 } from '../../actors/node/drivers/runtime/processes.ts';
-import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
@@ -21,6 +19,7 @@ import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
 import { DISK_IMAGE } from './node-disk.ts';
+import { thawMachine } from './pod-pause.ts';
 import { namespacePath } from './tools.ts';
 
 /** The argument that marks an init's command line. The machine's directory follows it. */
@@ -116,9 +115,8 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
   // The kernel kills these when the init exits. The init itself can linger until a stopped nsenter reaps its child.
   const [, ...descendants] = processesOf(directory);
   for (const pid of markedProcesses(directory)) signalProcess(pid, 'SIGKILL');
-  const isOff = async () => {
-    // A pod that is paused for a snapshot exits only once it is thawed.
-    await thawPods(nodeResourceNames(directory).cgroupRoot);
+  const isOff = () => {
+    thawMachine(directory);
     return markedProcesses(directory).length === 0 && !descendants.some(isRunning);
   };
   if (await poll(processPolling(clock, EXIT_TIMEOUT_MS), undefined, isOff)) return;

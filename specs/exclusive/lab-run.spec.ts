@@ -90,6 +90,10 @@ test('all other fault types are injected and healed, even when they overlap', as
     'network-delay': { at: '0s', target: { kind: 'Node' }, count: 'all', delay: '10ms' },
     'network-loss': { at: '0s', target: { kind: 'Node' }, count: 'all', percent: 20 },
     'node-drain': { at: '0s', duration: '1s' },
+    // A fault does not hit a machine that is off.
+    'host-crash': { at: '4s' },
+    'zone-outage': { at: '4s' },
+    partition: { at: '1s' },
     'store-restart': { at: '3s' },
     'clock-skew': { at: '2s', offset: '5s' },
   };
@@ -99,6 +103,7 @@ test('all other fault types are injected and healed, even when they overlap', as
     commandLine('spread.yaml', { duration: '5s', faults, invariants: [{ type: 'converges', within: '2m' }] }),
   );
   expect(report.faults.filter(({ hits }) => hits > 0).map(({ type }) => type)).toEqual(types);
+  expect(report.warnings.filter((text) => /ended early|interrupted/.test(text))).toEqual([]);
   expect(faultyMachines()).toBe('');
 });
 

@@ -3,7 +3,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { whileFrozen } from '../../actors/node/drivers/runtime/cgroups/freezer.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { FaultTarget, Heal, WorldFault } from '../../lab/engine/world.ts';
 import { readFaults } from '../../lab/machines/faults.ts';
 import { machineStates } from '../../lab/machines/lab.ts';
@@ -21,11 +23,14 @@ const PODS: Record<string, string> = { server: 'n1', near: 'n1', far: 'n2', othe
 /** Each pod echoes on port 8080, and pings `server` from its first moment if it is given that address. */
 const SCRIPT = '[ -z "$0" ] || ping -q -i 0.02 "$0" & exec nc -ll -p 8080 -e cat';
 
+const NODE_PORT = 30_080;
+
 let lab: SpecLab;
 let leases: LeaseClient;
 let world: MachineWorld;
 let clusterIP: string;
 const heals: Heal[] = [];
+const warnings: string[] = [];
 
 const podOf = (name: string) => world.objects.get('Pod', `default/${name}`)!.object;
 const addressOf = (name: string) =>
@@ -35,7 +40,8 @@ const targetOf = (name: string): FaultTarget =>
 
 async function inject(step: object, targets: string[], peers?: string[]) {
   const hits: Record<string, number> = {};
-  const heal = await world.inject({ direction: 'both', ...step } as WorldFault, {
+  const target = { kind: targetOf(targets[0]!).kind, name: targets[0] };
+  const heal = await world.inject({ direction: 'both', target, count: 1, ...step } as WorldFault, {
     targets: targets.map(targetOf),
     peers: peers?.map(targetOf),
     durationMs: Number.POSITIVE_INFINITY,
@@ -43,9 +49,7 @@ async function inject(step: object, targets: string[], peers?: string[]) {
     hit(what, count = 1) {
       hits[what] = (hits[what] ?? 0) + count;
     },
-    warn(message) {
-      throw new Error(message);
-    },
+    warn: (message) => warnings.push(message),
   });
   heals.push(heal);
   return { hits, heal };
@@ -81,18 +85,21 @@ async function sh(pod: string, script: string): Promise<string> {
   return `${stdout}${stderr}`.trim();
 }
 
-const echoes = async (from: string, address: string) =>
-  (await sh(from, `echo hello | timeout 2 nc ${address} 8080`)) === 'hello';
+const echoes = async (from: string, address: string, port = 8080) =>
+  (await sh(from, `echo hello | timeout 2 nc ${address} ${port}`)) === 'hello';
 
-/** The pods that get an answer from `server`, which must be the same directly and through its Service. */
+/** The pods that get an answer from `server`, which must be the same directly and through each address of its Service. */
 async function clients(): Promise<string[]> {
   const names = ['near', 'far', 'other'];
-  const [direct, throughService] = await Promise.all(
-    [addressOf('server'), clusterIP].map((address) =>
-      Promise.all(names.map((name) => echoes(name, address))),
-    ),
-  );
-  expect(throughService).toEqual(direct);
+  const ask = (address: string, port?: number) =>
+    Promise.all(names.map((name) => echoes(name, address, port)));
+  const nodePorts = ['n1', 'n2'].map((node) => ask(addressOf(node), NODE_PORT));
+  const [direct, ...throughService] = await Promise.all([
+    ask(addressOf('server')),
+    ask(clusterIP),
+    ...nodePorts,
+  ]);
+  expect(throughService).toEqual([direct, direct, direct]);
   return names.filter((_, index) => direct![index]);
 }
 
@@ -115,10 +122,19 @@ async function roundTripMs(from: string, to: string): Promise<number> {
   return Math.floor(Number(/ = ([\d.]+)\//.exec(output)?.[1]) / 200) * 200;
 }
 
-async function createPod(name: string, nodeName: string, pinged = ''): Promise<void> {
-  const spec = { nodeName, priorityClassName: 'system-node-critical' };
+async function createPod(
+  name: string,
+  nodeName: string,
+  pinged = '',
+  label = name,
+  more = {},
+): Promise<void> {
+  const spec = { ...more, nodeName, priorityClassName: 'system-node-critical' };
   const pod = busybox(name, ['sh', '-c', SCRIPT, pinged], spec);
-  const { metadata } = await lab.client.create({ ...pod, metadata: { ...pod.metadata, labels: { name } } });
+  const { metadata } = await lab.client.create({
+    ...pod,
+    metadata: { ...pod.metadata, labels: { name: label } },
+  });
   const isRunning = () =>
     world.objects
       .list('Pod')
@@ -126,9 +142,13 @@ async function createPod(name: string, nodeName: string, pinged = ''): Promise<v
   await until(`${name} is running`, isRunning, 90_000);
 }
 
-async function replacePod(name: string, nodeName: string, pinged?: string): Promise<void> {
+async function deletePod(name: string): Promise<void> {
   await lab.client.delete('pods', name);
   await until(`${name} is gone`, () => !world.objects.get('Pod', `default/${name}`) || undefined);
+}
+
+async function replacePod(name: string, nodeName: string, pinged?: string): Promise<void> {
+  await deletePod(name);
   await createPod(name, nodeName, pinged);
 }
 
@@ -147,7 +167,11 @@ beforeAll(async () => {
   await Promise.all(Object.entries(PODS).map(([name, node]) => createPod(name, node)));
   const service = {
     metadata: { name: 'server' },
-    spec: { selector: { name: 'server' }, ports: [{ port: 8080, name: 'echo' }] },
+    spec: {
+      type: 'NodePort' as const,
+      selector: { name: 'server' },
+      ports: [{ port: 8080, nodePort: NODE_PORT, appProtocol: 'echo' }],
+    },
   };
   clusterIP = (await lab.client.resource('services').create(service)).spec!.clusterIP!;
   await untilServed('near', 'far', 'other');
@@ -155,6 +179,7 @@ beforeAll(async () => {
 
 afterEach(async () => {
   for (const heal of heals.splice(0)) await heal();
+  expect(warnings.splice(0)).toEqual([]);
   expect(readFaults(lab.plan).leased ?? []).toEqual([]);
   expect((await lab.on('n1', 'nft', 'list', 'tables')).stdout).not.toContain('troupe-lab');
   await untilServed('near', 'far', 'other');
@@ -208,21 +233,25 @@ test.each([
   }
 });
 
-test('a partition silences an open connection, which continues after the healing', async () => {
-  await using connection = await lab.client.exec('far', ['nc', clusterIP, '8080'], { stdin: true });
-  let received = '';
-  void (async () => {
-    for await (const bytes of connection.stdout) received += new TextDecoder().decode(bytes);
-  })().catch(() => {});
-  await connection.stdin.write('a');
-  await until('the first echo', () => received === 'a' || undefined);
-  const { heal } = await inject({ type: 'partition' }, ['server'], ['far']);
-  await connection.stdin.write('b');
-  expect(await clients()).toEqual(['near', 'other']);
-  expect(received).toBe('a');
-  await heal();
-  await until('the second echo', () => received === 'ab' || undefined);
-});
+test.each(['cluster IP', 'NodePort'])(
+  'a partition silences an open connection to a %s until it heals',
+  async (way) => {
+    const address = way === 'NodePort' ? [addressOf('n1'), `${NODE_PORT}`] : [clusterIP, '8080'];
+    await using connection = await lab.client.exec('far', ['nc', ...address], { stdin: true });
+    let received = '';
+    void (async () => {
+      for await (const bytes of connection.stdout) received += new TextDecoder().decode(bytes);
+    })().catch(() => {});
+    await connection.stdin.write('a');
+    await until('the first echo', () => received === 'a' || undefined);
+    const { heal } = await inject({ type: 'partition', direction: 'out' }, ['server'], ['far']);
+    await connection.stdin.write('b');
+    expect(await clients()).toEqual(['near', 'other']);
+    expect(received).toBe('a');
+    await heal();
+    await until('the second echo', () => received === 'ab' || undefined);
+  },
+);
 
 test('delays apply once to each packet, add up, and spare other traffic', async () => {
   const trips = () => Promise.all(['near', 'far', 'other'].map((name) => roundTripMs(name, 'server')));
@@ -266,6 +295,36 @@ test('a pod stays paused until its last pause ends, also after a pause of its no
   expect(await pidOf('server')).toBe(pid);
 });
 
+test('a paused pod does not run after a snapshot or a restart of its agent', async () => {
+  await inject({ type: 'pod-pause' }, ['server']);
+  // The server would take this connection from its queue as soon as it ran.
+  expect(await echoes('near', clusterIP)).toBe(false);
+  const stat = `/proc/${await pidOf('server')}/schedstat`;
+  const before = readFileSync(stat, 'utf8');
+  const { cgroupRoot } = nodeResourceNames(labPaths(lab.plan.directory).machine('n1'));
+  await whileFrozen([`${cgroupRoot}/pod${podOf('server').metadata.uid}`], 10_000, async () => {});
+  await (await inject({ type: 'agent-crash' }, ['n1'])).heal();
+  await until('the agent is back', () => lab.inPod('near', 'echo', 'ok').catch(() => undefined), 90_000);
+  expect(readFileSync(stat, 'utf8')).toBe(before);
+});
+
+test('a Service with a paused pod is available only while another endpoint can be reached', async () => {
+  const untilAvailable = (value: boolean) =>
+    until(`availability is ${value}`, () => world.isAvailable('default/server') === value || undefined);
+  await createPod('standby', 'n2', '', 'server', {
+    readinessGates: [{ conditionType: 'example.com/primary' }],
+  });
+  await untilAvailable(true);
+  await inject({ type: 'pod-pause' }, ['server']);
+  heals.push(() => deletePod('standby'));
+  expect(world.isAvailable('default/server')).toBe(false);
+  await deletePod('standby');
+  await createPod('standby', 'n2', '', 'server');
+  await untilAvailable(true);
+  await sh('standby', 'ip link set eth0 down');
+  await untilAvailable(false);
+});
+
 // Where pods use cgroup v1, v2 is usually mounted beside it.
 test('the freezer stops a process on cgroup v2', async () => {
   const root = existsSync('/sys/fs/cgroup/unified') ? '/sys/fs/cgroup/unified' : '/sys/fs/cgroup';
@@ -298,6 +357,43 @@ test('a pod that is replaced on another node sends no packet across its partitio
   await replacePod('far', 'n2');
 });
 
+test('a later pod that a side selects sends no packet across the partition', async () => {
+  const peers = { kind: 'Pod', selector: 'name=far' };
+  const { heal } = await inject({ type: 'partition', peers }, ['server'], ['far']);
+  const before = await pingsReceived('server');
+  await createPod('later', 'n2', addressOf('server'), 'far');
+  heals.push(() => deletePod('later'));
+  await until('it reaches others', async () => (await echoes('later', addressOf('near'))) || undefined);
+  expect(await pingsReceived('server')).toBe(before);
+  await heal();
+  await until('pings arrive', async () => (await pingsReceived('server')) > before || undefined);
+});
+
+test('a step does not end the fault of a command, and hits a machine only while it is on', async () => {
+  heals.push(async () => void (await lab.lab('heal')));
+  const pause = await inject({ type: 'node-pause' }, ['n2']);
+  await lab.lab('pause', 'n2', '--process', 'agent');
+  await pause.heal();
+  expect(machineStates(lab.plan)[1]).toMatchObject({ power: 'on', paused: ['agent'] });
+  await lab.lab('kill', 'n2');
+  for (const type of ['node-kill', 'node-pause', 'agent-crash', 'partition']) {
+    const { heal, hits } = await inject({ type }, ['n2']);
+    await heal();
+    expect([type, hits, machineStates(lab.plan)[1]!.power]).toEqual([type, {}, 'off']);
+  }
+  const cut = await inject({ type: 'partition' }, ['n1', 'n2']);
+  await sh('near', `ping -c 1 -W 1 ${addressOf('h1')}`);
+  await cut.heal();
+  expect(cut.hits).toEqual({ n1: 1 });
+});
+
+test.each(['node-pause', 'pod-pause'])('a %s that a command heals gives a warning', async (type) => {
+  const { heal } = await inject({ type }, [type === 'pod-pause' ? 'far' : 'n2']);
+  await lab.lab('heal');
+  await heal();
+  expect(warnings.splice(0)).toEqual([expect.stringContaining('was ended early')]);
+});
+
 test('partitions, delays and pauses outlast a power cut of all nodes', async () => {
   await inject({ type: 'partition' }, ['server'], ['far']);
   await inject({ type: 'network-delay', delayMs: 100 }, ['server'], ['near']);
@@ -318,7 +414,7 @@ test('partitions, delays and pauses outlast a power cut of all nodes', async () 
 
 test('concurrent commands and leases keep the faults of each other', async () => {
   const [{ heal }] = await Promise.all([
-    inject({ type: 'clock-skew', offsetMs: 1, target: { kind: 'Node' } }, ['n1']),
+    inject({ type: 'clock-skew', offsetMs: 1 }, ['n1']),
     lab.lab('cut', 'n1', '--from', 'n2', '--one-way', 'in'),
     lab.lab('slow', 'n1', '--delay', '1'),
     lab.lab('slow', 'n2', '--delay', '2'),

@@ -4,6 +4,7 @@ import { programPath } from '../../../daemon/supervision/roles.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { machinesOf } from '../leased-faults.ts';
 import type { LabPlan } from '../plan.ts';
+import type { LaterPod } from './later-pods.ts';
 import type { LeaseReply, LeaseRequest } from './lease-server.ts';
 import type { LeaseEffect, MachineFault } from './leases.ts';
 
@@ -38,14 +39,17 @@ export class LeaseClient implements AsyncDisposable {
   /**
    * Injects all of the faults or none. Resolves to an idempotent function that ends them. With an infinite duration,
    * they last until then or until this client ends. `report` is called after the injection and after the healing.
+   * `follow` names the pods that join a traffic fault, until the function that it returns is called.
    */
   async acquire(
     faults: readonly MachineFault[],
     durationMs: number,
     report: (effect: LeaseEffect) => void = () => {},
+    follow?: (add: (pod: LaterPod) => void) => () => void,
   ): Promise<() => Promise<void>> {
     const lease = ++this.#lastId;
     const ttlMs = Number.isFinite(durationMs) ? durationMs + GRACE_MS : undefined;
+    const unfollow = follow?.((pod) => void this.#send({ type: 'add-pod', id: ++this.#lastId, lease, pod }));
     const forget = (): void => {
       for (const fault of faults) this.active.delete(fault);
     };
@@ -53,10 +57,12 @@ export class LeaseClient implements AsyncDisposable {
     try {
       report(await this.#request({ type: 'acquire', id: lease, faults, ttlMs }));
     } catch (error) {
+      unfollow?.();
       forget();
       throw error;
     }
     return async () => {
+      unfollow?.();
       report(await this.#request({ type: 'release', id: ++this.#lastId, lease }));
       forget();
     };
@@ -77,9 +83,13 @@ export class LeaseClient implements AsyncDisposable {
     if ((await this.#exit) !== 0) throw new TroupeError('SETUP', this.#failureMessage);
   }
 
-  async #request(request: LeaseRequest): Promise<LeaseEffect> {
+  async #send(request: LeaseRequest): Promise<void> {
     await this.#listening;
     this.#server.send(request, () => {});
+  }
+
+  async #request(request: LeaseRequest): Promise<LeaseEffect> {
+    await this.#send(request);
     const { error, hits = [], warnings = [] } = await this.#reply(request.id);
     if (error !== undefined) throw new TroupeError('SETUP', error);
     return { hits, warnings };

@@ -8,6 +8,7 @@ import { retry } from '../../../messaging/retry.ts';
 import { serialQueue } from '../../../messaging/serial-queue.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { removeLab } from '../removal.ts';
+import type { LaterPod } from './later-pods.ts';
 import { FaultLeases, type LeaseEffect, type MachineFault } from './leases.ts';
 
 const UNCORDON_ATTEMPTS = 5;
@@ -15,6 +16,8 @@ const UNCORDON_ATTEMPTS = 5;
 export type LeaseRequest = { readonly id: number } & (
   | { readonly type: 'acquire'; readonly faults: readonly MachineFault[]; readonly ttlMs?: number }
   | { readonly type: 'release'; readonly lease: number }
+  /** It has no reply. */
+  | { readonly type: 'add-pod'; readonly lease: number; readonly pod: LaterPod }
 );
 
 export interface LeaseReply extends Partial<LeaseEffect> {
@@ -42,6 +45,12 @@ export async function serveLeases(
   const reply = (message: LeaseReply): void => void process.send?.(message, () => {});
   process.on('message', (request: LeaseRequest) => {
     const { id } = request;
+    if (request.type === 'add-pod') {
+      const add = async () => leases.addPod(request.lease, request.pod);
+      // The pod is about to start, so it waits for other requests only if its lease does.
+      void (leases.active.has(request.lease) ? add() : inOrder(add));
+      return;
+    }
     inOrder(async () => {
       if (request.type === 'release') return leases.release(request.lease);
       const effect = await leases.acquire(id, request.faults);

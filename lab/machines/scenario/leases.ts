@@ -1,29 +1,27 @@
 // The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
-// of them.
+// of them, and with the faults of commands.
 
 import { processPolling, signalProcess } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { linear, poll, retry } from '../../../messaging/retry.ts';
+import { isRunning } from '../../../messaging/system/process-state.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { throttle } from '../../scenarios/throttle.ts';
-import { changeFaults, readFaults, refreshPodFaults, thawedPods } from '../faults.ts';
+import { changeFaults, cutCounterName, readFaults, refreshPodFaults, thawedPods } from '../faults.ts';
 import { killMachines, pauseMachine, startMachine } from '../lab.ts';
-import { machinesOf, type StoredFault } from '../leased-faults.ts';
+import { type LeasedFault, machinesOf, type StoredFault } from '../leased-faults.ts';
+import { manualFaults } from '../manual-faults.ts';
 import { setDiskFaults } from '../node-disk.ts';
-import { type LabPlan, labPaths, type MachinePlan } from '../plan.ts';
-import { freezerOf } from '../pod-pause.ts';
-import { processesOf } from '../power.ts';
-import {
-  killProcesses,
-  type ProcessName,
-  pausedProcesses,
-  pauseProcesses,
-  pidsOf,
-  runningProcesses,
-} from '../processes.ts';
+import { type LabPlan, labPaths, type MachinePlan, SWITCH } from '../plan.ts';
+import { powerOf, processesOf } from '../power.ts';
+import { type ProcessName, pausedProcesses, pauseProcesses, pidsOf, runningProcesses } from '../processes.ts';
 import { allFinished } from '../tools.ts';
-import { sandboxesVersion } from '../traffic/pod-addresses.ts';
+import { hasSandbox, sandboxesVersion } from '../traffic/pod-addresses.ts';
+import { MAX_TAG, taggedPods } from '../traffic/rules.ts';
+import { readSenderTags } from '../traffic/sender-tags.ts';
 import { packetCounts } from '../traffic/tables.ts';
+import { hasEnded, isHitting } from './fault-effects.ts';
+import type { LaterPod } from './later-pods.ts';
 
 const PROCESS_START_MS = 15_000;
 /** A throttled host is looked up again after this many periods, since it may have restarted. */
@@ -45,9 +43,16 @@ type LocalFault = { readonly machine: string } & (
 export type MachineFault = LocalFault | StoredFault;
 
 export interface LeaseEffect {
-  /** For each fault of the lease, how many things it has hit. Packets are reported at the release. */
+  /** For each fault of the lease, how many things it has hit since the last report. */
   readonly hits: readonly number[];
   readonly warnings: readonly string[];
+}
+
+/** The counts are by the index of the fault in its lease. */
+interface Outcome {
+  readonly hits: number[];
+  reported: readonly number[];
+  readonly warnings: Set<string>;
 }
 
 const isStored = (fault: MachineFault): fault is StoredFault =>
@@ -58,14 +63,15 @@ const leaseName = (id: number) => `lease_${process.pid}_${id}`;
 
 /**
  * A lease holds the faults that start and end together: one for each target of a step, or a single traffic fault.
- * Calls must not overlap, except with `followPods`.
+ * Calls must not overlap, except with `addPod` and `followPods`.
  */
 export class FaultLeases {
   readonly active = new Map<number, readonly MachineFault[]>();
   /** By lease, the functions that end its throttling. */
   readonly #throttles = new Map<number, (() => void)[]>();
-  /** By lease, what its release will report. */
-  readonly #outcomes = new Map<number, { packets: number; warnings: string[] }>();
+  /** By lease, until its release. */
+  readonly #outcomes = new Map<number, Outcome>();
+  #addedPods = 0;
   readonly #plan: LabPlan;
   readonly #clock: Clock;
 
@@ -76,8 +82,12 @@ export class FaultLeases {
 
   /** If one fault fails, the others are healed. */
   async acquire(id: number, faults: readonly MachineFault[]): Promise<LeaseEffect> {
+    this.#warnOfGaps();
     this.active.set(id, faults);
-    this.#outcomes.set(id, { packets: 0, warnings: [] });
+    const hits = faults.map((fault) =>
+      Number(fault.type === 'off' && powerOf(this.#directoryOf(fault.machine)) !== 'off'),
+    );
+    this.#outcomes.set(id, { hits, reported: [], warnings: new Set() });
     this.#throttles.set(
       id,
       faults.flatMap((fault) =>
@@ -86,9 +96,9 @@ export class FaultLeases {
     );
     try {
       if (faults.some(isStored)) await this.#store(id, faults.filter(isStored));
-      const warnings = await this.#cutPower(faults);
+      for (const warning of await this.#cutPower(faults)) this.#warn(id, warning);
       await this.#reconcile(faults);
-      return { hits: faults.map((fault) => (this.#hasHit(fault) ? 1 : 0)), warnings };
+      return this.#report(id);
     } catch (error) {
       await this.release(id).catch(() => {});
       throw error;
@@ -97,15 +107,17 @@ export class FaultLeases {
 
   async release(id: number): Promise<LeaseEffect> {
     await this.end(id);
-    const { packets = 0, warnings = [] } = this.#outcomes.get(id) ?? {};
+    const effect = this.#report(id);
     this.#outcomes.delete(id);
-    return { hits: [packets], warnings };
+    return effect;
   }
 
   /** Heals the faults, and keeps their outcome for a later release. */
   async end(id: number): Promise<void> {
     const faults = this.active.get(id);
     if (!faults) return;
+    this.#warnOfGaps();
+    await this.#countCuts(id, faults);
     await this.#countPackets(
       [id],
       this.#plan.machines.filter(({ roles }) => roles.includes('node')),
@@ -114,13 +126,18 @@ export class FaultLeases {
     this.active.delete(id);
     for (const stop of this.#throttles.get(id) ?? []) stop();
     this.#throttles.delete(id);
-    for (const fault of faults) {
-      if (fault.type !== 'crash' || this.#faultsOn(fault.machine).some((other) => sameJson(other, fault)))
-        continue;
-      const directory = this.#directoryOf(fault.machine);
-      if (pausedProcesses(directory).includes(fault.process)) killProcesses(directory, [fault.process]);
-    }
+    await Promise.all(faults.map((fault) => this.#finishCrash(fault)));
     await this.#reconcile(faults);
+  }
+
+  /** Adds a pod to a side of a traffic fault. `followPods` applies that before it lets a new sandbox send. */
+  addPod(id: number, { side, name }: LaterPod): void {
+    const [fault] = this.active.get(id) ?? [];
+    if (fault?.type !== 'traffic') return;
+    this.active.set(id, [{ ...fault, [side]: [...fault[side]!, { kind: 'Pod', name, machine: '' }] }]);
+    this.#addedPods += 1;
+    if (hasSandbox(this.#plan, name))
+      this.#warn(id, `may have missed the first packets of the new pod ${name}`);
   }
 
   /** Keeps the faults of pods in force while their sandboxes, agents and machines restart. Never rejects. */
@@ -128,10 +145,21 @@ export class FaultLeases {
     const plan = this.#plan;
     const clock = this.#clock;
     let applied: string | undefined;
+    let storedPods = 0;
     const refresh = async (): Promise<void> => {
+      while (storedPods < this.#addedPods) {
+        const added = this.#addedPods;
+        await changeFaults(
+          plan,
+          (stored) => ({ ...stored, leased: this.#withAddedPods(stored.leased) }),
+          clock,
+        );
+        storedPods = added;
+      }
       const version = sandboxesVersion(plan);
-      if (version !== applied || thawedPods(plan, readFaults(plan)).length > 0)
-        await refreshPodFaults(plan, clock);
+      if (version === applied && thawedPods(plan, readFaults(plan)).length === 0) return;
+      for (const { lease, pod } of await refreshPodFaults(plan, clock))
+        this.#warn(this.#idOf(lease), `was interrupted: ${pod} ran until it was frozen again`);
       applied = version;
     };
     await poll({ clock, delayMs: FOLLOW_MS }, signal, async () => {
@@ -142,8 +170,7 @@ export class FaultLeases {
         undefined,
         refresh,
       ).catch((error: Error) => {
-        for (const outcome of ids.flatMap((id) => this.#outcomes.get(id) ?? []))
-          outcome.warnings = [`could not be applied to a restarted pod: ${error.message}`];
+        for (const id of ids) this.#warn(id, `could not be applied to a restarted pod: ${error.message}`);
       });
       return false;
     });
@@ -154,7 +181,13 @@ export class FaultLeases {
   }
 
   #faultsOn(machine: string): MachineFault[] {
-    return [...this.active.values()].flat().filter((fault) => machinesOf(fault).includes(machine));
+    const manual = manualFaults(this.#directoryOf(machine)).map(
+      (type): MachineFault =>
+        type === 'off' || type === 'pause' || type === 'disk-full'
+          ? { machine, type }
+          : { machine, type: 'freeze', process: type },
+    );
+    return [...this.active.values(), manual].flat().filter((fault) => machinesOf(fault).includes(machine));
   }
 
   #machinesWith(faults: readonly MachineFault[], ...types: LocalFault['type'][]): MachinePlan[] {
@@ -162,10 +195,45 @@ export class FaultLeases {
     return this.#plan.machines.filter(({ name }) => names.includes(name));
   }
 
-  #hasHit(fault: MachineFault): boolean {
-    return fault.type === 'pod-pause'
-      ? freezerOf(this.#plan, fault).holdsProcesses
-      : fault.type !== 'traffic';
+  /** 0 for a lease that has been released, or that belongs to another runner. */
+  #idOf(lease: string): number {
+    return [...this.#outcomes.keys()].find((id) => leaseName(id) === lease) ?? 0;
+  }
+
+  #warn(id: number, message: string): void {
+    this.#outcomes.get(id)?.warnings.add(message);
+  }
+
+  #report(id: number): LeaseEffect {
+    const outcome = this.#outcomes.get(id);
+    if (!outcome) return { hits: [], warnings: [] };
+    const hits = outcome.hits.map((count, index) => count - (outcome.reported[index] ?? 0));
+    const warnings = [...outcome.warnings];
+    outcome.reported = [...outcome.hits];
+    outcome.warnings.clear();
+    return { hits, warnings };
+  }
+
+  /** Call it before each change, which can apply an ended fault again. */
+  #warnOfGaps(): void {
+    const tags = readSenderTags(this.#plan);
+    for (const [id, faults] of this.active) {
+      if (faults.some((fault) => hasEnded(this.#plan, fault, leaseName(id))))
+        this.#warn(id, 'was ended early from outside the run, such as by troupe lab heal');
+      if (
+        faults.some(
+          (fault) => fault.type === 'traffic' && taggedPods(fault).some((pod) => (tags[pod] ?? 0) > MAX_TAG),
+        )
+      )
+        this.#warn(id, `covers NodePorts, load balancers and host ports for only ${MAX_TAG} pods`);
+    }
+  }
+
+  #withAddedPods(leased: readonly LeasedFault[] = []): LeasedFault[] {
+    return leased.map((stored) => {
+      const [fault] = this.active.get(this.#idOf(stored.lease)) ?? [];
+      return stored.type === 'traffic' && fault?.type === 'traffic' ? { ...stored, ...fault } : stored;
+    });
   }
 
   #store(id: number, faults: readonly StoredFault[]): Promise<void> {
@@ -175,7 +243,7 @@ export class FaultLeases {
       this.#plan,
       ({ leased = [], ...stored }) => ({
         ...stored,
-        leased: [...leased.filter((one) => one.lease !== lease), ...own],
+        leased: this.#withAddedPods([...leased.filter((one) => one.lease !== lease), ...own]),
       }),
       this.#clock,
     );
@@ -185,7 +253,29 @@ export class FaultLeases {
   async #countPackets(ids: readonly number[], machines: readonly MachinePlan[]): Promise<void> {
     if (!ids.some((id) => this.active.get(id)?.[0]?.type === 'traffic')) return;
     for (const counts of await Promise.all(machines.map(({ name }) => packetCounts(this.#plan, name))))
-      for (const id of ids) this.#outcomes.get(id)!.packets += counts.get(leaseName(id)) ?? 0;
+      for (const id of ids) this.#outcomes.get(id)!.hits[0]! += counts.get(leaseName(id)) ?? 0;
+  }
+
+  /** A machine that is cut off is one hit, if the switch has dropped a packet of it. */
+  async #countCuts(id: number, faults: readonly MachineFault[]): Promise<void> {
+    if (!faults.some(({ type }) => type === 'cut')) return;
+    const counts = await packetCounts(this.#plan, SWITCH);
+    for (const [index, fault] of faults.entries())
+      if (fault.type === 'cut' && counts.get(cutCounterName(leaseName(id), fault.machine)))
+        this.#outcomes.get(id)!.hits[index] = 1;
+  }
+
+  async #finishCrash(fault: MachineFault): Promise<void> {
+    if (fault.type !== 'crash') return;
+    const others = this.#faultsOn(fault.machine);
+    const directory = this.#directoryOf(fault.machine);
+    if (others.some((other) => sameJson(other, fault)) || !pausedProcesses(directory).includes(fault.process))
+      return;
+    const pids = pidsOf(directory, fault.process);
+    for (const pid of pids) signalProcess(pid, 'SIGKILL');
+    // A pause that remains must stop the next process, and not the one that is exiting.
+    if (others.some((other) => 'process' in other && other.process === fault.process))
+      await poll(processPolling(this.#clock, PROCESS_START_MS), undefined, () => !pids.some(isRunning));
   }
 
   /** Resolves to warnings. */
@@ -201,7 +291,8 @@ export class FaultLeases {
     const directory = this.#directoryOf(machine);
     const isFrozen = () =>
       this.#faultsOn(machine).some(
-        (fault) => fault.type === 'pause' || ('process' in fault && fault.process === 'host'),
+        (fault) =>
+          fault.type === 'off' || fault.type === 'pause' || ('process' in fault && fault.process === 'host'),
       );
     let pids: number[] = [];
     let periods = 0;
@@ -226,6 +317,11 @@ export class FaultLeases {
       this.#reconcileProcesses(machine),
     );
     await allFinished([...disks, ...processes]);
+    // A fault of a machine that was off starts to hit when the machine boots.
+    for (const [id, faults] of this.active) {
+      const { hits } = this.#outcomes.get(id)!;
+      for (const [index, fault] of faults.entries()) hits[index] ||= Number(isHitting(this.#plan, fault));
+    }
   }
 
   async #reconcileProcesses(machine: MachinePlan): Promise<void> {

@@ -8,7 +8,8 @@ import { type RunOptions, runScenario } from '../../engine/run.ts';
 import { withZones, ZONE_LABEL } from '../../engine/zones.ts';
 import { appliedObjects, type ClusterLayout } from '../../scenarios/scenario.ts';
 import { machineStates } from '../lab.ts';
-import type { LabPlan } from '../plan.ts';
+import { removeManualFaults } from '../manual-faults.ts';
+import { type LabPlan, labPaths } from '../plan.ts';
 import { EvidenceCollector } from './evidence.ts';
 import type { MachineWorld } from './machine-world.ts';
 
@@ -16,7 +17,7 @@ const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff'];
 
 /**
  * Fails if a machine already has a fault, such as a partition (`cuts`) or network delay (`slow`). It would distort the
- * verdict, and the run would heal it. Errors: `SETUP`.
+ * verdict. Errors: `SETUP`.
  */
 export function checkHealthy(plan: LabPlan): void {
   const faulty = machineStates(plan).filter(
@@ -30,7 +31,11 @@ export function checkHealthy(plan: LabPlan): void {
       isDiskFull ||
       isDiskStalled,
   );
-  if (faulty.length === 0) return;
+  if (faulty.length === 0) {
+    // A record remains if something other than a command of the lab has ended its fault.
+    for (const { name } of plan.machines) removeManualFaults(labPaths(plan.directory).machine(name));
+    return;
+  }
   const names = faulty.map(({ name }) => name).join(', ');
   throw new TroupeError(
     'SETUP',

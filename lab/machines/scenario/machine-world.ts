@@ -10,12 +10,16 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { Service } from '../../../schemas/service/kind.ts';
 import { hasCondition, ObjectIndex, pathOf } from '../../engine/objects.ts';
+import { isTrafficFault } from '../../engine/targets.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../../engine/world.ts';
 import { hostNameOf, type LabPlan, labPaths, type MachinePlan, type MachineRole } from '../plan.ts';
+import { followLaterPods } from './later-pods.ts';
 import type { LeaseClient } from './lease-client.ts';
 import type { LeaseEffect } from './leases.ts';
-import { addressOf, NodeObserver } from './node-observer.ts';
+import { NodeObserver } from './node-observer.ts';
+import { probeOf, type ServiceProbe, selectsPod } from './service-probes.ts';
 import { sparedVolumeWarnings } from './spared-volumes.ts';
 import { faultsOfStep } from './step-faults.ts';
 
@@ -92,18 +96,14 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   isAvailable(name: string): boolean {
     const service = this.objects.get('Service', name)?.object;
     if (!service) return false;
-    const hasAddress = addressOf(service) !== undefined;
+    const probe = this.#probeOf(service);
     const responds = [...this.#observers].some(
       ([node, { respondingServices }]) => this.#isReachable(node) && respondingServices.includes(name),
     );
-    if (hasAddress && !responds) return false;
-    // The kernel accepts connections for a frozen server, so a response alone is not enough.
-    const { selector = {} } = service.spec!;
+    if (probe && (!responds || probe.endpoints?.length === 0)) return false;
     return this.containers().some(({ isServing, namespace, pod }) => {
       const object = this.objects.get('Pod', `${namespace}/${pod}`)?.object;
-      if (!isServing || !object || namespace !== service.metadata.namespace) return false;
-      if (!hasAddress && !hasCondition(object, 'Ready')) return false;
-      return Object.entries(selector).every(([key, value]) => object.metadata.labels?.[key] === value);
+      return isServing && object && selectsPod(service, object) && (probe || hasCondition(object, 'Ready'));
     });
   }
 
@@ -145,6 +145,9 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       named.map((one) => one.fault),
       durationMs,
       report,
+      'target' in fault && isTrafficFault(fault)
+        ? (add) => followLaterPods(fault, injection, this.objects, add)
+        : undefined,
     );
     if (fault.type === 'store-restart') await heal();
     return heal;
@@ -162,7 +165,17 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   }
 
   #isReachable(node: string): boolean {
-    return !this.#leases.has(node, 'off', 'pause', 'cut');
+    return !this.#leases.has(node, 'off', 'cut') && !this.#isPaused(node);
+  }
+
+  #isPaused(node: string): boolean {
+    return this.#leases.has(node, 'pause') || this.#observers.get(node)?.isPausedByCommand === true;
+  }
+
+  #probeOf(service: Service): ServiceProbe | undefined {
+    const isFrozen = ({ metadata, spec }: Pod) =>
+      this.#leases.isPodPaused(metadata.uid!) || this.#isPaused(spec?.nodeName ?? '');
+    return probeOf(service, this.objects, isFrozen);
   }
 
   /** Follows the store directly, because the API does not show actor states and is down when the hosts are. */
@@ -176,7 +189,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       objects.set({ key, object, state: actor.value, quarantine: actor.quarantine?.message });
     });
     await this.#view.start();
-    const services = () => objects.list('Service').flatMap((service) => addressOf(service) ?? []);
+    const services = () => objects.list('Service').flatMap((service) => this.#probeOf(service) ?? []);
     const onChange = (): void => {
       for (const listener of this.#listeners) listener();
     };

@@ -11,28 +11,11 @@ import type { Container } from '../../../actors/node/ports/runtime-types.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { packageFile } from '../../../messaging/system/package-files.ts';
-import type { Service } from '../../../schemas/service/kind.ts';
-import { pathOf } from '../../engine/objects.ts';
+import { manualFaults } from '../manual-faults.ts';
 import { enterMachineCommand } from '../power.ts';
+import type { ServiceProbe } from './service-probes.ts';
 
 const INTERVAL_MS = 250;
-
-export interface ServiceAddress {
-  readonly name: string;
-  readonly host: string;
-  readonly port: number;
-  readonly isHttp: boolean;
-}
-
-/** The first TCP port of a Service that has a selector and a cluster IP. */
-export function addressOf(service: Service): ServiceAddress | undefined {
-  const { clusterIP, selector, ports = [] } = service.spec!;
-  const first = ports.find(({ protocol }) => protocol === 'TCP');
-  if (!first || !selector || !clusterIP || clusterIP === 'None') return undefined;
-  const { appProtocol, name = '', port } = first;
-  const isHttp = appProtocol ? appProtocol === 'http' : /^http(-|$)/.test(name) || [80, 8080].includes(port);
-  return { name: pathOf(service), host: clusterIP, port, isHttp };
-}
 
 /** Connects to the containerd of the machine with this directory. */
 export function connectRuntime(directory: string, clock: Clock): Runtime {
@@ -44,13 +27,14 @@ interface ObserverOptions {
   /** The machine's directory. */
   readonly directory: string;
   readonly clock: Clock;
-  readonly services: () => readonly ServiceAddress[];
+  readonly services: () => readonly ServiceProbe[];
   readonly onChange: () => void;
 }
 
 export class NodeObserver {
   respondingServices: readonly string[] = [];
   containers: readonly Container[] = [];
+  isPausedByCommand = false;
   readonly #options: ObserverOptions;
   readonly #stopping = new AbortController();
   #runtime: Runtime | undefined;
@@ -107,6 +91,7 @@ export class NodeObserver {
     probe.stdin.write('[]\n');
     for await (const line of createInterface({ input: probe.stdout })) {
       this.respondingServices = JSON.parse(line) as string[];
+      this.isPausedByCommand = manualFaults(directory).includes('pause');
       onChange();
       await clock.sleep(INTERVAL_MS, this.#stopping.signal);
       probe.stdin.write(`${JSON.stringify(services())}\n`);

@@ -26,8 +26,16 @@ async function responds(service) {
   return Promise.any(Array.from({ length: RETRIES }, () => request(service))).catch(() => false);
 }
 
+async function isAvailable(service) {
+  const [throughService, directly] = await Promise.all([
+    responds(service),
+    !service.endpoints || Promise.any(service.endpoints.map(request)).catch(() => false),
+  ]);
+  return throughService && directly;
+}
+
 for await (const line of createInterface({ input: process.stdin })) {
   const services = JSON.parse(line);
-  const results = await Promise.all(services.map(responds));
+  const results = await Promise.all(services.map(isAvailable));
   console.log(JSON.stringify(services.filter((_, index) => results[index]).map(({ name }) => name)));
 }

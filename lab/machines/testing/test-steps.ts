@@ -220,9 +220,9 @@ export class TestSteps {
   }
 }
 
-/** The hits of such a fault are packets, which are counted when it ends. */
+/** The hits of such a fault depend on packets, which are counted when it ends. */
 function countsPackets(step: Step): boolean {
-  return 'target' in step && isTrafficFault(step);
+  return step.type === 'partition' || ('target' in step && isTrafficFault(step));
 }
 
 type GivenStep = Record<string, unknown> & { readonly steps?: readonly GivenStep[] };

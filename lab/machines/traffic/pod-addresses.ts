@@ -30,17 +30,30 @@ export async function podAddresses(plan: LabPlan, machine: string): Promise<PodA
   return cached.flatMap(({ cniArgs, result: { interfaces, ips } }) => {
     // The cache outlasts a power cut, and the sandbox's link does not.
     if (!interfaces.every(({ name, sandbox }) => sandbox || links.includes(name))) return [];
-    const { K8S_POD_NAMESPACE: namespace, K8S_POD_NAME: name } = Object.fromEntries(cniArgs);
     const addresses = ips.map(({ address }) => address.split('/')[0]!).filter(isIPv4);
-    return [{ machine, pod: `${namespace}/${name}`, addresses }];
+    return [{ machine, pod: podOf(cniArgs), addresses }];
   });
 }
 
 /** Changes whenever a sandbox is added or removed. It starts no program, so it can be polled. */
 export function sandboxesVersion(plan: LabPlan): string {
-  return resultFiles(plan.machines.map(({ name }) => bridgeOf(plan, name)))
+  return allResultFiles(plan)
     .map((file) => `${file} ${statSync(file, { throwIfNoEntry: false })?.size}`)
     .join();
+}
+
+/** `pod` is `namespace/name`. */
+export function hasSandbox(plan: LabPlan, pod: string): boolean {
+  return allResultFiles(plan).some((file) => podOf(readResult(file)?.cniArgs ?? []) === pod);
+}
+
+function podOf(cniArgs: CachedResult['cniArgs']): string {
+  const { K8S_POD_NAMESPACE: namespace, K8S_POD_NAME: name } = Object.fromEntries(cniArgs);
+  return `${namespace}/${name}`;
+}
+
+function allResultFiles(plan: LabPlan): string[] {
+  return resultFiles(plan.machines.map(({ name }) => bridgeOf(plan, name)));
 }
 
 function resultFiles(bridges: readonly string[]): string[] {

@@ -2,12 +2,17 @@
 //
 // The rules run after a Service has been translated and before masquerading. There, requests and replies both carry the
 // addresses of the real client and backend. The rules ignore the state of a connection, so they hit open ones too.
+//
+// A connection to a NodePort, a load balancer or a host port is masqueraded on its way, so the receiver's machine does
+// not see the sender's address. A pod's machine therefore tags its packets in the DSCP field, which NAT leaves alone.
 import { VXLAN_PORT } from '../../../actors/node/drivers/network/vxlan.ts';
 
 export const TRAFFIC_TABLE = 'ip troupe-lab';
 /** The upper half of a packet's mark is its delay in milliseconds. */
 export const DELAY_MASK = '0xffff0000';
 export const MAX_DELAY_MS = 0xffff;
+/** The DSCP field has six bits, and 0 is no tag. */
+export const MAX_TAG = 63;
 /** Service rules use 0x4000, and host ports 0x2000. */
 const DROP_MARK = '0x8000';
 /** Just before the mangle table, which queues the marked packets. */
@@ -43,6 +48,9 @@ export interface PodAddress extends Located {
   readonly pod: string;
 }
 
+/** By `namespace/name`. A pod whose number exceeds `MAX_TAG` is known only by its address. */
+export type SenderTags = Readonly<Record<string, number>>;
+
 export interface TableOptions {
   readonly machine: string;
   readonly bridge: string;
@@ -51,6 +59,7 @@ export interface TableOptions {
   readonly ended: readonly LeasedTraffic[];
   /** The sandboxes of all machines. */
   readonly pods: readonly PodAddress[];
+  readonly tags: SenderTags;
 }
 
 export const endpointsOf = ({ targets, peers = [] }: TrafficFault): Endpoint[] => [...targets, ...peers];
@@ -58,16 +67,36 @@ export const namesPods = (fault: TrafficFault) => endpointsOf(fault).some(({ kin
 export const delayOf = ({ effect }: TrafficFault) => ('delayMs' in effect ? effect.delayMs : 0);
 export const lossOf = ({ effect }: TrafficFault) => ('lossPercent' in effect ? effect.lossPercent : 0);
 
+const podNames = (side: readonly Endpoint[]) => side.flatMap((one) => (one.kind === 'Pod' ? one.name : []));
+const tagsOf = (pods: readonly string[], tags: SenderTags) =>
+  pods.flatMap((pod) => tags[pod] ?? []).filter((tag) => tag <= MAX_TAG);
+
+/** Only a fault between two sets of pods needs tags. */
+export function taggedPods(fault: TrafficFault): string[] {
+  const endpoints = endpointsOf(fault);
+  return fault.peers && endpoints.every(({ kind }) => kind === 'Pod') ? podNames(endpoints) : [];
+}
+
 /**
  * Replaces the rules in one transaction. The table itself stays, because deleting it would reset the counters and make
  * the kernel drop the packets that are being delayed.
  */
 export function trafficScript(options: TableOptions): string {
-  const { machine, bridge, faults, ended, pods } = options;
+  const { machine, bridge, faults, ended, pods, tags } = options;
   const hook = (name: string, rules: readonly string[]) =>
     chain(name, [`type filter hook ${name} priority ${PRIORITY}; policy accept;`, ...rules]);
   const known = pods.filter((pod) => pod.machine === machine);
   const isUnknown = known.length > 0 ? `ip saddr != ${addressSet(known)}` : '';
+  const used = tagsOf(Object.keys(tags), tags);
+  const clearTag = used.length > 0 ? [`ip dscp { ${used.join(', ')} } ip dscp set 0`] : [];
+  const fromPods = [
+    // A new sandbox may belong to a pod of a fault, so it can send nothing until the rules know its address.
+    ...(faults.some(namesPods) ? [`${isUnknown} drop`] : []),
+    ...clearTag,
+    ...known.flatMap((one) =>
+      tagsOf([one.pod], tags).map((tag) => `ip saddr ${addressSet([one])} ip dscp set ${tag}`),
+    ),
+  ];
   return [
     `add table ${TRAFFIC_TABLE}`,
     `flush table ${TRAFFIC_TABLE}`,
@@ -86,8 +115,11 @@ export function trafficScript(options: TableOptions): string {
       ...faults.flatMap((fault) => matchesOf(fault, options).map((match) => `${match} jump ${fault.lease}`)),
       `meta mark & ${DROP_MARK} != 0 drop`,
     ]),
-    // A new sandbox may belong to a pod of a fault, so it can send nothing until the rules know its address.
-    hook('prerouting', faults.some(namesPods) ? [`iifname "${bridge}" ${isUnknown} drop`] : []),
+    hook(
+      'prerouting',
+      fromPods.map((rule) => `iifname "${bridge}" ${rule}`),
+    ),
+    hook('output', clearTag),
     hook('input', ['iifname != "lo" jump faults']),
     hook('postrouting', ['oifname != "lo" jump faults']),
     '}\n',
@@ -123,7 +155,7 @@ function effectChains(faults: readonly LeasedTraffic[]): string[] {
 /** The packets of the fault that this machine handles. */
 export function matchesOf(
   fault: TrafficFault,
-  { machine, pods }: Pick<TableOptions, 'machine' | 'pods'>,
+  { machine, pods, tags }: Pick<TableOptions, 'machine' | 'pods' | 'tags'>,
 ): string[] {
   const locate = (side: readonly Endpoint[]) =>
     side.flatMap((one): Located[] =>
@@ -132,7 +164,7 @@ export function matchesOf(
   const local = (side: readonly Located[]) => side.filter((one) => one.machine === machine);
   const targets = locate(fault.targets);
   const directions = fault.direction === 'both' ? ['in', 'out'] : [fault.direction];
-  return directions.flatMap((direction) => {
+  const byAddress = directions.flatMap((direction) => {
     const [own, other] = direction === 'in' ? ['daddr', 'saddr'] : ['saddr', 'daddr'];
     if (!fault.peers)
       return local(targets).map(
@@ -153,6 +185,16 @@ export function matchesOf(
     const isAtTarget = isTargetPod === isPeerPod ? direction === 'in' : isTargetPod;
     return isAtTarget ? between(local(targets), peers) : between(targets, local(peers));
   });
+  if (taggedPods(fault).length === 0) return byAddress;
+  const byTag = directions.flatMap((direction) => {
+    const [from, to] = direction === 'in' ? [fault.peers!, fault.targets] : [fault.targets, fault.peers!];
+    const senderTags = tagsOf(podNames(from), tags);
+    const receivers = local(locate(to));
+    if (senderTags.length === 0 || receivers.length === 0) return [];
+    const isMasqueraded = `ip saddr != ${addressSet(locate(from))}`;
+    return `ip daddr ${addressSet(receivers)} ${isMasqueraded} ip dscp { ${senderTags.join(', ')} }`;
+  });
+  return [...byAddress, ...byTag];
 }
 
 function addressSet(side: readonly Located[]): string {

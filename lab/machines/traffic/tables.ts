@@ -3,11 +3,20 @@
 import { existsSync } from 'node:fs';
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type LabPlan, namespaceOf } from '../plan.ts';
+import { type LabPlan, namespaceOf, SWITCH } from '../plan.ts';
 import { allFinished, runInNamespace } from '../tools.ts';
 import { startDelayQueue, stopDelayQueue } from './delay-queue.ts';
 import { bridgeOf, podAddresses } from './pod-addresses.ts';
-import { delayOf, type LeasedTraffic, matchesOf, namesPods, TRAFFIC_TABLE, trafficScript } from './rules.ts';
+import {
+  delayOf,
+  type LeasedTraffic,
+  matchesOf,
+  namesPods,
+  TRAFFIC_TABLE,
+  taggedPods,
+  trafficScript,
+} from './rules.ts';
+import { assignSenderTags } from './sender-tags.ts';
 
 const BRIDGE_NETFILTER = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 
@@ -30,9 +39,11 @@ export async function applyTraffic(
     roles.includes('node') && connected.includes(name) ? name : [],
   );
   const pods = hasPods ? (await Promise.all(nodes.map((machine) => podAddresses(plan, machine)))).flat() : [];
+  const tagged = faults.flatMap(taggedPods).filter((name) => pods.some(({ pod }) => pod === name));
+  const tags = assignSenderTags(plan, tagged);
   const ended = before.filter(({ lease }) => !faults.some((fault) => fault.lease === lease));
   const writes = nodes.map(async (machine) => {
-    const options = { machine, bridge: bridgeOf(plan, machine), faults, ended, pods };
+    const options = { machine, bridge: bridgeOf(plan, machine), faults, ended, pods, tags };
     const nft = (script: string) =>
       runInNamespace(namespaceOf(plan.name, machine), 'nft', ['-f', '-'], script);
     const hasDelay = faults.some((fault) => delayOf(fault) > 0 && matchesOf(fault, options).length > 0);
@@ -44,9 +55,9 @@ export async function applyTraffic(
   await allFinished(writes);
 }
 
-/** The packets that each lease has hit on the machine since its boot. Empty if it is off or has no such faults. */
+/** The packets of each counter on a machine since its boot, or on the switch. Empty if the machine is off. */
 export async function packetCounts(plan: LabPlan, machine: string): Promise<Map<string, number>> {
-  const command = `list counters table ${TRAFFIC_TABLE}`;
+  const command = `list counters table ${machine === SWITCH ? 'netdev cuts' : TRAFFIC_TABLE}`;
   const listing = await runInNamespace(namespaceOf(plan.name, machine), 'nft', [command]).catch(() => '');
   const counters = [...listing.matchAll(/counter (\w+) \{\s*packets (\d+)/g)];
   return new Map(counters.map(([, lease, packets]) => [lease!, Number(packets)]));

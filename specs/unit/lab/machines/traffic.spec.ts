@@ -7,6 +7,7 @@ const pods = ['n1', 'n1', 'n2', 'n3'].map((machine, index) => ({
   pod: `p${index}`,
   addresses: [`p${index}`],
 }));
+const tags = Object.fromEntries(pods.map(({ pod }, index) => [pod, index + 1]));
 const machineOf = (address: string) => pods.find(({ pod }) => pod === address)?.machine ?? address;
 const ADDRESSES = [...MACHINES, ...pods.map(({ pod }) => pod)];
 
@@ -30,7 +31,8 @@ const SIDES = [
 const has = (side: readonly Endpoint[], address: string) =>
   side.some((one) => (one.kind === 'Pod' ? one.name === address : one.machine === machineOf(address)));
 
-const isMatch = (rule: string, from: string, to: string) =>
+const isMatch = (rule: string, from: string, to: string, tag = tags[from]) =>
+  (/dscp \{ (.*?) \}/.exec(rule)?.[1]?.split(', ').includes(`${tag}`) ?? true) &&
   [...rule.matchAll(/ip (s|d)addr (!= )?\{ (.*?) \}/g)].every(
     ([, field, not, set]) => set!.split(', ').includes(field === 's' ? from : to) === !not,
   );
@@ -42,7 +44,9 @@ test.each(['both', 'in', 'out'] as const)(
     for (const targets of SIDES) {
       for (const peers of SIDES) {
         const fault: TrafficFault = { type: 'traffic', effect: { delayMs: 1 }, targets, peers, direction };
-        const rules = new Map(MACHINES.map((machine) => [machine, matchesOf(fault, { machine, pods })]));
+        const rules = new Map(
+          MACHINES.map((machine) => [machine, matchesOf(fault, { machine, pods, tags })]),
+        );
         const crosses = (target: string, peer: string) =>
           has(targets, target) && has(peers, peer) && !has(targets, peer);
         const wrong = packets.filter(([from, to]) => {
@@ -50,6 +54,27 @@ test.each(['both', 'in', 'out'] as const)(
           const isHit =
             (direction !== 'in' && crosses(from, to)) || (direction !== 'out' && crosses(to, from));
           return onPath.filter((rule) => isMatch(rule, from, to)).length !== Number(isHit);
+        });
+        expect({ fault, wrong }).toEqual({ fault, wrong: [] });
+      }
+    }
+  },
+);
+
+test.each(['both', 'in', 'out'] as const)(
+  'a masqueraded packet between two sets of pods is delayed once: %s',
+  (direction) => {
+    const sides = SIDES.filter(([first]) => first!.kind === 'Pod');
+    const packets = pods.flatMap((from) => pods.map((to) => [from.pod, to.pod] as const));
+    for (const targets of sides) {
+      for (const peers of sides.filter((side) => !side.some((peer) => targets.includes(peer)))) {
+        const fault: TrafficFault = { type: 'traffic', effect: { delayMs: 1 }, targets, peers, direction };
+        const rules = MACHINES.flatMap((machine) => matchesOf(fault, { machine, pods, tags }));
+        const crosses = (target: string, peer: string) => has(targets, target) && has(peers, peer);
+        const wrong = packets.filter(([from, to]) => {
+          const isHit =
+            (direction !== 'in' && crosses(from, to)) || (direction !== 'out' && crosses(to, from));
+          return rules.filter((rule) => isMatch(rule, 'n3', to, tags[from])).length !== Number(isHit);
         });
         expect({ fault, wrong }).toEqual({ fault, wrong: [] });
       }
