@@ -100,6 +100,32 @@ test('a pod can write to its volume on a full disk, and a second volume that doe
   });
 });
 
+test('an image leaves the eviction threshold free, if its disk is that of the pods', async () => {
+  const reopen = async (pods: Volumes) => {
+    storage.close();
+    const options = {
+      directory,
+      registry: join(root, 'registry'),
+      volumes: pods,
+      evictionBytes: () => 48 * MIB,
+    };
+    storage = await openStorage({ ...options, clock: systemClock(), trace: silentTrace });
+  };
+  const onSameDisk = await openVolumes(join(directory, 'pods'));
+  try {
+    await reopen(onSameDisk);
+    await expect(provisionVolume('first')).rejects.toThrow('must stay free');
+    await reopen(volumes);
+    const { source } = await provisionVolume('first');
+    await reopen(onSameDisk);
+    await expect(
+      storage.expand({ name: 'first', provisioner: LOOP, source, sizeBytes: 70 * MIB }),
+    ).rejects.toThrow('must stay free');
+  } finally {
+    await removeVolumes(join(directory, 'pods'));
+  }
+});
+
 test('blocks that a pod discards stay reserved for its volume, and are reallocated for the next pod', async () => {
   const volume = await provisionVolume('first', { isBlock: true });
   await withPublished(volume, (path) => succeed('blkdiscard', path));

@@ -19,12 +19,17 @@ const ALLOCATE_TIMEOUT_MS = 600_000;
 /** The reservations in a folder take turns, so that two cannot count the same free space. */
 const inTurn = keyedSerialQueue();
 
-/** Extends the file to this size if it is smaller. Errors: VolumeProblem if the disk lacks the space. */
-export function reserveDiskSpace(path: string, sizeBytes: number): Promise<void> {
-  return inTurn(dirname(path), () => withFileSystem(path, (files) => reserve(files, path, sizeBytes)));
+/**
+ * Extends the file to this size if it is smaller. Errors: VolumeProblem if the disk lacks the space, or would have less
+ * than `keptBytes` free.
+ */
+export function reserveDiskSpace(path: string, sizeBytes: number, keptBytes = 0): Promise<void> {
+  return inTurn(dirname(path), () =>
+    withFileSystem(path, (files) => reserve(files, path, sizeBytes, keptBytes)),
+  );
 }
 
-async function reserve(files: FileSystem, path: string, sizeBytes: number): Promise<void> {
+async function reserve(files: FileSystem, path: string, sizeBytes: number, keptBytes: number): Promise<void> {
   const folder = dirname(path);
   const statOf = (name: string) => files.call('stat', join(folder, name));
   let reservedBytes = 0;
@@ -42,6 +47,12 @@ async function reserve(files: FileSystem, path: string, sizeBytes: number): Prom
   if (freeBytes < neededBytes) {
     throw new VolumeProblem(
       `the disk has ${Math.max(0, freeBytes)} bytes free, but ${neededBytes} were requested`,
+    );
+  }
+  if (freeBytes - neededBytes < keptBytes) {
+    throw new VolumeProblem(
+      `the disk has ${freeBytes} bytes free, but ${neededBytes} were requested, ` +
+        `and ${keptBytes} must stay free so that the node evicts no pods`,
     );
   }
   if (found.size < sizeBytes) await files.call('truncate', path, sizeBytes);

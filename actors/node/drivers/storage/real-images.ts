@@ -11,18 +11,19 @@ import { KILLED, runProgram } from '../runtime/programs.ts';
 import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';
 import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
 
-/** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. */
+/** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. `keptBytes` stay free. */
 export async function createDiskImage(
   path: string,
   sizeBytes: number,
   fsType: string | undefined,
+  keptBytes = 0,
 ): Promise<void> {
   if (await isPresent(path)) return;
   const tempFile = `${path}.new`;
   await removeUnmounted(tempFile);
   await writeFile(tempFile, '', { flag: 'wx', mode: 0o600 });
   try {
-    await reserveDiskSpace(tempFile, sizeBytes);
+    await reserveDiskSpace(tempFile, sizeBytes, keptBytes);
     if (fsType !== undefined) await formatFileSystem(tempFile, fsType);
     // Allocate after formatting, because mkfs discards the blocks that it does not write.
     await allocateDiskSpace(tempFile);
@@ -34,11 +35,11 @@ export async function createDiskImage(
 }
 
 /** Extends the image file, but not its loop devices or file system. Leaves a larger image unchanged. */
-export async function enlargeImage(path: string, sizeBytes: number): Promise<void> {
+export async function enlargeImage(path: string, sizeBytes: number, keptBytes = 0): Promise<void> {
   const { size } = await stat(path);
   if (size > sizeBytes) return;
   // Never shrink the image back, because it may be mounted concurrently.
-  if (size < sizeBytes) await reserveDiskSpace(path, sizeBytes);
+  if (size < sizeBytes) await reserveDiskSpace(path, sizeBytes, keptBytes);
   await allocateDiskSpace(path);
 }
 
@@ -96,8 +97,8 @@ export async function checkImage(path: string): Promise<void> {
  * Returns true if the file system was resized too, or will be at the next mount. Returns false if it cannot grow while
  * in use.
  */
-export async function growImage(path: string, sizeBytes: number): Promise<boolean> {
-  await enlargeImage(path, sizeBytes);
+export async function growImage(path: string, sizeBytes: number, keptBytes = 0): Promise<boolean> {
+  await enlargeImage(path, sizeBytes, keptBytes);
   let isGrown = true;
   for (const device of await loopDevices(path)) {
     await runOrThrow('losetup', ['--set-capacity', device]);

@@ -5,7 +5,7 @@
 // Port names: `follow` watches the CSI drivers, `nameFor` returns this node's CSI node ID, `takeFrom` force-detaches a
 // volume from lost nodes, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
 
-import { mkdir, readlink, rm, symlink, unlink } from 'node:fs/promises';
+import { mkdir, readlink, rm, statfs, symlink, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
 import type {
@@ -64,6 +64,8 @@ import { ResticSnapshots } from './real-snapshots/snapshots.ts';
 const STAGED = 'staged';
 /** Writable for any container user. */
 const WORLD_WRITABLE_MODE = 0o777;
+/** Images leave room above the eviction threshold for logs and the store: this share of the disk, up to `maxBytes`. */
+const MARGIN = { share: 0.01, maxBytes: 256 * 2 ** 20 };
 
 export interface RealStorageOptions {
   /** The free bytes below which the node evicts pods, for a disk of this size. Default: it evicts none. */
@@ -98,6 +100,7 @@ class RealStorage implements InternalStorage {
   private readonly directory: string;
   private readonly folder: string | undefined;
   private readonly volumes: Volumes;
+  private readonly evictionBytes: RealStorageOptions['evictionBytes'];
   private readonly drivers: CsiDrivers;
   private readonly csi: CsiVolumes;
   private readonly snapshots: ResticSnapshots;
@@ -110,6 +113,7 @@ class RealStorage implements InternalStorage {
     this.directory = directory;
     this.folder = folder;
     this.volumes = volumes;
+    this.evictionBytes = evictionBytes;
     this.snapshots = new ResticSnapshots(directory, clock, evictionBytes);
     const onChange = () => {
       for (const changed of this.listeners) changed();
@@ -162,7 +166,7 @@ class RealStorage implements InternalStorage {
     const result = { done: true, capacityBytes: sizeBytes, isOnNode: true } as const;
     if (provisioner === LOOP) {
       const fsType = request.volumeMode === 'Filesystem' ? fileSystemOf(request.parameters) : undefined;
-      await createDiskImage(path, sizeBytes, fsType);
+      await createDiskImage(path, sizeBytes, fsType, await this.keptBytes(path));
       return { ...result, source: { local: { path, ...(fsType && { fsType }) } } };
     }
     if (request.from && 'snapshotHandle' in request.from) {
@@ -180,6 +184,19 @@ class RealStorage implements InternalStorage {
       await this.limit(path, sizeBytes);
     }
     return { ...result, source: { local: { path } } };
+  }
+
+  /** The space that an image must leave free. Eviction frees no image, so the pressure that one causes would not end. */
+  private async keptBytes(image: string): Promise<number> {
+    const pods = dirname(this.volumes.absolute(STAGED));
+    if (
+      !this.evictionBytes ||
+      (await userPaths.stat(dirname(image))).dev !== (await userPaths.stat(pods)).dev
+    )
+      return 0;
+    const { blocks, bsize } = await statfs(pods);
+    const threshold = this.evictionBytes(blocks * bsize);
+    return threshold && threshold + Math.min(Math.floor(blocks * bsize * MARGIN.share), MARGIN.maxBytes);
   }
 
   async unprovision(request: Unprovision): Promise<void> {
@@ -209,7 +226,8 @@ class RealStorage implements InternalStorage {
     const path = dataOf(entryOf(this.directory, request));
     const { provisioner, sizeBytes } = request;
     if (provisioner !== LOOP) await this.limit(path, sizeBytes);
-    else if (!(await growImage(path, sizeBytes))) return { done: false, isInUse: true };
+    else if (!(await growImage(path, sizeBytes, await this.keptBytes(path))))
+      return { done: false, isInUse: true };
     return { done: true, capacityBytes: sizeBytes };
   }
 
