@@ -1,8 +1,13 @@
-// Uses the sandboxes of two tenants and lets them expire, on simulated containers and in virtual time.
-import { startSandboxes, useSandbox } from './sandbox.ts';
+// Uses the sandboxes of two tenants and leaves them idle, on simulated containers and in virtual time.
+import { startCluster } from 'troupe';
+import { Sandbox, useSandbox } from './sandbox.ts';
 
 const exec = () => ({ exitCode: 0, stdout: '42' });
-const cluster = await startSandboxes({ time: 'virtual', images: { 'sandbox:1': { run: { exec } } } });
+const images = { 'sandbox:1': { run: { exec } } };
+const cluster = await startCluster({ definitions: [Sandbox], time: 'virtual', images });
+await cluster
+  .resource('storageclasses')
+  .apply({ metadata: { name: 'sandboxes' }, provisioner: 'troupe.dev/loop' });
 
 async function use(tenant: string): Promise<void> {
   const pod = await useSandbox(cluster, tenant);

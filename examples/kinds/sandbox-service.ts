@@ -1,20 +1,26 @@
-// Runs scripts and keeps files in each tenant's sandbox, over HTTP. It needs root, and the image in sandbox.tar.
+// Runs scripts and keeps files in each tenant's sandbox, over HTTP.
+import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage } from 'node:http';
-import { TroupeError } from 'troupe';
-import { startSandboxes, useSandbox } from './sandbox.ts';
+import { hostKinds, startCluster, TroupeError } from 'troupe';
+import { Sandbox, useSandbox } from './sandbox.ts';
 
-const { DIRECTORY = '/var/lib/sandboxes', PORT = '8080', MIRROR } = process.env;
+const { DIRECTORY = '/var/lib/sandboxes', PORT = '8080', MIRROR, CONTEXT } = process.env;
 const MAX_BYTES = 16 * 1024 * 1024;
-const STATUS: Record<string, number> = { BAD_REQUEST: 400, NOT_FOUND: 404, TOO_LARGE: 413, TIMEOUT: 504 };
+const STATUS = { BAD_REQUEST: 400, NOT_FOUND: 503, TOO_LARGE: 413, UNAVAILABLE: 503, TIMEOUT: 504 };
 
-const cluster = await startSandboxes({
-  runtime: 'containerd',
-  nats: 'embedded',
-  directory: DIRECTORY,
-  nodeSettings: { podMaxPids: 128 },
-  registryMirrors: MIRROR ? { _default: MIRROR } : undefined,
-});
-await cluster.importImage('sandbox.tar', { tag: 'sandbox:1' });
+const embedded = CONTEXT
+  ? undefined
+  : await startCluster({
+      definitions: [Sandbox],
+      runtime: 'containerd',
+      nats: 'embedded',
+      directory: DIRECTORY,
+      nodeSettings: { podMaxPids: 128 },
+      registryMirrors: MIRROR ? { _default: MIRROR } : undefined,
+    });
+await embedded?.apply(await readFile('sandbox.yaml', 'utf8'));
+await embedded?.importImage('sandbox.tar', { tag: 'sandbox:1' });
+const cluster = embedded ?? (await hostKinds({ definitions: [Sandbox], contextFile: CONTEXT }));
 
 async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
@@ -38,7 +44,7 @@ async function handle(request: IncomingMessage): Promise<Buffer | string> {
     case 'POST':
       return JSON.stringify(await pod.run(['sh', '-c', body.toString()], { timeoutMs: 60_000 }));
     case 'PUT':
-      await pod.writeFile(path, body, { signal });
+      await pod.writeFile(path, body, { atomic: true, signal });
       return '';
     case 'GET':
       return pod.readFile(path, { maxBytes: MAX_BYTES, signal });
@@ -47,13 +53,24 @@ async function handle(request: IncomingMessage): Promise<Buffer | string> {
   }
 }
 
-const server = createServer((request, response) => {
-  response.setHeader('content-type', 'application/octet-stream');
-  handle(request).then(
-    (body) => response.end(body),
-    (error) => response.writeHead(STATUS[error.code] ?? 500).end(error.message),
-  );
+let requests = 0;
+const server = createServer(async (request, response) => {
+  requests += 1;
+  response.on('close', () => {
+    requests -= 1;
+    if (requests === 0 && !server.listening) server.closeAllConnections();
+  });
+  const body = await handle(request).catch((error) => {
+    const isMissingFile = error.code === 'NOT_FOUND' && error.details.exitCode;
+    response.statusCode = isMissingFile ? 404 : (STATUS[error.code as keyof typeof STATUS] ?? 500);
+    return error.message;
+  });
+  if (!server.listening) response.setHeader('connection', 'close');
+  response.setHeader('content-type', 'application/octet-stream').write(body, () => response.end());
 }).listen(Number(PORT), '127.0.0.1', () => console.log(`listening on port ${PORT}`));
 
-const stop = () => server.close(() => cluster.close({ keepContainers: true }));
+function stop() {
+  server.close(() => (embedded ? embedded.close({ keepContainers: true }) : cluster.close()));
+  if (requests === 0) server.closeAllConnections();
+}
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop);

@@ -1,94 +1,71 @@
-// A sandbox for each tenant. Its first use starts a pod, and ten idle minutes remove it.
-import {
-  type Cluster,
-  type ClusterOptions,
-  defineKind,
-  effect,
-  type RelatedChanged,
-  startCluster,
-} from 'troupe';
+// A sandbox for each tenant. A use starts its pod, and ten idle minutes remove the pod but keep the files.
+import { type Client, defineKind, effect, type RelatedChanged, TroupeError } from 'troupe';
 import { assign, setup } from 'xstate';
+import { claimOf, podOf } from './sandbox-pod.ts';
 
-const labels = { app: 'sandbox' };
-
-const podOf = (uid: string) => ({
-  apiVersion: 'v1',
-  kind: 'Pod',
-  metadata: { name: `sandbox-${uid}`, labels },
-  spec: {
-    restartPolicy: 'Never',
-    terminationGracePeriodSeconds: 1,
-    automountServiceAccountToken: false,
-    enableServiceLinks: false,
-    securityContext: { runAsUser: 1000, runAsGroup: 1000, seccompProfile: { type: 'RuntimeDefault' } },
-    volumes: [{ name: 'work', emptyDir: {} }],
-    containers: [
-      {
-        name: 'main',
-        image: 'sandbox:1',
-        // The shell reaps orphaned processes, which would count towards the PID limit.
-        command: ['sh', '-c', 'sleep infinity & wait'],
-        workingDir: '/work',
-        volumeMounts: [{ name: 'work', mountPath: '/work' }],
-        securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
-        resources: {
-          requests: { cpu: '10m', memory: '64Mi' },
-          limits: { cpu: '1', memory: '256Mi', 'ephemeral-storage': '100Mi' },
-        },
-      },
-    ],
-  },
-});
-
-const phaseOf = ({ children }: RelatedChanged) => children[0]?.status?.phase;
+const podIn = ({ children }: RelatedChanged) => children.find(({ kind }) => kind === 'Pod');
+const phaseIn = (event: RelatedChanged) => podIn(event)?.status?.phase;
+const problemIn = (event: RelatedChanged) =>
+  podIn(event)?.status?.conditions?.find(({ type }: { type: string }) => type === 'PodScheduled')?.message;
+const again = (target: string) => ({ target, reenter: true });
 
 const machine = setup({
-  types: {} as { context: { pod?: string }; events: { type: 'use' } | RelatedChanged },
+  types: {} as { context: { problem?: string }; events: { type: 'use' | 'effect.failed' } | RelatedChanged },
   actions: { createPod: effect(), deletePod: effect() },
+  delays: { idle: 600_000 },
 }).createMachine({
   initial: 'creating',
   on: {
     'related.changed': [
-      { guard: ({ event }) => event.children.length === 0, target: '.creating' },
-      { guard: ({ event }) => ['Failed', 'Succeeded'].includes(phaseOf(event)), target: '.replacing' },
-      { guard: ({ event }) => phaseOf(event) !== 'Running', target: '.starting' },
-      { target: '.ready', actions: assign({ pod: ({ event }) => event.children[0]!.metadata.name }) },
+      { guard: ({ event }) => !podIn(event), target: '.creating' },
+      { guard: ({ event }) => phaseIn(event) === 'Running', target: '.ready' },
+      { guard: ({ event }) => ['Failed', 'Succeeded'].includes(phaseIn(event)), target: '.replacing' },
+      { target: '.starting', actions: assign({ problem: ({ event }) => problemIn(event) }) },
     ],
   },
   states: {
-    creating: { entry: 'createPod', after: { 5000: { target: 'creating', reenter: true } } },
-    replacing: { entry: 'deletePod', after: { 5000: { target: 'replacing', reenter: true } } },
-    starting: {},
-    ready: { exit: assign({ pod: undefined }) },
+    creating: { entry: [assign({ problem: undefined }), 'createPod'], after: { 5000: again('creating') } },
+    starting: { after: { idle: 'idle' }, on: { use: again('starting') } },
+    ready: {
+      after: { idle: 'idle' },
+      on: { use: again('ready'), 'related.changed': { guard: ({ event }) => phaseIn(event) === 'Running' } },
+    },
+    idle: {
+      entry: 'deletePod',
+      on: { use: 'replacing', 'effect.failed': 'starting', 'related.changed': {} },
+    },
+    replacing: {
+      entry: 'deletePod',
+      after: { 5000: again('replacing') },
+      on: { 'related.changed': { guard: ({ event }) => Boolean(podIn(event)) } },
+    },
   },
 });
 
 export const Sandbox = defineKind({
   kind: 'Sandbox',
   machine,
-  owns: ['Pod'],
-  expireAfter: { idle: '10m' },
-  replies: { use: ({ context }) => context },
+  owns: ['Pod', 'PersistentVolumeClaim'],
   effects: {
-    createPod: (_, scope) => scope.apply(podOf(scope.uid)),
+    async createPod(_, scope) {
+      await scope.apply(claimOf(scope.uid));
+      await scope.apply(podOf(scope.uid));
+    },
     deletePod: (_, scope) => scope.delete(podOf(scope.uid)),
   },
 });
 
-/** Starts a cluster whose sandboxes have no network. */
-export async function startSandboxes(options: ClusterOptions): Promise<Cluster> {
-  const cluster = await startCluster({ definitions: [Sandbox], ...options });
-  await cluster.resource('networkpolicies').apply({
-    metadata: { name: 'sandboxes' },
-    spec: { podSelector: { matchLabels: labels }, policyTypes: ['Ingress', 'Egress'] },
-  });
-  return cluster;
-}
-
-/** Restarts the tenant's idle time, and resolves to its pod once that runs. */
-export async function useSandbox(cluster: Cluster, tenant: string) {
+/** Restarts the idle time, and resolves to the running pod. Waits ten seconds for a node with room. */
+export async function useSandbox(cluster: Client, tenant: string) {
   const sandbox = cluster.actor(Sandbox, { id: tenant });
-  await sandbox.ask({ type: 'use' });
-  const { status } = await sandbox.until((now) => now.status.phase === 'ready', { withinMs: 120_000 });
-  return cluster.pod(status.context.pod!);
+  await sandbox.send({ type: 'use' });
+  const { metadata, status } = await sandbox
+    .until((now) => now.status.phase === 'ready', { withinMs: 10_000 })
+    .catch(() =>
+      sandbox.until(({ status: now }) => now.phase === 'ready' || !!now.context.problem, {
+        withinMs: 110_000,
+      }),
+    );
+  if (status.phase !== 'ready') throw new TroupeError('UNAVAILABLE', status.context.problem!);
+  return cluster.pod(podOf(metadata.uid!).metadata.name);
 }

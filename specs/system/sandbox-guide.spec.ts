@@ -2,18 +2,15 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { Agent, request } from 'node:http';
+import { connect } from 'node:net';
 import { promisify } from 'node:util';
-import { build } from 'esbuild';
-import { buildBusybox } from '../../lab/registry/images.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { dockerArchive } from '../support/image-archives.ts';
 import { leftovers, MAIN, startMirror, troupe, until } from '../support/real-cluster.ts';
-import { MODULES, PACKAGE } from '../support/tested-package.ts';
+import { block, CURL_OUTPUT, writeProject } from '../support/sandbox-guide.ts';
 
-const GUIDE = readFileSync('docs/guides/sandbox.md', 'utf8');
 const TENANTS = Array.from({ length: Number(process.env.SANDBOXES ?? 20) }, (_, at) =>
   at === 0 ? 'ada' : `User${at}@example.com`,
 );
@@ -24,34 +21,18 @@ let directory: string;
 let port: number;
 let service: ChildProcess | undefined;
 
-/** The first code block that has this text. */
-function block(text: string): string {
-  return [...GUIDE.matchAll(/```\w+\n(.*?)```/gs)].find(([, code]) => code!.includes(text))![1]!;
-}
-
 beforeAll(async () => {
   mirror = await startMirror();
   project = await mkdtemp('/tmp/troupe-spec-');
   directory = `${project}/state`;
   port = await freePort('127.0.0.1');
-  await mkdir(`${project}/node_modules`);
-  await symlink(PACKAGE, `${project}/node_modules/troupe`);
-  await symlink(`${MODULES}/xstate`, `${project}/node_modules/xstate`);
-  await writeFile(`${project}/sandbox.tar`, await dockerArchive(await buildBusybox(project), ['sandbox:1']));
-  await writeFile(`${project}/sandbox.ts`, block('defineKind'));
-  await build({
-    stdin: { contents: block('createServer'), loader: 'ts', resolveDir: project },
-    outfile: `${project}/service.mjs`,
-    bundle: true,
-    packages: 'external',
-    format: 'esm',
-  });
+  await writeProject(project);
   await start();
 }, 180_000);
 
 afterAll(async () => {
   await stop('SIGKILL');
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--volumes', '--directory', directory]);
   await mirror.stop();
   expect(await leftovers(directory)).toEqual([]);
   await rm(project, { recursive: true });
@@ -97,9 +78,42 @@ const checksum = (bytes: Buffer) => createHash('sha256').update(bytes).digest('h
 const pods = async (): Promise<Pod[]> =>
   JSON.parse((await troupe(['get', 'pods', '-o', 'json', '--directory', directory])).stdout).items;
 
+const cli = (args: string) => shell(`npx troupe ${args} --directory /var/lib/sandboxes`);
+/** The service answers 503 between the end of a container and its replacement. */
+const eventually = (tenant: string, script: string) =>
+  until(
+    `${tenant}: ${script}`,
+    async () => (await run(tenant, script).catch(() => undefined))?.stdout || undefined,
+    120_000,
+  );
+
+/** One client sends nothing, and one always has a request in progress on the same connection. */
+async function stopBesideClients(): Promise<void> {
+  const silent = connect(port, '127.0.0.1').resume();
+  const options = {
+    host: '127.0.0.1',
+    port,
+    method: 'POST',
+    path: '/ada',
+    agent: new Agent({ keepAlive: true }),
+  };
+  const statuses = new Set<number>();
+  const busy = (async () => {
+    for (;;) {
+      const [response] = await once(request(options).end('touch /tmp/busy; sleep 1'), 'response');
+      await once(response.resume(), 'end');
+      statuses.add(response.statusCode);
+    }
+  })().catch(() => statuses);
+  await eventually('ada', 'ls /tmp/busy');
+  expect(await stop('SIGTERM')).toBe(0);
+  expect([...(await busy)]).toEqual([200]);
+  silent.destroy();
+}
+
 test('the requests print what their comments say', async () => {
-  const comments = [...block('curl').matchAll(/ # (.*)/g)].map(([, comment]) => comment);
-  expect(await shell(block('curl'))).toBe(`${comments.join('')}\n`);
+  expect(await shell(block('curl'))).toBe(`${CURL_OUTPUT}\n`);
+  await expect(call('GET', 'ada/missing')).rejects.toThrow(': 404 ');
 }, 180_000);
 
 test('the download of a named pipe ends [long]', async () => {
@@ -132,7 +146,7 @@ test('containers and files outlast a deploy, a SIGKILL, a backup and its restore
   const first = await containers();
   expect(first.map(({ restartCount }) => restartCount)).toEqual(TENANTS.map(() => 0));
 
-  expect(await stop('SIGTERM')).toBe(0);
+  await stopBesideClients();
   await start();
   await addAndCheckFiles('2-deploy');
 
@@ -147,7 +161,7 @@ test('containers and files outlast a deploy, a SIGKILL, a backup and its restore
   expect(await containers()).toEqual(first);
 }, 600_000);
 
-test('a sandbox has no token and no network, and its limits end only that sandbox', async () => {
+test('a sandbox has no token and no network', async () => {
   const other = TENANTS[1]!;
   expect(await run('ada', 'id -u; ls /var/run/secrets')).toMatchObject({ exitCode: 1, stdout: '1000\n' });
   const { stdout: address } = await run(other, 'echo hello >index.html; httpd -p 8000; hostname -i');
@@ -158,12 +172,141 @@ test('a sandbox has no token and no network, and its limits end only that sandbo
     'timed out',
   );
   expect(await run('ada', 'yes | head -c 3000000 >&2')).toMatchObject({ exitCode: 0, truncated: true });
+}, 400_000);
 
-  const forks = await run('forks', 'for i in $(seq 200); do sleep 600 >/dev/null 2>&1 & done');
-  expect(forks.stderr).toContain("can't fork");
-  expect((await run('memory', 'dd if=/dev/zero of=/dev/null bs=400M count=1')).exitCode).toBe(137);
-  await run('ada', 'dd if=/dev/zero of=large bs=1M count=110');
-  const isEmpty = async () => (await run('ada', 'ls').catch(() => undefined))?.stdout === '' || undefined;
-  await until('the full sandbox is replaced', isEmpty, 90_000);
-  expect((await run(other, download)).stdout).toBe('hello\n');
+test('a script can write only to its own volume and to memory', async () => {
+  const { stdout } = await run(
+    'ada',
+    `while read device path type options rest; do
+      case $type,$options in proc,*|*,ro,*) continue;; esac
+      [ -w $path ] && [ ! -c $path ] && echo $path $device
+    done </proc/mounts | tr -d 0-9 | sort; echo ~; readlink /proc/1/fd/1; touch /var/tmp/file 2>&1`,
+  );
+  expect(stdout.trim().split('\n')).toEqual([
+    '/dev/mqueue mqueue',
+    '/dev/shm shm',
+    '/tmp /dev/loop',
+    '/work /dev/loop',
+    '/work',
+    '/dev/null',
+    'touch: /var/tmp/file: Read-only file system',
+  ]);
+}, 180_000);
+
+describe('another tenant keeps its files and processes, and a third starts, while one', () => {
+  const BACKGROUND = '>/dev/null 2>&1 &';
+  let count = 0;
+  let careless: string;
+  let pid: string;
+
+  async function expectOthersUnharmed(): Promise<void> {
+    const results = await Promise.all([
+      run('ada', `cat thesis; kill -0 ${pid}`),
+      run(`new-${count}`, 'ls; echo new >file; cat file'),
+    ]);
+    expect(results).toMatchObject([
+      { exitCode: 0, stdout: 'kept' },
+      { exitCode: 0, stdout: 'new\n' },
+    ]);
+  }
+  const accident = (title: string, body: () => Promise<void>) =>
+    test(title, async () => {
+      careless = `careless-${++count}`;
+      await run(careless, 'printf mine >own; chmod 600 own');
+      await body();
+    }, 400_000);
+  const expectOwnFile = async () =>
+    expect(await eventually(careless, 'echo $(stat -c %a own; cat own)')).toBe('600 mine\n');
+
+  beforeAll(async () => {
+    pid = (await run('ada', `printf kept >thesis; sleep 9999 ${BACKGROUND} printf $!`)).stdout;
+  }, 180_000);
+
+  accident('fills its disk through a deleted file', async () => {
+    const fill = `fallocate -l 200M /tmp/large; rm /tmp/large
+      exec 3>log; rm log; dd if=/dev/zero bs=1M count=200 >&3; sleep 600 ${BACKGROUND}`;
+    expect((await run(careless, fill)).stderr).toMatch(/^fallocate.*No space left.*\ndd.*No space left/);
+    await expect(call('PUT', `${careless}/own`, randomBytes(8_000_000))).rejects.toThrow('No space left');
+    await expectOthersUnharmed();
+    await expectOwnFile();
+  });
+
+  accident('runs out of memory, and loses its container', async () => {
+    expect(
+      (await run(careless, 'touch /dev/shm/old; dd if=/dev/zero of=/dev/null bs=400M count=1')).exitCode,
+    ).toBe(137);
+    // On cgroup v1, the kernel kills only the largest process.
+    await run(careless, 'kill -9 -1').catch(() => undefined);
+    await Promise.all([expectOthersUnharmed(), eventually(careless, '[ -e /dev/shm/old ] || echo replaced')]);
+    await expectOwnFile();
+  });
+
+  accident('forks without end', async () => {
+    expect((await run(careless, `for i in $(seq 200); do sleep 600 ${BACKGROUND} done`)).stderr).toContain(
+      "can't fork",
+    );
+    await expectOthersUnharmed();
+  });
+
+  accident('sends 100 commands at once [long]', async () => {
+    await run(careless, `mkfifo gate; sleep 600 <>gate ${BACKGROUND}`);
+    const image = await cli(
+      `get pvc ${(await run(careless, 'hostname')).stdout.trim()} -o 'jsonpath={.spec.volumeName}'`,
+    );
+    const results = Promise.all(Array.from({ length: 100 }, () => run(careless, 'read line <gate')));
+    await expectOthersUnharmed();
+    // The tenant has no place for a further command, so the gate is opened from the node.
+    await shell(`seq 100 >"$(findmnt -rno TARGET | grep -m1 ${image})/work/gate"`);
+    expect(await results).toMatchObject(Array(100).fill({ exitCode: 0 }));
+  });
+
+  accident('uses up its inodes and its shared memory [long]', async () => {
+    const fill =
+      'dd if=/dev/zero of=/dev/shm/large bs=1M count=100; for i in $(seq 99999); do : >/tmp/$i; done';
+    expect((await run(careless, fill)).stderr.match(/No space left/g)).toHaveLength(2);
+    await expectOthersUnharmed();
+    await expectOwnFile();
+  });
+
+  accident('exceeds its timeout beside a server that prints [long]', async () => {
+    const script = "(sh -c 'while echo line; do touch alive; sleep 1; done' &); /bin/sleep 777; true";
+    await Promise.all([expect(run(careless, script)).rejects.toThrow(': 504 '), expectOthersUnharmed()]);
+    await eventually(careless, 'ps | grep -q "[s]leep 777$" || echo killed');
+    for (const _ of [1, 2]) await eventually(careless, 'rm alive; sleep 3; ls alive');
+  });
+
+  accident('has a script running when the service crashes [long]', async () => {
+    const endless = run(careless, '/bin/sleep 777; true').catch(() => undefined);
+    await eventually(careless, 'ps | grep "[s]leep 777"');
+    await stop('SIGKILL');
+    await endless;
+    await start();
+    await eventually(careless, 'ps | grep -q "[s]leep 777" || echo killed');
+    await expectOthersUnharmed();
+  });
+});
+
+test('a tenant that does not fit is told why, and starts once there is room [long]', async () => {
+  const image = await cli("get pv -o 'jsonpath={.items[0].spec.local.path}'");
+  // A sparse image reserves the whole disk, and uses none of it.
+  await shell(`truncate -s 8T ${image}-sparse`);
+  await expect(run('late', 'true')).rejects.toThrow(/: 503 .*persistent volumes/);
+  expect(await cli('get events')).toContain('bytes free');
+  await rm(`${image}-sparse`);
+  await eventually('late', 'echo started');
+
+  await cli('cordon n1');
+  await expect(run('later', 'true')).rejects.toThrow(/: 503 .*unschedulable/);
+  await cli('uncordon n1');
+  await eventually('later', 'echo started');
+}, 400_000);
+
+test("deleting a tenant's actor removes its files [long]", async () => {
+  const claim = (await run('leaver', 'touch file; hostname')).stdout.trim();
+  const volume = await cli(`get pvc ${claim} -o 'jsonpath={.spec.volumeName}'`);
+  const images = () => shell(`find /var/lib/sandboxes/node/persistent -name '*${volume}*'`);
+  expect(await images()).not.toBe('');
+  await cli('delete sandbox leaver');
+  await until('the image is removed', async () => (await images()) === '' || undefined, 120_000);
+  expect((await run('leaver', 'ls')).stdout).toBe('');
 }, 400_000);

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { assign, createMachine } from 'xstate';
 import { Transfer, Wallet } from '../../../examples/kinds/saga.ts';
 import { audit } from '../../../examples/kinds/saga-audit.ts';
-import { Sandbox } from '../../../examples/kinds/sandbox.ts';
+import { Sandbox, useSandbox } from '../../../examples/kinds/sandbox.ts';
 import { defineKind, deleteSelf, startCluster } from '../../../index.ts';
 
 test.each(['sandbox', 'sandbox-service'])('the guide shows the example %s', (name) => {
@@ -32,21 +32,50 @@ test('a sandbox replaces a deleted or failed pod, and takes no pod from a client
     expect(items).toHaveLength(1);
     return items[0]!.metadata;
   };
-  await Promise.all(Array.from({ length: 100 }, () => sandbox.ask({ type: 'use' })));
+  await Promise.all(Array.from({ length: 100 }, () => sandbox.send({ type: 'use' })));
   const first = await currentPod();
   const report = (status: object) =>
     cluster.patch('pods', first.name!, { status }, { subresource: 'status' });
   await report({ phase: 'Running' });
   await currentPod();
-  expect(await sandbox.ask({ type: 'use' })).toEqual({ pod: first.name });
+  expect((await sandbox.get()).status.phase).toBe('ready');
   await expect(sandbox.send({ type: 'related.changed', children: [], watched: [] })).rejects.toThrow();
 
   await report({ phase: 'Failed' });
   const second = await currentPod();
   expect(second.uid).not.toBe(first.uid);
-  expect(await sandbox.ask({ type: 'use' })).toEqual({});
+  expect((await sandbox.get()).status.phase).toBe('starting');
   await cluster.delete('pods', second.name!);
   expect((await currentPod()).uid).not.toBe(second.uid);
+});
+
+test('an idle sandbox keeps its volume, and makes room for a tenant that did not fit [long]', async () => {
+  await using cluster = await startCluster({
+    definitions: [Sandbox],
+    time: 'virtual',
+    nodes: [{ capacity: { memory: '100Mi' } }],
+  });
+  await cluster.apply(readFileSync('examples/kinds/sandbox.yaml', 'utf8'));
+  const uids = async (kind: string) => (await cluster.list(kind)).items.map(({ metadata }) => metadata.uid);
+  await useSandbox(cluster, 'ada');
+  const volumes = await uids('persistentvolumes');
+  expect(volumes).toHaveLength(1);
+  await expect(useSandbox(cluster, 'bob')).rejects.toThrow('Insufficient memory');
+  await cluster.advance('9m');
+  await expect(useSandbox(cluster, 'bob')).rejects.toThrow('Insufficient memory');
+  await cluster.advance('1m');
+  await useSandbox(cluster, 'bob');
+  await cluster.actor(Sandbox, { id: 'bob' }).delete();
+  await cluster.advance('1m');
+  expect(await uids('pods')).toEqual([]);
+
+  // The second use arrives while the idle pod terminates.
+  const { metadata } = await (await useSandbox(cluster, 'ada')).get();
+  await cluster
+    .actor(Sandbox, { id: 'ada' })
+    .until((now) => now.status.phase === 'idle', { withinMs: 700_000 });
+  expect((await (await useSandbox(cluster, 'ada')).get()).metadata.uid).not.toBe(metadata.uid);
+  expect(await uids('persistentvolumes')).toEqual(volumes);
 });
 
 test('a transfer of a negative amount is declined', async () => {

@@ -1,0 +1,57 @@
+// The pod and the claim of a sandbox. The kernel enforces each limit, so one tenant cannot use up the machine.
+
+export const claimOf = (uid: string) => ({
+  apiVersion: 'v1',
+  kind: 'PersistentVolumeClaim',
+  metadata: { name: `sandbox-${uid}` },
+  spec: {
+    storageClassName: 'sandboxes',
+    accessModes: ['ReadWriteOnce'],
+    resources: { requests: { storage: '100Mi' } },
+  },
+});
+
+export const podOf = (uid: string) => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: `sandbox-${uid}`, labels: { app: 'sandbox' } },
+  spec: {
+    restartPolicy: 'Never',
+    terminationGracePeriodSeconds: 1,
+    automountServiceAccountToken: false,
+    enableServiceLinks: false,
+    securityContext: {
+      runAsNonRoot: true,
+      runAsUser: 1000,
+      runAsGroup: 1000,
+      fsGroup: 1000,
+      // By default, each start would change the modes of the tenant's files.
+      fsGroupChangePolicy: 'OnRootMismatch',
+      seccompProfile: { type: 'RuntimeDefault' },
+    },
+    volumes: [{ name: 'files', persistentVolumeClaim: { claimName: claimOf(uid).metadata.name } }],
+    containers: [
+      {
+        name: 'main',
+        image: 'sandbox:1',
+        // The shell reaps orphaned processes, which would count towards the PID limit.
+        // It closes the container's log, which a script could otherwise fill through /proc/1/fd.
+        command: ['sh', '-c', 'exec >/dev/null 2>&1; sleep infinity & wait'],
+        // This file is on the node's disk and has no size limit, so it goes in a folder that only root can enter.
+        terminationMessagePath: '/root/termination-log',
+        workingDir: '/work',
+        env: [{ name: 'HOME', value: '/work' }],
+        volumeMounts: [
+          { name: 'files', mountPath: '/work', subPath: 'work' },
+          { name: 'files', mountPath: '/tmp', subPath: 'tmp' },
+        ],
+        securityContext: {
+          readOnlyRootFilesystem: true,
+          allowPrivilegeEscalation: false,
+          capabilities: { drop: ['ALL'] },
+        },
+        resources: { requests: { cpu: '10m', memory: '64Mi' }, limits: { cpu: '1', memory: '256Mi' } },
+      },
+    ],
+  },
+});
