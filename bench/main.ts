@@ -2,6 +2,7 @@
 import { ageing } from './ageing.ts';
 import { bulk } from './bulk.ts';
 import { coldStart } from './cold-start.ts';
+import { copyFiles } from './copy.ts';
 import { dockerFirstPod } from './docker.ts';
 import { simExplore } from './explore.ts';
 import { fairness } from './fairness.ts';
@@ -39,6 +40,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'snapshot-pause': snapshotPause,
   'docker-first-pod': dockerFirstPod,
   'versus-dockerode': versusDockerode,
+  'copy-files': copyFiles,
   'copy-memory': copyMemory,
   'idle-actors': idleActors,
   bulk,

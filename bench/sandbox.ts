@@ -85,7 +85,7 @@ async function podSandbox(cluster: Cluster, input: Buffer): Promise<Buffer> {
   return output;
 }
 
-async function startPod(cluster: Cluster): Promise<PodRef> {
+export async function startPod(cluster: Cluster): Promise<PodRef> {
   const containers = [{ name: 'main', image: IMAGE, command: SANDBOX.idle }];
   const { metadata } = await cluster.resource('pods').create({
     metadata: { name: `sandbox-${randomBytes(6).toString('hex')}` },
@@ -96,7 +96,7 @@ async function startPod(cluster: Cluster): Promise<PodRef> {
   return pod;
 }
 
-async function withCluster<T>(
+export async function withCluster<T>(
   use: (cluster: Cluster, work: string, archive: Buffer) => Promise<T>,
 ): Promise<T> {
   const work = await mkdtemp('/tmp/troupe-bench-');

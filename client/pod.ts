@@ -53,8 +53,8 @@ export class PodRef extends ObjectRef<Pod> {
   }
 
   /**
-   * Copies a local file or directory to `path`, or into it if it is a directory. Errors: `NOT_FOUND`; `UNSUPPORTED`
-   * without `tar`.
+   * Copies a local file or directory to `path`, or into it if it is a directory. `DIR/.` means the contents of
+   * `DIR`. Errors: `NOT_FOUND`; `UNSUPPORTED` without `tar`.
    */
   async copyIn(localPath: string, path: string, options: CopyOptions = {}): Promise<void> {
     await (await this.#files()).copyIn(localPath, path, options);

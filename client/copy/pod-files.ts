@@ -1,6 +1,6 @@
 // The methods of a pod's handle that copy bytes, files and directories.
-import { lstat, mkdir } from 'node:fs/promises';
-import { basename, join, posix, resolve } from 'node:path';
+import { mkdir } from 'node:fs/promises';
+import { basename, posix, resolve } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkArgument, fields, limit, must, ofType, type Rule } from '../../schemas/options.ts';
 import { asOperand } from '../../schemas/protocols/command-setup.ts';
@@ -15,6 +15,7 @@ import {
   exitCodeOf,
   extractAt,
   forwardStderr,
+  meansContents,
   mustExist,
   type Remote,
   targetOf,
@@ -59,7 +60,10 @@ export class PodFiles {
     checkArgument(PATH, localPath, 'copyIn: localPath');
     checkArgument(PATH, path, 'copyIn: path');
     await mustExist(localPath);
-    const inside = path.endsWith('/') ? posix.join(path, basename(resolve(localPath))) : undefined;
+    const inside =
+      path.endsWith('/') && !meansContents(localPath)
+        ? posix.join(path, basename(resolve(localPath)))
+        : undefined;
     await this.#withParents(inside ?? path, options, () =>
       this.#attempt('copyIn', path, options, COPY_OPTIONS, async (remote) =>
         upload(localPath, inside ?? (await targetOf(localPath, remote)), remote),
@@ -103,7 +107,7 @@ export class PodFiles {
         skipReason = reason;
         remote.onSkipped(name, reason);
       };
-      await prepareDestination(path, localPath);
+      if (localPath.endsWith('/')) await mkdir(localPath, { recursive: true });
       return download({ ...remote, onBytes, onEntry, onSkipped }, localPath);
     });
     if (entries === 1 && skipReason)
@@ -154,10 +158,15 @@ export class PodFiles {
       onSkipped: (name, reason) => onWarning(`${operation}: skipping ${JSON.stringify(name)}: ${reason}`),
       onStderr: (bytes) => stderr.add(bytes),
     }).finally(() => signal?.throwIfAborted());
-    if (exitCode === 0) return;
+    const said = JSON.stringify(stderr.text.trim()) + (stderr.isTruncated ? ' and more' : '');
+    if (exitCode === 0) {
+      // Only tar's messages tell of a file that changed, or of a socket that it left out.
+      if (operation === 'copyOut' && stderr.text) onWarning(`${operation}: ${this.#describe(path)}: ${said}`);
+      return;
+    }
     throw new TroupeError(
       NO_FILE.test(stderr.text) ? 'NOT_FOUND' : 'BAD_REQUEST',
-      `${operation}: ${this.#describe(path)}: exit code ${exitCode}: ${JSON.stringify(stderr.text.trim())}`,
+      `${operation}: ${this.#describe(path)}: exit code ${exitCode}: ${said}`,
       { details: { path, exitCode } },
     );
   }
@@ -169,12 +178,4 @@ export class PodFiles {
   #describe(path: string): string {
     return `${JSON.stringify(path)} in pod ${this.#pod}`;
   }
-}
-
-async function prepareDestination(path: string, localPath: string): Promise<void> {
-  if (localPath.endsWith('/')) await mkdir(localPath, { recursive: true });
-  // An earlier copy may have left this link, and the caller did not name it.
-  const inside = join(localPath, posix.basename(posix.normalize(path)));
-  if ((await lstat(inside).catch(() => undefined))?.isSymbolicLink())
-    throw new TroupeError('BAD_REQUEST', `${inside} is a symlink: refusing to write through it`);
 }

@@ -1,5 +1,5 @@
 // Copies files and directories to and from a container, using the container's `tar`. For `troupe cp` and the library.
-import { lstat, stat } from 'node:fs/promises';
+import { lstat } from 'node:fs/promises';
 import path from 'node:path';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { BoundedOutput, isMissingProgram, needing } from '../command-output.ts';
@@ -7,6 +7,12 @@ import { LocalError } from '../local-error.ts';
 import type { RemoteProcess } from '../remote.ts';
 import { type PackOptions, packTree } from './pack.ts';
 import { unpackTree } from './unpack.ts';
+
+/** GNU tar exits with 1 after these messages, and BusyBox after any error. */
+const CHANGED =
+  /: (file changed as we read it|File removed before we read it|File shrank by \d+ bytes?; padding with zeros)$/;
+const IGNORED = /: socket ignored$/;
+const MESSAGE_END_LENGTH = 100;
 
 /** A path in a container, a function that runs commands in that container, and the observers of a copy. */
 export interface Remote extends Pick<PackOptions, 'onBytes' | 'onSkipped'> {
@@ -24,6 +30,11 @@ export async function mustExist(local: string): Promise<void> {
   });
 }
 
+/** As with `cp`, `DIR/.` means the contents of the directory. */
+export function meansContents(source: string): boolean {
+  return path.basename(source) === '.';
+}
+
 /** The path that a copy of `source` gets in the container: inside the remote path, if that is a directory. */
 export async function targetOf(source: string, remote: Remote): Promise<string> {
   const code = await exitCodeOf(remote, await remote.run(['test', '-d', remote.path])).catch(
@@ -31,6 +42,7 @@ export async function targetOf(source: string, remote: Remote): Promise<string> 
       if (!isMissingProgram(error)) throw error;
     },
   );
+  if (code === 0 && meansContents(source)) return `${remote.path}/.`;
   const name = path.basename(path.resolve(source));
   const to = code === 0 ? path.posix.join(remote.path, name) : path.posix.normalize(remote.path);
   return to.length > 1 && to.endsWith('/') ? to.slice(0, -1) : to;
@@ -43,7 +55,8 @@ export function upload(
   remote: Remote,
   flags: readonly string[] = [],
 ): Promise<number> {
-  return extractAt(target, (name) => packTree(path.resolve(source), { ...remote, name }), remote, flags);
+  const local = path.resolve(source) + (meansContents(source) ? '/.' : '');
+  return extractAt(target, (name) => packTree(local, { ...remote, name }), remote, flags);
 }
 
 /** `pack` returns an archive whose top-level entry has the given name. Resolves to the exit code of tar. */
@@ -78,21 +91,15 @@ export async function sendTo(
   return await exit;
 }
 
-/** Resolves to the exit code of tar. */
-export async function download(remote: Remote, target: string): Promise<number> {
-  const from = path.posix.normalize(remote.path).replace(/(.)\/+$/, '$1');
+/** Resolves to the exit code of tar, or to 0 if tar has only warned of files that changed. */
+export async function download(remote: Remote, to: string): Promise<number> {
+  const from = meansContents(remote.path) ? remote.path : path.posix.normalize(remote.path);
   const name = path.posix.basename(from);
-  if (name === '' || name === '..' || name === '.') {
+  if (name === '' || name === '..')
     throw new LocalError(`${remote.path}: name the file or directory to copy`);
-  }
-  const given = path.resolve(target);
-  const to = (await isDirectory(given)) ? path.join(given, name) : given;
-  if (!(await isDirectory(path.dirname(to)))) throw new LocalError(`${path.dirname(to)} is not a directory`);
-  const command = [...tarInParentOf(from), '-cf', '-', `./${name}`];
+  const command = [...tarInParentOf(from), '-cf', '-', name === '.' ? name : `./${name}`];
   await using tar = await remote.run(command);
-  const exit = forwardStderr(remote, tar)
-    .then(() => tar.exit)
-    .catch(needing(command[0]!, remote.operation));
+  const exit = exitCodeOfPacking(remote, tar).catch(needing(command[0]!, remote.operation));
   exit.catch(() => {});
   let isRead = false;
   async function* archive(): AsyncGenerator<Uint8Array> {
@@ -109,6 +116,21 @@ export async function download(remote: Remote, target: string): Promise<number> 
   return await exit;
 }
 
+async function exitCodeOfPacking(remote: Remote, tar: RemoteProcess): Promise<number> {
+  let hasChanged = false;
+  let hasFailed = false;
+  let unfinished = '';
+  for await (const bytes of tar.stderr) {
+    remote.onStderr(bytes);
+    const lines = (unfinished + Buffer.from(bytes).toString('latin1')).split('\n');
+    unfinished = lines.pop()!.slice(-MESSAGE_END_LENGTH);
+    hasChanged ||= lines.some((line) => CHANGED.test(line));
+    hasFailed ||= lines.some((line) => !CHANGED.test(line) && !IGNORED.test(line));
+  }
+  const code = await tar.exit;
+  return code === 1 && hasChanged && !hasFailed && unfinished === '' ? 0 : code;
+}
+
 /** Discards the command's stdout. */
 export async function exitCodeOf(remote: Remote, command: RemoteProcess): Promise<number> {
   await Promise.all([new BoundedOutput(0).read(command.stdout), forwardStderr(remote, command)]);
@@ -123,8 +145,4 @@ function tarInParentOf(location: string): string[] {
   // GNU tar reads a backslash in a name as an escape, and BusyBox refuses the option against that.
   const literal = location.includes('\\') ? ['env', 'TAR_OPTIONS=--no-unquote'] : [];
   return [...literal, 'tar', '-C', path.posix.dirname(location)];
-}
-
-async function isDirectory(local: string): Promise<boolean> {
-  return (await stat(local).catch(() => undefined))?.isDirectory() === true;
 }

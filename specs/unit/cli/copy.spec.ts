@@ -31,7 +31,7 @@ afterEach(() => rmSync(tempDirectory, { recursive: true, force: true }));
 const onSkipped = (name: string) => void skipped.push(name);
 const onBytes = () => {};
 
-const unpack = (archive: AsyncIterable<Uint8Array>, to = join(tempDirectory, 'out')) =>
+const unpack = (archive: AsyncIterable<Uint8Array>, to = tempDirectory) =>
   unpackTree(archive, { from: 'top', to, onBytes, onSkipped });
 
 interface Entry {
@@ -77,7 +77,7 @@ test('a round trip preserves files, modes, empty files, directories and symlinks
   chmodSync(join(source, 'deep/er/run.sh'), 0o750);
   symlinkSync('../large', join(source, 'deep/link'));
   await unpack(packTree(source, { name: 'top', onBytes, onSkipped }));
-  const out = join(tempDirectory, 'out');
+  const out = join(tempDirectory, 'top');
   expect(readdirSync(out).sort()).toEqual(['deep', 'empty', 'large']);
   expect(readFileSync(join(out, 'large')).equals(Buffer.alloc(300_000, 'abc'))).toBe(true);
   expect(readFileSync(join(out, 'empty'), 'utf8')).toBe('');
@@ -87,10 +87,11 @@ test('a round trip preserves files, modes, empty files, directories and symlinks
 });
 
 test('a file is written under the requested name and replaces an existing file', async () => {
-  writeFileSync(join(tempDirectory, 'out'), 'old and longer');
-  await unpack(archiveOf([{ name: './top', body: 'new', mode: 0o4755 }]));
-  expect(readFileSync(join(tempDirectory, 'out'), 'utf8')).toBe('new');
-  expect(lstatSync(join(tempDirectory, 'out')).mode & 0o7777).toBe(0o755);
+  const out = join(tempDirectory, 'out');
+  writeFileSync(out, 'old and longer');
+  await unpack(archiveOf([{ name: './top', body: 'new', mode: 0o4755 }]), out);
+  expect(readFileSync(out, 'utf8')).toBe('new');
+  expect(lstatSync(out).mode & 0o7777).toBe(0o755);
 });
 
 test.each([
@@ -123,15 +124,15 @@ test('does not write through a symlink from earlier in the archive', async () =>
 
 test('does not write through an existing symlink', async () => {
   mkdirSync(join(tempDirectory, 'outside'));
-  mkdirSync(join(tempDirectory, 'out'));
-  symlinkSync(join(tempDirectory, 'outside'), join(tempDirectory, 'out/door'));
+  mkdirSync(join(tempDirectory, 'top'));
+  symlinkSync(join(tempDirectory, 'outside'), join(tempDirectory, 'top/door'));
   await expect(unpack(archiveOf([{ name: 'top/door/evil', body: 'x' }]))).rejects.toThrow(/is a symlink/);
   expect(readdirSync(join(tempDirectory, 'outside'))).toEqual([]);
   writeFileSync(join(tempDirectory, 'outside/file'), 'theirs');
-  symlinkSync(join(tempDirectory, 'outside/file'), join(tempDirectory, 'out/file'));
+  symlinkSync(join(tempDirectory, 'outside/file'), join(tempDirectory, 'top/file'));
   await unpack(archiveOf([{ name: 'top/file', body: 'ours' }]));
   expect(readFileSync(join(tempDirectory, 'outside/file'), 'utf8')).toBe('theirs');
-  expect(readFileSync(join(tempDirectory, 'out/file'), 'utf8')).toBe('ours');
+  expect(readFileSync(join(tempDirectory, 'top/file'), 'utf8')).toBe('ours');
 });
 
 test.each(['/etc/passwd', '../..', 'a/../../..', 'link-to-parent/..'])(
@@ -143,7 +144,7 @@ test.each(['/etc/passwd', '../..', 'a/../../..', 'link-to-parent/..'])(
         { name: 'top/link', type: 'symlink', linkname },
       ]),
     );
-    expect([readdirSync(join(tempDirectory, 'out')), skipped]).toEqual([[], ['top/link']]);
+    expect([readdirSync(join(tempDirectory, 'top')), skipped]).toEqual([[], ['top/link']]);
   },
 );
 
@@ -154,7 +155,7 @@ test('unpacks a hard link as a file, and rejects a hard link to a path outside t
       { name: 'top/two', type: 'link', linkname: 'top/one' },
     ]),
   );
-  expect(readFileSync(join(tempDirectory, 'out/two'), 'utf8')).toBe('x');
+  expect(readFileSync(join(tempDirectory, 'top/two'), 'utf8')).toBe('x');
   const outside = archiveOf([{ name: 'top/three', type: 'link', linkname: '../../etc/passwd' }]);
   await expect(unpack(outside)).rejects.toThrow(/rejected/);
 });
