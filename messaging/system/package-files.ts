@@ -4,6 +4,10 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
+const REMEDY =
+  'If your program is bundled, keep "troupe" out of the bundle (esbuild: --packages=external) and deploy ' +
+  'node_modules beside it. Otherwise, install or build Troupe again.';
+
 /**
  * Returns the absolute path of a data file, given its path in the source tree.
  * @throws SETUP if the file is missing
@@ -12,6 +16,6 @@ export function packageFile(path: string): string {
   for (let at = import.meta.dirname; ; at = dirname(at)) {
     const file = join(at, path);
     if (existsSync(file)) return file;
-    if (at === dirname(at)) throw new TroupeError('SETUP', `${path} is missing from this package`);
+    if (at === dirname(at)) throw new TroupeError('SETUP', `${path} is missing from this package. ${REMEDY}`);
   }
 }
