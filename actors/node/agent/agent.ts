@@ -31,6 +31,7 @@ import { Membership } from './registration/membership.ts';
 import { Registration } from './registration/registration.ts';
 import { allocatableOf } from './resources/allocatable.ts';
 import { type NodeCapacity, Reservations } from './resources/reservations.ts';
+import { retryTimeouts } from './runtime/retry-timeouts.ts';
 import { watchRuntimeEvents } from './runtime/runtime-events.ts';
 import { RuntimeLink } from './runtime/runtime-link.ts';
 import type { NodeScope } from './scope.ts';
@@ -73,7 +74,7 @@ export function startManagedAgent(options: ManagedAgentOptions): ManagedAgent {
 class RunningAgent implements ManagedAgent {
   readonly node: string;
   readonly ready: Promise<void>;
-  private readonly options: AgentOptions;
+  private readonly options: ManagedAgentOptions;
   private readonly limits: AgentLimits;
   private readonly shutdown = sharedAbortController();
   private readonly client: AgentClient;
@@ -378,7 +379,9 @@ class RunningAgent implements ManagedAgent {
     const { clock } = this.options.world;
     const delayMs = exponential(this.limits.runtimeRetryInitialMs, this.limits.runtimeRetryMaxMs);
     await poll({ clock, delayMs }, this.shutdown.signal, async () => {
-      const status = await this.scope.runtime.call((runtime) => runtime.status());
+      const status = await retryTimeouts(this.scope, "read the runtime's status", () =>
+        this.scope.runtime.call((runtime) => runtime.status()),
+      );
       if (status.ready && status.networkReady) return true;
       const reason = status.message || 'NetworkReady=false';
       this.registration.setNotReady('KubeletNotReady', `container runtime network not ready: ${reason}`);

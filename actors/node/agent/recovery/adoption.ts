@@ -2,6 +2,7 @@
 // Running containers are not disturbed. Orphans are only listed here; the agent removes them after it has checked with
 // the API.
 
+import { inParallel } from '../../../../messaging/parallel.ts';
 import { groupBy } from '../../../../schemas/group-by.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
@@ -14,8 +15,12 @@ import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import { pruneLastKnown } from '../references/last-known.ts';
+import { retryTimeouts } from '../runtime/retry-timeouts.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
+
+/** A call's deadline also runs while it waits in the runtime, so asking about all pods at once would exceed it. */
+const CONCURRENT_ADOPTIONS = 8;
 
 /** This node's sandboxes, containers and volumes, by pod UID. */
 export interface RuntimeInventory {
@@ -53,13 +58,14 @@ export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): 
   const { checkpoints, unreadable } = await readCheckpoints(node.files);
   for (const name of unreadable) node.trace.log('warn', 'skipping an unreadable pod file', { name });
   await pruneLastKnown(node, new Set(checkpoints.map(({ pod }) => pod.metadata.uid!)));
-  const all = await listRuntimeInventory(node);
-  await Promise.all(
-    checkpoints.map(async (one) => {
-      const found = await inspectPod(node, all, one.pod.metadata.uid!);
-      podWorkers.adopt(one, found, found?.ready ? undefined : await loggedRuns(node, one.pod));
-    }),
-  );
+  const all = await retryTimeouts(node, 'list the pods', () => listRuntimeInventory(node));
+  await inParallel(checkpoints, CONCURRENT_ADOPTIONS, async (one) => {
+    const { uid, name, namespace = 'default' } = one.pod.metadata;
+    const found = await retryTimeouts(node, `inspect pod ${namespace}/${name}`, () =>
+      inspectPod(node, all, uid!),
+    );
+    podWorkers.adopt(one, found, found?.ready ? undefined : await loggedRuns(node, one.pod));
+  });
   return checkpoints.length;
 }
 

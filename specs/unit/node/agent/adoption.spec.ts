@@ -359,3 +359,57 @@ test('inspects and starts a container after StartContainer times out', async () 
   });
   await agent.stop({ leavePods: true });
 });
+
+async function stoppedAgentWith(pods: number) {
+  const fixture = agentFixture();
+  const { clock, host } = fixture;
+  const first = await fixture.start();
+  await clock.until(first.ready);
+  for (let index = 0; index < pods; index += 1) await clock.until(host.run(aPod(`web-${index}`)));
+  await clock.advance(1_000);
+  await first.stop({ leavePods: true });
+  return fixture;
+}
+
+test('asks the runtime about eight pods at a time', async () => {
+  const { clock, runtime, start } = await stoppedAgentWith(12);
+  const status = runtime.podSandboxStatus.bind(runtime);
+  const calls = { now: 0, most: 0 };
+  runtime.podSandboxStatus = async (id) => {
+    calls.now += 1;
+    calls.most = Math.max(calls.most, calls.now);
+    await clock.sleep(100);
+    calls.now -= 1;
+    return status(id);
+  };
+  const agent = await start();
+  await clock.until(agent.ready);
+  expect(calls.most).toBe(8);
+  expect(agent.pods()).toHaveLength(12);
+  await agent.stop({ leavePods: true });
+});
+
+test.each(['listPodSandbox', 'listContainers', 'podSandboxStatus', 'containerStatus', 'status'] as const)(
+  'adopts every pod although %s misses its deadline three times',
+  async (method) => {
+    const { clock, runtime, start } = await stoppedAgentWith(2);
+    const before = await pids(runtime);
+    const answer = runtime[method].bind(runtime) as (argument: unknown) => unknown;
+    let misses = 0;
+    Object.assign(runtime, {
+      async [method](argument: unknown) {
+        if (misses === 3) return answer(argument);
+        misses += 1;
+        await clock.sleep(2_000);
+        throw new TroupeError('RUNTIME', 'context deadline exceeded', { details: { kind: 'timeout' } });
+      },
+    });
+    const agent = await start();
+    await clock.until(agent.ready);
+    await clock.advance(1_000);
+    expect(misses).toBe(3);
+    expect(agent.pods().map(({ phase }) => phase)).toEqual(['Running', 'Running']);
+    expect(await pids(runtime)).toEqual(before);
+    await agent.stop({ leavePods: true });
+  },
+);
