@@ -26,7 +26,10 @@ beforeAll(async () => {
       await mount('-o', 'loop', image, root);
     },
   });
-}, 90_000);
+  // It has more visible data than a pod that writes only to a deleted file.
+  await cluster.client.create(busybox('quiet', ['sh', '-c', 'head -c 1000000 /dev/zero >/data; sleep 600']));
+  await cluster.client.pod('quiet').until(({ status }) => status?.phase === 'Running', WITHIN);
+}, 180_000);
 
 afterAll(async () => {
   const left = await cluster?.remove();
@@ -34,16 +37,24 @@ afterAll(async () => {
   expect(left).toEqual([]);
 }, 60_000);
 
-test('evicts only the pod that fills its writable layer, and DiskPressure clears', async () => {
-  const { client } = cluster;
-  await client.create(busybox('quiet', ['sleep', '600']));
-  await client.pod('quiet').until(({ status }) => status?.phase === 'Running', WITHIN);
-  await client.create(busybox('writer', ['sh', '-c', 'dd if=/dev/zero of=/big bs=1M count=80; sleep 600']));
-  await client.pod('writer').until(({ status }) => status?.reason === 'Evicted', WITHIN);
-  const isRelieved = async () =>
-    /DiskPressure +False/.test((await cluster.troupe('describe', 'node', 'n1')).stdout) || undefined;
-  await until('DiskPressure ends', isRelieved, WITHIN_MS);
-  const { bavail, blocks } = await statfs(root);
-  expect(bavail / blocks).toBeGreaterThan(0.5);
-  expect((await client.pod('quiet').get()).status?.phase).toBe('Running');
-}, 240_000);
+const FILL = 'dd if=/dev/zero bs=1M count=80';
+
+test.each([
+  ['visible', `${FILL} >/big; sleep 600`, /Container \S+ was using/],
+  ['deleted', `exec >/big; rm /big; ${FILL}; sleep 600 & sleep 600`, /kept (80Mi|8\d{4}Ki) of deleted files/],
+])(
+  'evicts only the pod that fills the disk with a %s file, and DiskPressure clears',
+  async (name, script, message) => {
+    const { client } = cluster;
+    await client.create(busybox(name, ['sh', '-c', script]));
+    const evicted = await client.pod(name).until(({ status }) => status?.reason === 'Evicted', WITHIN);
+    expect(evicted.status?.message).toMatch(message);
+    const isRelieved = async () =>
+      /DiskPressure +False/.test((await cluster.troupe('describe', 'node', 'n1')).stdout) || undefined;
+    await until('DiskPressure ends', isRelieved, WITHIN_MS);
+    const { bavail, blocks } = await statfs(root);
+    expect(bavail / blocks).toBeGreaterThan(0.5);
+    expect((await client.pod('quiet').get()).status?.phase).toBe('Running');
+  },
+  240_000,
+);

@@ -12,6 +12,7 @@ import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-opti
 import { AgentClient } from './api/agent-client.ts';
 import { createFactPublisher } from './api/fact-publisher.ts';
 import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
+import type { PressureOptions } from './eviction/eviction-manager.ts';
 import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
@@ -63,6 +64,7 @@ export async function startAgent(options: AgentOptions): Promise<Agent> {
 interface ManagedAgentOptions extends AgentOptions, RealNetworkDrivers {
   /** True if the node restarts its runtime when it exits. */
   readonly isRuntimeSupervised?: boolean;
+  readonly deletedFileBytes?: PressureOptions['deletedFileBytes'];
 }
 
 export function startManagedAgent(options: ManagedAgentOptions): ManagedAgent {
@@ -276,6 +278,7 @@ class RunningAgent implements ManagedAgent {
     const pressure = levels && {
       levels,
       thresholds,
+      deletedFileBytes: this.options.deletedFileBytes,
       reclaimImageSpace: () => this.images.reclaimSpace(),
       onChange: (pressures: ReadonlySet<Pressure>) => this.registration.setPressures(pressures),
     };

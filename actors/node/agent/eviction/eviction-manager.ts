@@ -18,12 +18,16 @@ import { evictionMessage, type PodConsumption, rankForEviction } from './ranking
 import { type Pressure, type Shortage, shortagesOf, type Threshold } from './thresholds.ts';
 
 const POLL_MS = 1_000;
+/** Limits how long a pod with very many open files can delay an eviction. */
+const DELETED_FILES_MS = 10_000;
 
 export interface PressureOptions {
   readonly node: NodeScope;
   readonly podWorkers: PodWorkers;
   readonly levels: ComputerLevels;
   readonly thresholds: readonly Threshold[];
+  /** Measures the deleted files that a cgroup's processes hold, until `signal` is aborted. Only a real node has it. */
+  readonly deletedFileBytes?: (cgroup: string, signal: AbortSignal) => Promise<number>;
   /** Removes unused images. Returns true if any space was freed. */
   readonly reclaimImageSpace: () => Promise<boolean>;
   readonly onChange: (pressures: ReadonlySet<Pressure>) => void;
@@ -151,6 +155,8 @@ export class EvictionManager {
   private async evictOnePod(shortage: Shortage): Promise<void> {
     const { node, podWorkers } = this.options;
     const consumption = await this.measure(shortage, this.candidates());
+    // A writer that exits during the measurement frees its deleted files, and another pod would rank first.
+    if (!(await this.shortages()).some(({ signal }) => signal === shortage.signal)) return;
     const [victim] = rankForEviction(consumption);
     const worker = victim && podWorkers.worker(victim.uid);
     if (!worker) {
@@ -199,7 +205,9 @@ export class EvictionManager {
         const used = await containerDiskUsage(this.options.node.files, worker, stats);
         const volumes = await worker.volumes.usage();
         const volumeBytes = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-        consumption.push(consumptionOf(worker, 'ephemeral-storage', used, volumeBytes));
+        const deletedBytes = await this.measureDeletedFiles(worker);
+        const visible = consumptionOf(worker, 'ephemeral-storage', used, volumeBytes);
+        consumption.push({ ...visible, used: visible.used + deletedBytes, deletedBytes });
       } catch (error) {
         // A pod that cannot be measured must not block the eviction of others.
         this.options.node.trace.log('warn', 'failed to collect pod stats', {
@@ -209,6 +217,14 @@ export class EvictionManager {
       }
     }
     return consumption;
+  }
+
+  private async measureDeletedFiles({ uid }: PodWorker): Promise<number> {
+    const { node, deletedFileBytes } = this.options;
+    if (!deletedFileBytes) return 0;
+    const late = new AbortController();
+    const timer = node.clock.after(DELETED_FILES_MS, () => late.abort());
+    return deletedFileBytes(cgroupOf(node, uid), late.signal).finally(() => timer.cancel());
   }
 
   private stats(): Promise<readonly ContainerStats[]> {

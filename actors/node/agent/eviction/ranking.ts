@@ -17,6 +17,8 @@ export interface PodConsumption {
   readonly used: number;
   readonly requested: number;
   readonly containers: readonly ContainerConsumption[];
+  /** The part of `used` that is in deleted files which are still open or mapped. */
+  readonly deletedBytes?: number;
 }
 
 /** Sorts pods in eviction order. Node-critical pods are excluded. */
@@ -33,9 +35,9 @@ export function rankForEviction(pods: readonly PodConsumption[]): PodConsumption
     );
 }
 
-/** kubelet's eviction message. */
+/** kubelet's eviction message, and the size of any deleted files, which du would not show the user. */
 export function evictionMessage(
-  { containers }: PodConsumption,
+  { containers, deletedBytes }: PodConsumption,
   { resource, threshold, available }: Shortage,
 ): string {
   const amount = (number: number) => quantityOf(resource, number);
@@ -47,5 +49,6 @@ export function evictionMessage(
         `has larger consumption of ${resource}.`,
     );
   const quantity = `Threshold quantity: ${amount(threshold)}, available: ${amount(available)}.`;
-  return `The node was low on resource: ${resource}. ${quantity}${overRequest.join('')}`;
+  const deleted = deletedBytes ? ` The pod kept ${amount(deletedBytes)} of deleted files open.` : '';
+  return `The node was low on resource: ${resource}. ${quantity}${overRequest.join('')}${deleted}`;
 }

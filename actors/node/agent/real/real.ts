@@ -27,9 +27,11 @@ import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/netw
 import { NO_ROUTES } from '../../drivers/network/routes.ts';
 import { vxlanDevice } from '../../drivers/network/vxlan.ts';
 import { realLevels } from '../../drivers/pressure/real.ts';
+import { deletedFileBytes } from '../../drivers/pressure/real-deleted-files.ts';
 import { realProber } from '../../drivers/probes/real.ts';
+import { cgroupPids } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
-import { inSlices, systemdCgroups } from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
+import { inSlices, slicePath, systemdCgroups } from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
 import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-sandboxes.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
 import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri/cri.ts';
@@ -126,7 +128,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const containerd = criSocket === undefined ? await superviseContainerd(options, signal) : undefined;
   signal.addEventListener('abort', () => containerd?.release());
   const socket = containerd?.socket ?? criSocket!;
-  const { runtime, cgroups } = await openRuntime(socket, options);
+  const { runtime, cgroups, pidsOf } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
   if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
   const computerInfo = await computerInfoFor(options);
@@ -159,6 +161,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     machineUse: () => machineUse(containerLimits),
     capacity,
     levels,
+    deletedFileBytes: deletedFileMeter(pidsOf, paths.files, imagePath),
     evictionHard: options.evictionHard,
     reserved: options.reserved,
     ...describeComputer(computerInfo, options, networking?.proxyName),
@@ -205,12 +208,33 @@ function describeComputer(
 async function openRuntime(
   socket: string,
   { criSocket, directory, world: { clock, trace } }: RealNodeOptions,
-): Promise<{ runtime: Runtime; cgroups: Cgroups }> {
+): Promise<{ runtime: Runtime; cgroups: Cgroups; pidsOf: typeof cgroupPids }> {
   const isPrivate = criSocket === undefined;
   const driver = isPrivate ? 'cgroupfs' : await cgroupDriverOf({ socket, clock });
   const cri = withLogLinks(connectCri({ socket, clock }), realNodePaths(directory).kubelet, trace);
-  if (driver === 'systemd') return { runtime: inSlices(cri), cgroups: systemdCgroups() };
-  return { runtime: isPrivate ? withLostSandboxRecovery(cri, socket) : cri, cgroups: podCgroups() };
+  if (driver === 'systemd')
+    return {
+      runtime: inSlices(cri),
+      cgroups: systemdCgroups(),
+      pidsOf: (group) => cgroupPids(slicePath(group)),
+    };
+  return {
+    runtime: isPrivate ? withLostSandboxRecovery(cri, socket) : cri,
+    cgroups: podCgroups(),
+    pidsOf: cgroupPids,
+  };
+}
+
+function deletedFileMeter(
+  pidsOf: typeof cgroupPids,
+  nodePath: string,
+  imagePath: () => Promise<string | undefined>,
+) {
+  let images: string | undefined;
+  return async (group: string, signal: AbortSignal): Promise<number> => {
+    images ??= await imagePath().catch(() => undefined);
+    return deletedFileBytes(await pidsOf(group), [nodePath, images ?? nodePath], signal);
+  };
 }
 
 /**

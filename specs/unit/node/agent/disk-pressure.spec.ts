@@ -149,3 +149,18 @@ test('a deleted pod that fills the disk loses its grace period', async () => {
   expect(await fixture.containers()).toEqual(['quiet']);
   expect(fixture.phases('quiet')).toEqual(['Running']);
 });
+
+test('no pod is evicted if the space is freed while the pods are measured', async () => {
+  await using fixture = await setup();
+  const stats = fixture.runtime.listContainerStats.bind(fixture.runtime);
+  let calls = 0;
+  fixture.runtime.listContainerStats = (filter) => {
+    calls += 1;
+    return stats(filter);
+  };
+  // The first call waits for fresh usage, and the second ranks the pods.
+  fixture.disk.deleting = () => (calls < 2 ? BIG : 0);
+  await fixture.clock.advance(60_000);
+  expect(calls).toBe(2);
+  expect(fixture.phases('quiet')).toEqual(['Running']);
+});

@@ -1,7 +1,7 @@
-// Removes leftover cgroups: a runtime creates a pod's parent cgroup but never removes it. Supports cgroup v1 (one
-// hierarchy per controller) and v2 (unified). Skips cgroups that still have processes.
+// Finds cgroups and their processes, and removes empty ones: a runtime creates a pod's parent cgroup but never removes
+// it. Supports cgroup v1 (one hierarchy per controller) and v2 (unified).
 import { existsSync } from 'node:fs';
-import { readdir, rmdir } from 'node:fs/promises';
+import { readdir, readFile, rmdir } from 'node:fs/promises';
 import path from 'node:path';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 
@@ -24,6 +24,18 @@ export async function cgroupFolders(group: string): Promise<string[]> {
   for (const folder of await candidateFolders(group))
     if ((await foldersIn(folder)) !== undefined) found.push(folder);
   return found;
+}
+
+/** The IDs of the processes in the cgroup and its descendants. */
+export function cgroupPids(group: string): Promise<number[]> {
+  return pidsBelow(path.join(CGROUP_ROOT, isCgroupV2() ? '' : 'pids', normalizeCgroupPath(group)));
+}
+
+async function pidsBelow(folder: string): Promise<number[]> {
+  const own = await readFile(path.join(folder, 'cgroup.procs'), 'utf8').catch(() => '');
+  const below = await Promise.all(((await foldersIn(folder)) ?? []).map(pidsBelow));
+  // A process in another PID namespace is listed as 0.
+  return [...own.split('\n').map(Number).filter(Boolean), ...below.flat()];
 }
 
 async function candidateFolders(group: string): Promise<string[]> {
