@@ -22,6 +22,7 @@ import { EvidenceCollector } from '../scenario/evidence.ts';
 import { LeaseClient } from '../scenario/lease-client.ts';
 import { labelNodes, onFailedPull } from '../scenario/machine-run.ts';
 import { MachineWorld } from '../scenario/machine-world.ts';
+import { describeCrashes } from './crashes.ts';
 import { type LabInputs, readLabInputs } from './inputs.ts';
 import { RunningLab } from './running-lab.ts';
 import type { Lab, LabOptions } from './types.ts';
@@ -128,7 +129,7 @@ async function setupFailure(
   world: MachineWorld,
   evidence: EvidenceCollector,
   { imageNames }: LabInputs,
-  { setupTimeoutMs = SETUP_MS, signal, onProgress }: LabOptions,
+  { setupTimeoutMs = SETUP_MS, signal, onProgress, report }: LabOptions,
 ): Promise<TroupeError | undefined> {
   onProgress?.('waiting for the manifests to settle');
   const missing = new AbortController();
@@ -142,8 +143,13 @@ async function setupFailure(
   const problem = await settle(world, setupTimeoutMs, AbortSignal.any([missing.signal, signal ?? []].flat()));
   stopWatching();
   if (!problem) return missing.signal.reason;
+  const sentences = [
+    evidence.redactor()(problem.message),
+    ...describeCrashes(world.objects.list('Pod')),
+    report ? `The report in ${report} has the logs` : 'Set options.report to get the logs',
+  ];
   return new TroupeError(
     'TIMEOUT',
-    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${evidence.redactor()(problem.message)}`,
+    `the manifests did not settle within ${formatMs(setupTimeoutMs)}: ${sentences.join('. ')}`,
   );
 }
