@@ -5,15 +5,28 @@ import * as fs from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import fc from 'fast-check';
-import { PodFiles } from '../../../client/copy/pod-files.ts';
 import { encodeHeader } from '../../../client/copy/tar-header.ts';
-import type { Client } from '../../../client/index.ts';
-import { installPrograms, runLocally } from '../../support/local-pod.ts';
+import { type Cluster, startCluster } from '../../../index.ts';
+import { installPrograms, localProgram } from '../../support/local-programs.ts';
 
 jest.setTimeout(120_000);
 
 let root: string;
-let warnings: string[];
+let warnings: string[] = [];
+let cluster: Cluster;
+let programOf: (command: readonly string[]) => ReturnType<typeof localProgram>;
+
+beforeAll(async () => {
+  const exec = (command: readonly string[]) => ({ exitCode: 0, program: programOf(command) });
+  cluster = await startCluster({
+    images: { app: { run: { exec } } },
+    onWarning: (text) => warnings.push(text),
+  });
+  const spec = { containers: [{ name: 'main', image: 'app' }] };
+  await cluster.resource('pods').create({ metadata: { name: 'box' }, spec });
+  await cluster.pod('box').until(({ status }) => status?.phase === 'Running');
+});
+afterAll(() => cluster.close());
 
 beforeEach(() => {
   root = fs.mkdtempSync(`${tmpdir()}/troupe-files-`);
@@ -24,13 +37,9 @@ afterEach(() => fs.rmSync(root, { recursive: true }));
 const sh = (script: string) => execFileSync('sh', ['-ec', script], { cwd: root, encoding: 'utf8' }).trim();
 const bytesOf = (raw: string) => Buffer.from(raw, 'latin1');
 
-function pod(env = {}, maxInputBytes?: number): PodFiles {
-  const client = {
-    raw: { requester: { onWarning: (text: string) => warnings.push(text) } },
-    exec: async (_pod: string, command: string[]) =>
-      runLocally(command, { PATH: `${root}/bin`, ...env }, maxInputBytes),
-  };
-  return new PodFiles(client as unknown as Client, 'box');
+function pod(env = {}, maxInputBytes?: number) {
+  programOf = (command) => localProgram(command, { PATH: `${root}/bin`, ...env }, maxInputBytes);
+  return cluster.pod('box');
 }
 
 const NAME = fc.oneof(
@@ -82,8 +91,8 @@ describe.each(['GNU', 'BusyBox'] as const)('with %s', (programs) => {
       const home = fs.mkdtempSync(`${root}/run-`);
       writeTree(`${home}/tree`, entries);
       for (const source of [`${home}/tree`, `${home}/tree/.`]) {
-        await pod().copyIn(source, `${home}/in`, {});
-        await pod().copyOut(source, `${home}/out`, {});
+        await pod().copyIn(source, `${home}/in`);
+        await pod().copyOut(source, `${home}/out`);
         for (const copy of ['in', 'out']) expect(readTree(`${home}/${copy}`)).toEqual(readTree(source));
       }
       expect(warnings).toEqual([]);
@@ -96,10 +105,10 @@ describe.each(['GNU', 'BusyBox'] as const)('with %s', (programs) => {
     async (name) => {
       const path = `${root}/${name}/${name}`;
       await pod().writeFile(path, 'atomic', { atomic: true });
-      await pod().copyOut(path, `${root}/back`, {});
-      await pod().writeFile(path, 'plain', {});
+      await pod().copyOut(path, `${root}/back`);
+      await pod().writeFile(path, 'plain');
       expect(fs.readFileSync(path, 'utf8')).toBe('plain');
-      await pod().copyIn(`${root}/back`, path, {});
+      await pod().copyIn(`${root}/back`, path);
       expect(fs.readFileSync(path, 'utf8')).toBe('atomic');
     },
   );
@@ -111,7 +120,7 @@ describe.each(['GNU', 'BusyBox'] as const)('with %s', (programs) => {
         sh(
           `for d in own cp; do rm -rf $d; mkdir -p -m 711 $d/old; ln -s old $d/link; done; cp -r ${from} cp/${to}`,
         );
-        await pod()[copy](`${root}/${from}`, `${root}/own/${to}`, {});
+        await pod()[copy](`${root}/${from}`, `${root}/own/${to}`);
         expect([from, to, readTree(`${root}/own`)]).toEqual([from, to, readTree(`${root}/cp`)]);
         expect(fs.statSync(`${root}/own/old`).mode & 0o777).toBe(0o711);
       }
@@ -123,14 +132,14 @@ describe.each(['GNU', 'BusyBox'] as const)('with %s', (programs) => {
     const server = createServer().listen(`${root}/dir/listener`);
     await once(server, 'listening');
     await pod()
-      .copyOut(`${root}/dir`, `${root}/out`, {})
+      .copyOut(`${root}/dir`, `${root}/out`)
       .finally(() => server.close());
     expect(warnings).toEqual([expect.stringContaining('dir/pipe'), expect.stringContaining('dir/listener')]);
   });
 
   test('copyOut fails without its source', async () => {
     for (const from of ['nosuch', 'nosuch/.'])
-      await expect(pod().copyOut(`${root}/${from}`, root, {})).rejects.toMatchObject({ code: 'NOT_FOUND' });
+      await expect(pod().copyOut(`${root}/${from}`, root)).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
   test.each([
@@ -164,11 +173,7 @@ describe('with GNU only', () => {
   function copyDuring(script: string, options = ''): Promise<void> {
     sh('mkdir work; head -c 300000 /dev/zero >work/log; touch work/next; echo 42 >work/result');
     const action = `--checkpoint=5 --checkpoint-action='exec=cd ${root}/work; ${script}'`;
-    return pod({ TAR_OPTIONS: `--sort=name ${action} ${options}` }).copyOut(
-      `${root}/work`,
-      `${root}/out`,
-      {},
-    );
+    return pod({ TAR_OPTIONS: `--sort=name ${action} ${options}` }).copyOut(`${root}/work`, `${root}/out`);
   }
 
   test.each([
@@ -187,7 +192,7 @@ describe('with GNU only', () => {
   test('a PAX archive keeps UTF-8 names, and warns of others that collide', async () => {
     sh('mkdir dir');
     for (const name of ['\xc3\xbc', '\xfc', '\xe4']) fs.writeFileSync(bytesOf(`${root}/dir/${name}`), '');
-    await pod({ TAR_OPTIONS: '--format=pax' }).copyOut(`${root}/dir`, `${root}/out`, {});
+    await pod({ TAR_OPTIONS: '--format=pax' }).copyOut(`${root}/dir`, `${root}/out`);
     expect(fs.readdirSync(`${root}/out`)).toEqual(['ü', '\ufffd']);
     expect(warnings).toEqual([expect.stringContaining('the same local name')]);
   });
