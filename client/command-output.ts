@@ -23,9 +23,16 @@ export class BoundedOutput {
     this.isTruncated ||= part.length < bytes.length;
   }
 
-  /** Reads to the end, so that the command never blocks. */
-  async read(output: AsyncIterable<Uint8Array>): Promise<void> {
-    for await (const bytes of output) this.add(bytes);
+  /** Reads to the end, so that the command never blocks. `onText` gets all of it, in whole characters. */
+  async read(output: AsyncIterable<Uint8Array>, onText?: (text: string) => unknown): Promise<void> {
+    const decoder = onText && new TextDecoder('utf-8', { ignoreBOM: true });
+    for await (const bytes of output) {
+      this.add(bytes);
+      const text = decoder?.decode(bytes, { stream: true });
+      if (text) await onText?.(text);
+    }
+    const rest = decoder?.decode();
+    if (rest) await onText?.(rest);
   }
 
   get bytes(): Buffer {

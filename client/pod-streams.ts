@@ -1,6 +1,7 @@
 // Opens the streams of a pod for a client: logs, exec, attach and port-forward.
 
 import type { ActorId } from '../messaging/identity.ts';
+import type { Headers } from '../messaging/ports.ts';
 import type { ByteStream, StreamVerb } from '../messaging/stream/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { containerNamesOf } from './inputs.ts';
@@ -35,11 +36,16 @@ export class PodStreams {
   async stream(
     verb: StreamVerb,
     name: string,
-    request: { body: object; container: string | undefined; signal: AbortSignal | undefined },
+    request: {
+      body: object;
+      container: string | undefined;
+      signal: AbortSignal | undefined;
+      headers?: Headers;
+    },
   ): Promise<ByteStream> {
     const id = parseObjectId(kindNamed('pods'), name);
     const container = request.container ?? (await this.#defaultContainer(id));
-    return this.open(verb, id, { ...request.body, container }, request.signal);
+    return this.open(verb, id, { ...request.body, container }, request.signal, request.headers);
   }
 
   /** The stream ends when the client is closed or `signal` is aborted. */
@@ -48,6 +54,7 @@ export class PodStreams {
     id: ActorId,
     body: object,
     signal: AbortSignal | undefined,
+    headers?: Headers,
   ): Promise<ByteStream> {
     const combined = combineSignals(this.#requester.signal, signal);
     const window = verb === 'logs' ? takeLogWindow(this.#requester.bus) : undefined;
@@ -57,7 +64,7 @@ export class PodStreams {
     };
     try {
       const limits = window && { windowBytes: window.windowBytes };
-      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal, limits);
+      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal, limits, headers);
       if (stream.signal.aborted) release();
       else stream.signal.addEventListener('abort', release);
       return stream;

@@ -1,9 +1,11 @@
 // Runs a command in a container to its end, within limits on time and output.
-import { TroupeError } from '../schemas/errors.ts';
-import { arrayOf, checkArgument, fields, limit, mapOf, must, text } from '../schemas/options.ts';
+import type { Clock, Timer } from '../messaging/ports.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { arrayOf, checkArgument, fields, limit, mapOf, must, ofType, text } from '../schemas/options.ts';
 import { VARIABLE_NAME, withSetup } from '../schemas/protocols/command-setup.ts';
 import type { Client } from './client.ts';
 import { BoundedOutput, isMissingProgram, needing, whyNotExecutable } from './command-output.ts';
+import { execInTurn } from './command-queue.ts';
 import type { RemoteProcess } from './remote.ts';
 import { combineSignals, unlessAborted } from './signals.ts';
 import { isStream, startReading } from './started-stream.ts';
@@ -39,10 +41,12 @@ const RUN_OPTIONS = fields<RunOptions>({
   ),
   timeoutMs: must('a positive number', (value) => typeof value === 'number' && value > 0),
   maxOutputBytes: limit,
+  onStdout: ofType('function'),
+  onStderr: ofType('function'),
   ...IN_CONTAINER,
 });
 
-/** A command ran for longer than `timeoutMs`, and is killed. It has the code `TIMEOUT`, and the output until then. */
+/** A command did not end within `timeoutMs`, and is killed. It has the code `TIMEOUT`, and the output until then. */
 export class CommandTimeoutError extends TroupeError {
   override readonly name: string = 'CommandTimeoutError';
   readonly #output: Omit<RunResult, 'exitCode'>;
@@ -88,41 +92,88 @@ export async function runCommand(
   const { signal, release } = combineSignals(ended.signal, options.signal);
   const fail = (error: unknown): void => ended.abort(error);
   const chunks = startReading(chunksOf(input));
-  const run = async (): Promise<number> => {
+  const onStdout = guarded(options.onStdout, signal, fail);
+  const onStderr = guarded(options.onStderr, signal, fail);
+  let problem = `did not start within ${timeoutMs} ms: its node or the cluster is busy`;
+  const expire = (): void =>
+    fail(new CommandTimeoutError(`${JSON.stringify(words[0])} in pod ${pod} ${problem}`, output()));
+  const { start, remainingMs, cancel } = countdown(client.raw.requester.clock, timeoutMs, expire);
+  const run = async (): Promise<RunResult> => {
     const stdin = input !== undefined || line !== undefined;
-    const remote = await client.exec(pod, command, { container, stdin, signal });
-    const message = `${JSON.stringify(words[0])} in pod ${pod} did not end within ${timeoutMs} ms`;
-    const expire = (): void => fail(new CommandTimeoutError(message, output()));
-    const timer = client.raw.requester.clock.after(timeoutMs, expire);
+    const remote = await execInTurn(client, pod, command, {
+      container,
+      stdin,
+      signal,
+      remainingMs,
+      onWait: start,
+    });
+    problem = `did not end within ${timeoutMs} ms`;
+    start();
     send(remote, line, chunks, signal).then(() => {
       // Moves virtual time, but not before the input, which may come from a real file, has been read.
       if (!signal.aborted) void client.clock.sleep(timeoutMs, signal);
     }, fail);
-    try {
-      await Promise.all([stdout.read(remote.stdout), stderr.read(remote.stderr)]);
-      return await remote.exit;
-    } finally {
-      timer.cancel();
-    }
+    const reads = [stdout.read(remote.stdout, onStdout), stderr.read(remote.stderr, onStderr)];
+    await Promise.allSettled(reads);
+    // The node has the same deadline, and may reach it first.
+    await remote.exit.catch((error: unknown) => hasCode(error, 'TIMEOUT') && expire());
+    await Promise.all(reads);
+    return { exitCode: await remote.exit, ...output() };
+  };
+  const explain = async (error: unknown): Promise<RunResult> => {
+    const failure = startFailure(error, command[0]!, line !== undefined);
+    await onStderr?.(failure.stderr);
+    return { ...output(), ...failure };
   };
   try {
-    const exitCode = await unlessAborted(run(), signal);
-    signal.throwIfAborted();
-    return { exitCode: exitCode!, ...output() };
-  } catch (error) {
+    const result = await unlessAborted(run().catch(explain), signal);
     options.signal?.throwIfAborted();
     ended.signal.throwIfAborted();
-    const reason = whyNotExecutable(error);
-    if (reason)
-      return { ...output(), exitCode: NOT_EXECUTABLE_EXIT_CODE, stderr: `${command[0]}: ${reason}\n` };
-    if (line !== undefined || !isMissingProgram(error))
-      return needing('sh', 'a command with cwd or env')(error);
-    return { ...output(), exitCode: NO_PROGRAM_EXIT_CODE, stderr: `${words[0]}: not found\n` };
+    return result!;
   } finally {
+    cancel();
     ended.abort();
     release();
     chunks.close();
   }
+}
+
+/** Only the first `start` counts, and none after `cancel`. */
+function countdown(clock: Clock, ms: number, expire: () => void) {
+  let timer: Timer | undefined;
+  let endsAt: number | undefined;
+  return {
+    start(): void {
+      if (endsAt !== undefined) return;
+      endsAt = clock.monotonic() + ms;
+      timer = clock.after(ms, expire);
+    },
+    remainingMs: (): number => (endsAt === undefined ? ms : endsAt - clock.monotonic()),
+    cancel(): void {
+      endsAt = clock.monotonic();
+      timer?.cancel();
+    },
+  };
+}
+
+/** Wraps a callback so that its error goes to `fail`, and it is not called once `signal` is aborted. */
+function guarded(callback: RunOptions['onStdout'], signal: AbortSignal, fail: (error: unknown) => void) {
+  if (!callback) return undefined;
+  return async (part: string): Promise<void> => {
+    try {
+      if (!signal.aborted) await callback(part);
+    } catch (error) {
+      fail(error);
+    }
+  };
+}
+
+/** What a shell reports for a program that cannot start. Throws any other error. */
+function startFailure(error: unknown, program: string, hasSetup: boolean) {
+  const reason = whyNotExecutable(error);
+  if (reason) return { exitCode: NOT_EXECUTABLE_EXIT_CODE, stderr: `${program}: ${reason}\n` };
+  if (hasSetup || !isMissingProgram(error)) return needing('sh', 'a command with cwd or env')(error);
+  return { exitCode: NO_PROGRAM_EXIT_CODE, stderr: `${program}: not found\n` };
 }
 
 type Chunk = string | Uint8Array;

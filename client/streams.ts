@@ -3,6 +3,7 @@
 
 import { encode } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
+import type { Headers } from '../messaging/ports.ts';
 import { type RetryPolicy, retry } from '../messaging/retry.ts';
 import {
   type ByteStream,
@@ -22,10 +23,11 @@ export async function openApiStream(
   body: object,
   signal: AbortSignal,
   limits?: Partial<StreamLimits>,
+  ownHeaders?: Headers,
 ): Promise<ByteStream> {
   const { bus, clock, random, subjects, requestTimeoutMs } = requester;
   const { up, down } = STREAM_CHANNELS[verb];
-  const headers = requestHeaders(requester, undefined);
+  const headers = { ...requestHeaders(requester, undefined), ...ownHeaders };
   const endsAt = clock.monotonic() + requestTimeoutMs;
   const policy: RetryPolicy = {
     clock,

@@ -216,10 +216,17 @@ export interface RunOptions {
   readonly cwd?: string;
   /** Variables that are added to those of the container. The image needs `sh` for them. */
   readonly env?: Readonly<Record<string, string>>;
-  /** The command is killed after this time. It can be `Infinity`. Default: 60 seconds. */
+  /** The command is killed after this time, including any wait for a place. It can be `Infinity`. Default: 60 s. */
   readonly timeoutMs?: number;
   /** The result keeps this much of the start of each output. Default: 1 MiB. */
   readonly maxOutputBytes?: number;
+  /**
+   * Gets all of the standard output as it arrives, decoded as UTF-8. If it returns a promise, the next call waits for
+   * it. If it fails, the command is killed and `run` rejects with that error.
+   */
+  readonly onStdout?: (text: string) => unknown;
+  /** Like `onStdout`, for the standard error. */
+  readonly onStderr?: (text: string) => unknown;
   /** Kills the command. The call then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }

@@ -30,6 +30,8 @@ export const HEADER = {
   epoch: 'Troupe-Epoch',
   /** How many milliseconds the sender waits for the reply. It is a duration because clocks differ between computers. */
   timeout: 'Troupe-Timeout',
+  /** On `exec`: the node kills the command after this many milliseconds. */
+  commandTimeout: 'Troupe-Command-Timeout',
   /** Options of an API verb, a JSON object. */
   options: 'Troupe-Options',
   /** Ends a stream: `ok`, or a Status as JSON. */

@@ -30,6 +30,7 @@ const PASSED_HEADERS = [
   HEADER.options,
   HEADER.session,
   HEADER.timeout,
+  HEADER.commandTimeout,
   HEADER.window,
   HEADER.traceparent,
   HEADER.prefer,

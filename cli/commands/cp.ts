@@ -1,4 +1,6 @@
 // `troupe cp`: copies files and directories to and from a container, using the container's `tar`.
+
+import { execInTurn } from '../../client/command-queue.ts';
 import { download, mustExist, type Remote, targetOf, upload } from '../../client/copy/transfer.ts';
 import type { CommandDefinition } from '../command.ts';
 import { type FileSpec, parseFileSpec, type RemoteFileSpec } from '../copy/file-spec.ts';
@@ -68,7 +70,7 @@ async function copy(
   const code = await transfer({
     path: location.path,
     operation: 'cp',
-    run: (words, stdin) => client.exec(name, words, { container, stdin, signal }),
+    run: (words, stdin) => execInTurn(client, name, words, { container, stdin, signal }),
     onBytes: (count) => progress.add(count),
     onSkipped: (skipped, reason) => session.warn(`warning: skipping "${skipped}": ${reason}`),
     onStderr: (bytes) => stderr.write(bytes),

@@ -6,6 +6,7 @@ import { checkArgument, fields, limit, must, ofType, type Rule } from '../../sch
 import { asOperand } from '../../schemas/protocols/command-setup.ts';
 import type { Client } from '../client.ts';
 import { BoundedOutput, needing } from '../command-output.ts';
+import { execInTurn } from '../command-queue.ts';
 import { IN_CONTAINER, isContent, PATH } from '../run.ts';
 import type { CopyOptions, CopyOutOptions, WriteFileOptions } from '../types.ts';
 import { packBytes } from './pack.ts';
@@ -153,7 +154,7 @@ export class PodFiles {
     const exitCode = await work({
       path,
       operation,
-      run: (command, stdin) => this.#client.exec(this.#pod, command, { container, stdin, signal }),
+      run: (command, stdin) => execInTurn(this.#client, this.#pod, command, { container, stdin, signal }),
       onBytes: () => {},
       onSkipped: (name, reason) => onWarning(`${operation}: skipping ${JSON.stringify(name)}: ${reason}`),
       onStderr: (bytes) => stderr.add(bytes),

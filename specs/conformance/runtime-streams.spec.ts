@@ -154,6 +154,17 @@ describe.each(
     await untilSearchExits(1);
   });
 
+  test('endCommands terminates the commands of one container', async () => {
+    const process = await exec(['sh', '-c', 'trap "" HUP; sleep 1234']);
+    await untilSearchExits(0);
+    await world.runtime.endCommands!('unknown');
+    await untilSearchExits(0);
+    await world.runtime.endCommands!(id);
+    await untilSearchExits(1);
+    expect((await world.runtime.containerStatus(id)).state).toBe('running');
+    process.close();
+  });
+
   /** Polls in the container until the command is running (0) or has exited (1). */
   async function untilSearchExits(expected: 0 | 1): Promise<void> {
     const end = world.clock.monotonic() + 30_000;

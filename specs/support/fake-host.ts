@@ -130,12 +130,13 @@ export class FakeHost {
   }
 
   /** Opens a stream to the node, as the API service does for a client. */
-  open(verb: StreamVerb, request: object, node = NODE): Promise<ByteStream> {
+  open(verb: StreamVerb, request: object, node = NODE, headers = {}): Promise<ByteStream> {
     return openStream({
       bus: this.bus,
       clock: this.clock,
       subject: this.subjects.node(node, verb),
       data: encode(request),
+      headers,
       incoming: STREAM_CHANNELS[verb].down,
       outgoing: STREAM_CHANNELS[verb].up,
       peer: 'the node',

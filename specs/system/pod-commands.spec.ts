@@ -10,6 +10,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { Cluster } from '../../index.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
@@ -152,6 +153,18 @@ describe.each(['startCluster', 'connect'])('%s', (way) => {
       'the command is gone',
       async () => !(await pod.run(['ps'])).stdout.includes('sleep 4321') || undefined,
     );
+  });
+
+  test('run passes output on while the command runs', async () => {
+    const answers = new PassThrough();
+    const onStderr = (part: string) => answers.end(part);
+    const options = { cwd: '/tmp', env: { A: 'a' }, input: answers, onStderr };
+    expect((await pod.run(sh('echo "$A $PWD" >&2; cat'), options)).stdout).toBe('a /tmp\n');
+  });
+
+  test('writes 100 files at once [long]', async () => {
+    await Promise.all(Array.from({ length: 100 }, (_, at) => pod.writeFile(`/tmp/many-${at}`, 'x')));
+    expect((await pod.run(sh('cat /tmp/many-*'))).stdout).toBe('x'.repeat(100));
   });
 
   test('copies a directory in and out, without a link that leads outside', async () => {

@@ -34,7 +34,7 @@ export interface AgentLimits {
    * pods of nine containers.
    */
   readonly logStreams: number;
-  /** Maximum open exec, attach and port-forward streams. */
+  /** Maximum open exec, attach and port-forward streams. Beyond it, each pod can still have four of each kind. */
   readonly execStreams: number;
   readonly attachStreams: number;
   readonly portForwardStreams: number;

@@ -165,6 +165,11 @@ export interface Runtime {
   execSync(id: string, command: readonly string[], timeoutSeconds: number): Promise<ExecResult>;
   /** Runs a command in a running container, with its streams. */
   exec(request: ExecRequest): Promise<Process>;
+  /**
+   * Terminates a container's unfinished `exec` commands, also those of an earlier connection. What a finished command
+   * left in the background keeps running. Does nothing if the container does not run.
+   */
+  endCommands?(containerId: string): Promise<void>;
   /** Attaches to the main process of a running container. `stdin` requires a container that was created with it. */
   attach(request: AttachRequest): Promise<Process>;
   /** Connects to a port on the pod's localhost. {@link Connection.failed} reports a refused connection. */

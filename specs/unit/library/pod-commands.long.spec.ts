@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
 import type { SimulatedExec } from '../../../actors/node/drivers/simulated/runtime-images.ts';
+import { execInTurn } from '../../../client/command-queue.ts';
 import { packBytes } from '../../../client/copy/pack.ts';
 import { type Cluster, CommandTimeoutError, startCluster } from '../../../index.ts';
 import { buildPause } from '../../../lab/registry/images.ts';
@@ -23,6 +24,14 @@ const COMMANDS: Record<string, SimulatedExec> = {
   cat: { exitCode: 0, program: EXEC_PROGRAMS.cat },
   brief: { exitCode: 2, stdout: 'éé', takesMs: 10 },
   slow: { exitCode: 0, stdout: 'begun', takesMs: 3_600_000 },
+  bytes: {
+    exitCode: 0,
+    async program({ write }) {
+      for (const byte of Buffer.from('aé😀')) await write(Buffer.of(byte));
+      await write('err', 'stderr');
+      return 0;
+    },
+  },
   'cat -- /report': { exitCode: 0, stdout: 'content' },
   'tar -C / -cf - ./report': archive('report'),
   'tar -C / -cf - ./escape': archive('escape/../../outside'),
@@ -78,7 +87,36 @@ describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
     });
   });
 
+  test('run passes all output to its callbacks in whole characters, and rejects with their error', async () => {
+    const parts: string[] = [];
+    const onStdout = async (part: string) =>
+      parts.push(await new Promise((done) => setImmediate(done, part)));
+    const onStderr = jest.fn();
+    expect((await pod.run(['bytes'], { onStdout, onStderr, maxOutputBytes: 1 })).stdout).toBe('a');
+    expect([parts.join(''), onStderr.mock.calls]).toEqual(['aé😀', [['err']]]);
+    await expect(pod.run(['slow'], { onStdout: (part) => Promise.reject(part) })).rejects.toBe('begun');
+    const stuck = pod.run(['slow'], { onStdout: () => new Promise(() => {}), timeoutMs: 500 });
+    await expect(stuck).rejects.toBeInstanceOf(CommandTimeoutError);
+  });
+
+  test('run and copies wait for a place, within their timeout or signal', async () => {
+    const hold = () => execInTurn(cluster, 'box', ['cat'], { stdin: true });
+    const held = await Promise.all(Array.from({ length: 64 }, hold));
+    await expect(cluster.exec('box', ['cat'])).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
+    const stop = new AbortController();
+    const reads = Array.from({ length: 10 }, () => pod.readFile('/report').then(String));
+    const stopped = pod.readFile('/report', { signal: stop.signal });
+    const run = pod.run(['cat'], { input: 'in', timeoutMs: Infinity });
+    await expect(pod.run(['cat'], { timeoutMs: 300 })).rejects.toThrow('did not start within 300 ms');
+    stop.abort('why');
+    await expect(stopped).rejects.toBe('why');
+    await held[0]!.close();
+    expect([await Promise.all(reads), (await run).stdout]).toEqual([Array(10).fill('content'), 'in']);
+    await Promise.all(held.map((one) => one.close()));
+  });
+
   test.each([
+    [['ls'], { onStdout: 'log' }, 'onStdout'],
     ['ls -l', {}, 'run: command'],
     [[], {}, 'run: command[0]'],
     [['ls'], { timeout: 1 }, 'unknown option'],

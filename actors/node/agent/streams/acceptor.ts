@@ -26,8 +26,12 @@ export interface StreamQuota {
   /** Maximum open streams of this kind. */
   readonly maxOpen: number;
   readonly verb: StreamVerb;
+  /** The UID of the pod whose share the stream may use. */
+  readonly pod?: string;
 }
 
+/** A pod can have this many streams of a kind even if the node is at its maximum, so that no pod locks out another. */
+const POD_SHARE = 4;
 /** Number of recent requests that are kept to detect duplicates. */
 const MAX_RECENT_REQUESTS = 4_096;
 
@@ -43,7 +47,7 @@ export class StreamAcceptor {
   /** Serves a request. `serve` must call `accept`, and its result becomes the stream's result. Never throws. */
   serve(message: Message, quota: StreamQuota, serve: (stream: ByteStream) => Promise<unknown>): void {
     const { bus, clock, random, node, signal, limits } = this.options;
-    const { what, maxOpen, verb } = quota;
+    const { what, maxOpen, verb, pod } = quota;
     const { up: incoming, down: outgoing } = STREAM_CHANNELS[verb];
     if (!message.reply || this.isDuplicate(message.reply)) return;
     const rendezvous = { node, token: random.token(22) };
@@ -59,16 +63,25 @@ export class StreamAcceptor {
     };
     const stream = acceptStream(message, settings);
     if (!stream) return;
-    const open = this.openCounts.get(what) ?? 0;
-    if (open >= maxOpen) {
+    const limitsByKey = new Map([[what, maxOpen]]);
+    if (pod !== undefined) limitsByKey.set(`${what}/${pod}`, Math.min(POD_SHARE, maxOpen));
+    if ([...limitsByKey].every(([key, max]) => (this.openCounts.get(key) ?? 0) >= max)) {
       stream.fail(new TroupeError('TOO_MANY_REQUESTS', `node "${node}" has too many ${what} open`));
       return;
     }
-    this.openCounts.set(what, open + 1);
+    this.count(limitsByKey.keys(), 1);
     serve(stream)
       .then((result) => stream.end(result))
       .catch((error: unknown) => stream.fail(error))
-      .finally(() => this.openCounts.set(what, this.openCounts.get(what)! - 1));
+      .finally(() => this.count(limitsByKey.keys(), -1));
+  }
+
+  private count(keys: Iterable<string>, change: number): void {
+    for (const key of keys) {
+      const open = (this.openCounts.get(key) ?? 0) + change;
+      if (open > 0) this.openCounts.set(key, open);
+      else this.openCounts.delete(key);
+    }
   }
 
   private isDuplicate(reply: string): boolean {

@@ -1,6 +1,6 @@
 // The streaming verbs of a node: logs, exec, attach, portforward and import. The work stops when its stream ends, and a
 // stream ends when its container or sandbox does.
-import { decode } from '../../../../messaging/envelope.ts';
+import { decode, HEADER } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -14,8 +14,16 @@ import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
 import type { StreamAcceptor } from './acceptor.ts';
 import { pumpConnection } from './connection.ts';
+import { LeftoverCommands } from './leftover-commands.ts';
 import { pumpProcess } from './process.ts';
-import { containerEndReason, findPod, requireContainerId, sandboxEndReason, sandboxId } from './targets.ts';
+import {
+  containerEndReason,
+  findPod,
+  type PodTarget,
+  requireContainerId,
+  sandboxEndReason,
+  sandboxId,
+} from './targets.ts';
 
 /** After a container exits, the time that the runtime gets to end the stream with its own result. */
 const EXIT_WAIT_MS = 2_000;
@@ -30,9 +38,12 @@ export interface NodeStreamsOptions {
 
 export class NodeStreams {
   private readonly options: NodeStreamsOptions;
+  private readonly leftovers: LeftoverCommands;
 
   constructor(options: NodeStreamsOptions) {
     this.options = options;
+    this.leftovers = new LeftoverCommands(options.node, options.podWorkers);
+    void this.leftovers.endAll();
   }
 
   /** Returns true for a streaming verb, and replies asynchronously. Never throws. */
@@ -44,17 +55,29 @@ export class NodeStreams {
         logs.handle(message);
         return true;
       case 'exec':
-        acceptor.serve(message, { verb, what: 'commands', maxOpen: execStreams }, (stream) =>
-          this.exec(message, stream),
+        acceptor.serve(
+          message,
+          { verb, what: 'commands', maxOpen: execStreams, pod: this.podOf(message) },
+          (stream) => this.exec(message, stream),
         );
         return true;
       case 'attach': {
-        const quota = { verb, what: 'attached readers', maxOpen: attachStreams } as const;
+        const quota = {
+          verb,
+          what: 'attached readers',
+          maxOpen: attachStreams,
+          pod: this.podOf(message),
+        } as const;
         acceptor.serve(message, quota, (stream) => this.attach(message, stream));
         return true;
       }
       case 'portforward': {
-        const quota = { verb, what: 'forwarded connections', maxOpen: portForwardStreams } as const;
+        const quota = {
+          verb,
+          what: 'forwarded connections',
+          maxOpen: portForwardStreams,
+          pod: this.podOf(message),
+        } as const;
         acceptor.serve(message, quota, (stream) => this.portForward(message, stream));
         return true;
       }
@@ -68,17 +91,36 @@ export class NodeStreams {
     }
   }
 
+  /** Undefined for an invalid request, which its handler rejects. */
+  private podOf(message: Message): string | undefined {
+    try {
+      return findPod(this.options.podWorkers, decode(message.data) as PodTarget).uid;
+    } catch {
+      return undefined;
+    }
+  }
+
   private async exec(message: Message, stream: ByteStream): Promise<unknown> {
     const request = readExec(decode(message.data));
     if (request.command.length === 0) {
       throw new TroupeError('BAD_REQUEST', 'you must specify at least one command for the container');
     }
     const { command } = request;
-    return this.process(request, stream, (containerId) =>
-      this.options.node.runtime.call((runtime) =>
+    const { node } = this.options;
+    const timeoutMs = timeoutOf(message);
+    return this.process(request, stream, async (containerId) => {
+      await this.leftovers.endIn(containerId);
+      const process = await node.runtime.call((runtime) =>
         runtime.exec({ ...stdioOf(request), containerId, command }),
-      ),
-    );
+      );
+      if (timeoutMs !== undefined) {
+        void node.clock.sleep(timeoutMs, stream.signal).then(() => {
+          if (stream.signal.aborted) return;
+          stream.fail(new TroupeError('TIMEOUT', `the command did not end within ${timeoutMs} ms`));
+        });
+      }
+      return process;
+    });
   }
 
   private async attach(message: Message, stream: ByteStream): Promise<unknown> {
@@ -148,6 +190,13 @@ export class NodeStreams {
       done.abort();
     };
   }
+}
+
+function timeoutOf({ headers }: Message): number | undefined {
+  const text = headers[HEADER.commandTimeout];
+  if (text === undefined) return undefined;
+  if (Number(text) > 0) return Number(text);
+  throw new TroupeError('BAD_REQUEST', `${HEADER.commandTimeout}: must be a positive number of milliseconds`);
 }
 
 function stdioOf({ stdin = false, tty = false }: AttachRequest | ExecRequest) {

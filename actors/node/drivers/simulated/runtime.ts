@@ -40,6 +40,8 @@ export type { RuntimeCall, SimulatedFault, SimulatedRuntimeOptions };
 export class SimulatedRuntime implements Runtime {
   /** Probes this runtime's containers. */
   readonly prober: Prober;
+  /** The container ID of each unfinished command. */
+  readonly #commands = new Map<Process, string>();
   readonly #clock: Clock;
   readonly #options: SimulatedRuntimeOptions;
   readonly #images: SimulatedImages;
@@ -232,9 +234,17 @@ export class SimulatedRuntime implements Runtime {
 
   exec(request: ExecRequest): Promise<Process> {
     const { containerId } = request;
-    return this.#call('exec', containerId, () =>
-      execIn(this.#state.running(containerId, 'Exec'), request, this.#clock),
-    );
+    return this.#call('exec', containerId, () => {
+      const command = execIn(this.#state.running(containerId, 'Exec'), request, this.#clock);
+      const forget = () => this.#commands.delete(command);
+      this.#commands.set(command, containerId);
+      command.exited.then(forget, forget);
+      return command;
+    });
+  }
+
+  async endCommands(containerId: string): Promise<void> {
+    for (const [command, id] of this.#commands) if (id === containerId) command.close();
   }
 
   attach({ containerId, tty }: AttachRequest): Promise<Process> {

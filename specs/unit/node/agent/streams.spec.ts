@@ -216,6 +216,53 @@ test('refuses an exec stream over the limit', async () => {
 });
 
 test.each([
+  ['exec', 'execStreams', EXEC],
+  ['attach', 'attachStreams', WEB],
+  ['portforward', 'portForwardStreams', { ...WEB, port: 80 }],
+] as const)('a pod has four %s streams while another fills the node', async (verb, limit, request) => {
+  const fixture = await running({ [limit]: 6 });
+  await fixture.clock.until(fixture.host.run(aPod('other')));
+  await fixture.clock.advance(1_000);
+  for (const [uid, places] of Object.entries({ 'uid-web': 6, 'uid-other': 4 })) {
+    for (let at = 0; at < places; at += 1) await fixture.open(verb, { ...request, uid });
+    await expect(fixture.open(verb, { ...request, uid })).rejects.toMatchObject({
+      code: 'TOO_MANY_REQUESTS',
+    });
+  }
+  await fixture.agent.stop({ leavePods: true });
+});
+
+test('kills a command at its deadline, while its client stays connected', async () => {
+  const { agent, clock, host } = await running();
+  const open = (timeout: string) =>
+    clock.until(
+      host.open('exec', { ...WEB, command: ['lasting'] }, 'n1', { 'Troupe-Command-Timeout': timeout }),
+    );
+  await expect(open('soon')).rejects.toThrow('must be a positive number');
+  const stream = await open('3000');
+  await clock.advance(2_900);
+  expect(killed).toBe(false);
+  await clock.advance(200);
+  expect(killed).toBe(true);
+  await expect(stream.done).rejects.toMatchObject({ code: 'TIMEOUT' });
+  await agent.stop({ leavePods: true });
+});
+
+test('a new agent ends the commands that it finds', async () => {
+  const fixture = await running();
+  const { clock, runtime } = fixture;
+  const [container] = await runtime.listContainers();
+  await runtime.exec({ ...STREAMS, containerId: container!.id, command: ['lasting'] });
+  await fixture.agent.stop({ leavePods: true });
+  expect(killed).toBe(false);
+  const next = await fixture.start();
+  await clock.until(next.ready);
+  await clock.advance(1);
+  expect(killed).toBe(true);
+  await next.stop({ leavePods: true });
+});
+
+test.each([
   ['exec', { ...EXEC, container: 'other' }, 'NOT_FOUND', 'container not found ("other")'],
   ['exec', { ...EXEC, uid: 'other' }, 'NOT_FOUND', 'pods "web" not found'],
   [

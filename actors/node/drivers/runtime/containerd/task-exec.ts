@@ -3,46 +3,78 @@
 // (containerd/containerd#13934), and it reports no exit code while input is left unread.
 //
 // The command gets the process spec of its container, as it does through the CRI, and so the same user, capabilities
-// and environment. Its pipes are beside the container's own, where the shim sees them. containerd removes them
-// with the container if the agent is killed.
+// and environment.
 import { randomBytes } from 'node:crypto';
-import { unlink } from 'node:fs/promises';
+import { rename } from 'node:fs/promises';
 import type { Socket } from 'node:net';
-import { constants } from 'node:os';
-import path from 'node:path';
-import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
+import { keyedSerialQueue, type SerialQueue } from '../../../../../messaging/serial-queue.ts';
 import type { ExecRequest, Process, TerminalSize } from '../../../ports/runtime.ts';
-import { type Call, DEADLINE_MS } from '../cri/cri-call.ts';
+import { DEADLINE_MS, ignoreRuntimeNotFound } from '../cri/cri-call.ts';
 import { runtimeError } from '../cri/cri-errors.ts';
 import type { Wire } from '../cri/cri-shapes.ts';
-import { commandProcess, type ProcessIdentity, terminateTree } from '../cri/exec-processes.ts';
+import { commandProcess, type ProcessIdentity } from '../cri/exec-processes.ts';
 import { processPolling } from '../processes.ts';
-import type { PipeSupply } from './pipe-supply.ts';
-import { type InputPipe, openInput, openOutput, type TaskPipes } from './task-pipes.ts';
+import { type CommandId, deleteCommand, killCommand, type TaskServices } from './command-end.ts';
+import { type Output, pipeDirectory, pipePath, recordedCommands } from './command-pipes.ts';
+import { PipeSupply } from './pipe-supply.ts';
+import { type InputPipe, openInput, openOutput, pipesOf, type TaskPipes } from './task-pipes.ts';
 
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
 /** RLIM_INFINITY, and the number that `JSON.parse` rounds it to, which containerd would refuse. */
 const UNLIMITED = { exact: '18446744073709551615', rounded: /(?<="(?:hard|soft)":)18446744073709552000/g };
+/**
+ * The commands of one container that start at a time. While runc starts one, its threads and memory count against the
+ * pod's limits.
+ */
+const CONCURRENT_STARTS = 4;
 
 export interface TaskContainer {
   readonly initPid: number;
   /** The `process` of its OCI runtime spec. */
   readonly spec: Wire;
   readonly pipes: TaskPipes;
-  readonly supply: PipeSupply;
 }
 
-type Output = 'stdout' | 'stderr';
+export class TaskCommands {
+  readonly #services: TaskServices;
+  readonly #supply = new PipeSupply();
+  readonly #starts = keyedSerialQueue();
+  #count = 0;
 
-/** If the command cannot start, its outputs are empty and `exited` rejects. */
-export function execInTask(
-  tasks: Call,
-  clock: Clock,
-  container: TaskContainer,
-  request: ExecRequest,
-): Process {
-  const command = new TaskCommand(tasks, clock, container, request);
+  constructor(services: TaskServices) {
+    this.#services = services;
+  }
+
+  /** If the command cannot start, its outputs are empty and `exited` rejects. */
+  exec(container: TaskContainer, request: ExecRequest): Process {
+    const queue = `${request.containerId}/${this.#count++ % CONCURRENT_STARTS}`;
+    const inTurn: SerialQueue = (start) => this.#starts(queue, start);
+    return processOf(new TaskCommand(this.#services, container, request, this.#supply, inTurn), request);
+  }
+
+  /** Resolves when the container's recorded commands are killed. Their outputs are discarded from then on. */
+  async endAll(containerId: string): Promise<void> {
+    const services = this.#services;
+    const main = await pipesOf(services.tasks, containerId);
+    if (!main) return;
+    const directory = pipeDirectory(main);
+    const end = async (id: CommandId) => {
+      let killed: Promise<void> | undefined;
+      await ignoreRuntimeNotFound(
+        services.tasks('Get', id).then(({ process: { pid, status } }) => {
+          if (pid > 0 && status !== 'STOPPED')
+            killed = killCommand(services, id, commandProcess(main.pid, pid));
+        }),
+      );
+      deleteCommand(services, id, { directory, unread: ['stdout', 'stderr'], killed }).catch(() => {});
+      await killed;
+    };
+    await Promise.all((await recordedCommands(directory)).map((execId) => end({ containerId, execId })));
+  }
+}
+
+function processOf(command: TaskCommand, request: ExecRequest): Process {
   return {
     stdout: command.read('stdout'),
     stderr: command.read('stderr'),
@@ -57,14 +89,13 @@ export function execInTask(
 
 class TaskCommand {
   readonly exited: Promise<number>;
-  readonly #tasks: Call;
-  readonly #clock: Clock;
+  readonly #services: TaskServices;
+  readonly #directory: string;
   readonly #request: ExecRequest;
-  readonly #id: { readonly containerId: string; readonly execId: string };
+  readonly #id: CommandId;
   /** Resolves when the command has started, or has failed to. */
   readonly #started: Promise<void>;
   readonly #outputs: Partial<Record<Output, Socket>> = {};
-  readonly #paths: Record<string, string> = {};
   readonly #waiting = new AbortController();
   #resolve!: (exitCode: number) => void;
   #reject!: (error: unknown) => void;
@@ -75,9 +106,15 @@ class TaskCommand {
   #hasExited = false;
   #isClosed = false;
 
-  constructor(tasks: Call, clock: Clock, container: TaskContainer, request: ExecRequest) {
-    this.#tasks = tasks;
-    this.#clock = clock;
+  constructor(
+    services: TaskServices,
+    container: TaskContainer,
+    request: ExecRequest,
+    supply: PipeSupply,
+    inTurn: SerialQueue,
+  ) {
+    this.#services = services;
+    this.#directory = pipeDirectory(container.pipes);
     this.#request = request;
     this.#id = { containerId: request.containerId, execId: randomBytes(32).toString('hex') };
     this.exited = new Promise((resolve, reject) => {
@@ -85,7 +122,7 @@ class TaskCommand {
       this.#reject = reject;
     });
     this.exited.catch(() => {});
-    this.#started = this.#start(container).catch((error: Error) =>
+    this.#started = inTurn(() => this.#start(container, supply)).catch((error: Error) =>
       this.close(failure(`failed to exec in container: ${error.message}`)),
     );
     this.#resized = this.#started;
@@ -107,7 +144,7 @@ class TaskCommand {
 
   resize({ columns: width, rows: height }: TerminalSize): void {
     if (!this.#request.tty) return;
-    const resize = () => this.#tasks('ResizePty', { ...this.#id, width, height });
+    const resize = () => this.#services.tasks('ResizePty', { ...this.#id, width, height });
     this.#resized = this.#resized.then(resize).catch(() => {});
   }
 
@@ -119,17 +156,21 @@ class TaskCommand {
     this.#started.then(() => this.#release()).catch(() => {});
   }
 
-  async #start({ initPid, spec, pipes, supply }: TaskContainer): Promise<void> {
+  async #start({ initPid, spec }: TaskContainer, supply: PipeSupply): Promise<void> {
+    if (this.#isClosed) return;
     const { command: args, tty: terminal } = this.#request;
-    const paths = await this.#createPipes(supply, path.dirname(path.dirname(pipes.stdout)));
+    const paths = await this.#createPipes(supply);
     const env = terminal ? withTerm(spec.env) : spec.env;
     const json = JSON.stringify({ ...spec, args, terminal, env }).replace(UNLIMITED.rounded, UNLIMITED.exact);
     const process = { typeUrl: PROCESS_TYPE, value: Buffer.from(json) };
-    await this.#tasks('Exec', { ...this.#id, ...paths, terminal, spec: process });
+    await this.#services.tasks('Exec', { ...this.#id, ...paths, terminal, spec: process });
     if (this.#isClosed) return;
-    const exit = this.#tasks('Wait', this.#id, { deadlineMs: Infinity, signal: this.#waiting.signal });
+    const exit = this.#services.tasks('Wait', this.#id, {
+      deadlineMs: Infinity,
+      signal: this.#waiting.signal,
+    });
     exit.catch(() => {});
-    const { pid } = await this.#tasks('Start', this.#id);
+    const { pid } = await this.#services.tasks('Start', this.#id);
     this.#hasStarted = true;
     this.#process = commandProcess(initPid, pid);
     exit.then(
@@ -143,12 +184,16 @@ class TaskCommand {
     if (paths.stdin) await this.#openInput(paths.stdin);
   }
 
-  async #createPipes(supply: PipeSupply, directory: string): Promise<Record<string, string>> {
+  async #createPipes(supply: PipeSupply): Promise<Record<string, string>> {
     const { stdin, tty } = this.#request;
-    const paths = this.#paths;
+    const paths: Record<string, string> = {};
     const outputs: Output[] = tty ? ['stdout'] : ['stdout', 'stderr'];
-    const names = stdin ? ['stdin', ...outputs] : outputs;
-    for (const name of names) paths[name] = await supply.take(directory);
+    const names = stdin ? ['stdin' as const, ...outputs] : outputs;
+    for (const name of names) {
+      const pipe = pipePath(this.#directory, this.#id.execId, name);
+      await rename(await supply.take(this.#directory), pipe);
+      paths[name] = pipe;
+    }
     for (const name of outputs) {
       const pipe = openOutput(paths[name]!).on('close', () => this.#closeIfDone());
       if (!this.#request[name]) pipe.resume();
@@ -159,13 +204,13 @@ class TaskCommand {
 
   async #openInput(pipe: string): Promise<void> {
     // The shim opens its end in the background.
-    const isDone = await poll(processPolling(this.#clock, DEADLINE_MS.read), undefined, () => {
+    const isDone = await poll(processPolling(this.#services.clock, DEADLINE_MS.read), undefined, () => {
       this.#input = openInput(pipe);
       return this.#input !== undefined || this.#hasExited || this.#isClosed;
     });
     if (!isDone) throw new Error('the shim did not open the input of the command');
     // The shim is a writer too. Without it, the input ends when this process closes the pipe or exits.
-    await this.#tasks('CloseIO', { ...this.#id, stdin: true }).catch((error: unknown) => {
+    await this.#services.tasks('CloseIO', { ...this.#id, stdin: true }).catch((error: unknown) => {
       if (!this.#hasExited) throw error;
     });
   }
@@ -177,19 +222,17 @@ class TaskCommand {
 
   async #release(): Promise<void> {
     this.#waiting.abort();
+    const unread = (['stdout', 'stderr'] as const).filter(
+      (name) => this.#outputs[name]?.readableEnded === false,
+    );
+    const isRunning = this.#hasStarted && !this.#hasExited;
+    const killed = isRunning ? killCommand(this.#services, this.#id, this.#process) : undefined;
+    // This opens the outputs again before they are closed here, so they always have a reader.
+    deleteCommand(this.#services, this.#id, { directory: this.#directory, unread, killed }).catch(() => {});
     for (const pipe of Object.values(this.#outputs)) pipe.destroy();
     // The input stays open meanwhile, so that the command does not take a part of it for the whole.
-    if (this.#hasStarted && !this.#hasExited) await this.#terminate().catch(() => {});
+    await killed;
     this.#input?.destroy();
-    await this.#tasks('DeleteProcess', this.#id).catch(() => {});
-    await Promise.all(Object.values(this.#paths).map((pipe) => unlink(pipe)));
-  }
-
-  async #terminate(): Promise<void> {
-    await terminateTree(this.#process, this.#clock);
-    // With a runtime such as gVisor or Kata, the command is not a process of this kernel.
-    await this.#tasks('Kill', { ...this.#id, signal: constants.signals.SIGKILL }).catch(() => {});
-    await this.#tasks('Wait', this.#id);
   }
 }
 

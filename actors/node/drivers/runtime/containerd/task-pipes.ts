@@ -7,6 +7,7 @@ import { type Call, DEADLINE_MS } from '../cri/cri-call.ts';
 import { GRPC } from '../cri/cri-errors.ts';
 
 export interface TaskPipes {
+  readonly pid: number;
   /** Empty if the container takes no input. */
   readonly stdin: string;
   readonly stdout: string;

@@ -18,9 +18,8 @@ import type { Runtime } from '../../../ports/runtime.ts';
 import { isCgroupV2 } from '../cgroups/cgroups.ts';
 import { containerdImport } from '../containerd/containerd-import.ts';
 import type { ContentCalls } from '../containerd/containerd-progress.ts';
-import { PipeSupply } from '../containerd/pipe-supply.ts';
 import { attachToTask } from '../containerd/task-attach.ts';
-import { execInTask } from '../containerd/task-exec.ts';
+import { TaskCommands } from '../containerd/task-exec.ts';
 import { pipesOf } from '../containerd/task-pipes.ts';
 import { type Call, DEADLINE_MS, ignoreRuntimeNotFound } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
@@ -59,7 +58,7 @@ export function connectCri(options: CriOptions): Runtime {
     ...general,
     ...sandboxCalls(call),
     ...containerCalls(call),
-    ...streamCalls(call, callOn(stubs, options.clock, 'tasks'), options.clock),
+    ...streamCalls(call, callOn(stubs, options.clock, 'tasks'), options.clock, closing.signal),
     ...statsCalls(call),
     ...images,
     importImages: containerdImport(options.socket, { ...general, ...images }),
@@ -212,9 +211,10 @@ function streamCalls(
   call: Call,
   tasks: Call,
   clock: Clock,
-): Pick<Runtime, 'execSync' | 'exec' | 'attach' | 'portForward'> {
+  signal: AbortSignal,
+): Pick<Runtime, 'execSync' | 'exec' | 'endCommands' | 'attach' | 'portForward'> {
   const execs = new ExecProcesses(clock);
-  const supply = new PipeSupply();
+  const commands = new TaskCommands({ tasks, cri: call, clock, signal });
   return {
     async execSync(id, command, timeoutSeconds) {
       const request = { containerId: id, cmd: command, timeout: timeoutSeconds };
@@ -233,14 +233,14 @@ function streamCalls(
       const { pid: initPid = 0 } = shapes.containerStatusFromWire(response.status, response.info ?? {});
       const spec = shapes.processSpecFromWire(response.info ?? {});
       const pipes = spec && initPid > 0 ? await pipesOf(tasks, containerId) : undefined;
-      if (spec && pipes)
-        return execInTask(tasks, clock, { initPid, spec, pipes, supply }, { ...request, command });
+      if (spec && pipes) return commands.exec({ initPid, spec, pipes }, { ...request, command });
       const start = async () => {
         const { url } = await call('Exec', { ...request, cmd: command });
         return openProcess('Exec', url, request);
       };
       return execs.run({ id: containerId, initPid }, command, start);
     },
+    endCommands: (containerId) => commands.endAll(containerId),
     async attach(request) {
       const { url } = await call('Attach', request);
       const attach = () => openProcess('Attach', url, request);

@@ -3,7 +3,7 @@
 // parent is the shim. The processes are listed before the command starts, and the lookups for one container run in
 // sequence, because two commands can be identical.
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import path from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
@@ -118,7 +118,17 @@ export class ExecProcesses {
 
 /** The process with this PID, if it is a command in the container of `initPid`. */
 export function commandProcess(initPid: number, pid: number): ProcessIdentity | undefined {
-  return pid === initPid ? undefined : shimChildren(initPid).find((child) => child.pid === pid);
+  if (pid === initPid || sharesMountsWithParent(pid)) return undefined;
+  return shimChildren(initPid).find((child) => child.pid === pid);
+}
+
+/** True for a helper of the shim, such as `runsc exec`, which only stands for the command. */
+function sharesMountsWithParent(pid: number): boolean {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/mnt`) === readlinkSync(`/proc/${statOf(pid)?.parent}/ns/mnt`);
+  } catch {
+    return false;
+  }
 }
 
 /** Terminates a command that still runs, and its descendants. */

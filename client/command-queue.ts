@@ -1,0 +1,77 @@
+// Starts the commands of `run` and of copies, which wait while the node has no place for them. A refused command has
+// not started, so it can be sent again. A client's waiting commands for one pod take turns, and only the first retries.
+import { HEADER } from '../messaging/envelope.ts';
+import { type RetryPolicy, retry } from '../messaging/retry.ts';
+import { type SerialQueue, serialQueue } from '../messaging/serial-queue.ts';
+import { hasCode, type TroupeError } from '../schemas/errors.ts';
+import type { Client } from './client.ts';
+import { PodStreams } from './pod-streams.ts';
+import { RemoteProcess } from './remote.ts';
+import { clientBackoffMs } from './request.ts';
+import { unlessAborted } from './signals.ts';
+import type { ExecOptions } from './types.ts';
+
+const LONGEST_PAUSE_MS = 500;
+
+interface QueuedOptions extends Omit<ExecOptions, 'tty'> {
+  /** Called once, if the command has to wait. */
+  readonly onWait?: () => void;
+  /** The time after which the node kills the command. It is read for each attempt. */
+  readonly remainingMs?: () => number;
+}
+
+interface Queue {
+  readonly inTurn: SerialQueue;
+  length: number;
+}
+
+const queuesByClient = new WeakMap<Client, Map<string, Queue>>();
+
+/** Like {@link Client.exec}, but waits for a place until `signal` is aborted. */
+export async function execInTurn(
+  client: Client,
+  pod: string,
+  command: readonly string[],
+  { container, stdin, signal, onWait, remainingMs }: QueuedOptions,
+): Promise<RemoteProcess> {
+  const { requester } = client.raw;
+  const start = async (): Promise<RemoteProcess> => {
+    signal?.throwIfAborted();
+    const timeoutMs = Math.max(1, Math.ceil(remainingMs?.() ?? Infinity));
+    if (timeoutMs === Infinity) return client.exec(pod, command, { container, stdin, signal });
+    const headers = { [HEADER.commandTimeout]: String(timeoutMs) };
+    const request = { body: { command, stdin }, container, signal, headers };
+    return new RemoteProcess(await new PodStreams(requester).stream('exec', pod, request), { stdin });
+  };
+  const queues = queuesByClient.get(client) ?? new Map<string, Queue>();
+  queuesByClient.set(client, queues);
+  try {
+    if (!queues.has(pod)) return await start();
+  } catch (error) {
+    if (!isFull(error)) throw error;
+  }
+  onWait?.();
+  const policy: RetryPolicy = {
+    clock: requester.clock,
+    delayMs: (attempt) => clientBackoffMs(attempt, requester.random, LONGEST_PAUSE_MS),
+    retryIf: isFull,
+    onRetry: (error) => requester.onRetry(error as TroupeError),
+  };
+  const queue = queues.get(pod) ?? { inTurn: serialQueue(), length: 0 };
+  queues.set(pod, queue);
+  queue.length += 1;
+  const started = queue.inTurn(() => retry(policy, signal, start));
+  try {
+    const remote = await unlessAborted(started, signal);
+    signal?.throwIfAborted();
+    return remote!;
+  } finally {
+    queue.length -= 1;
+    if (queue.length === 0) queues.delete(pod);
+  }
+}
+
+/** With `causes`, the error is the denial of an admission webhook. */
+function isFull(error: unknown): boolean {
+  return hasCode(error, 'TOO_MANY_REQUESTS') && error.details.causes === undefined;
+}

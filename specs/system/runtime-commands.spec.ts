@@ -1,0 +1,141 @@
+// What remains of a command in its container and in containerd's shim, after its client or its agent has gone.
+import fs, { readdirSync, readlinkSync } from 'node:fs';
+import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
+import { retry } from '../../messaging/retry.ts';
+import { statOf } from '../../messaging/system/process-state.ts';
+import { until } from '../support/real-cluster.ts';
+import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
+
+jest.setTimeout(120_000);
+
+/** Prints more than the pipes hold, once /go exists. */
+const BACKGROUND = '(until rm /go; do sleep 0.2; done; head -c 500000 /dev/zero && touch /done) &';
+const NESTED = `trap '' HUP; sh -c 'setsid sleep 4321; sleep 4321'; sleep 4321`;
+
+let real: RealRuntime;
+let containerId: string;
+let shim: number;
+let atStart: object;
+
+const STREAMS = { tty: false, stdin: true, stdout: true, stderr: true };
+const exec = (script: string, runtime = real.runtime, more = {}) =>
+  runtime.exec({ ...STREAMS, containerId, command: ['sh', '-c', script], ...more });
+const holds = async (script: string) =>
+  (await real.runtime.execSync(containerId, ['sh', '-c', script], 30)).exitCode === 0;
+const untilHolds = (script: string) =>
+  until(script, () =>
+    holds(script).then(
+      (is) => is || undefined,
+      () => undefined,
+    ),
+  );
+const untilStarted = () => untilHolds('ps -o args | grep -qx "sleep 4321"');
+const untilKilled = () => untilHolds('! ps -o args | grep -q "[s]leep 4321"');
+
+/** Starts a command that the driver does not find in /proc, as with gVisor. */
+async function execHidden(script: string, runtime = real.runtime) {
+  const read = jest.spyOn(fs, 'readFileSync').mockImplementation(() => {
+    throw Object.assign(new Error('hidden'), { code: 'ENOENT' });
+  });
+  const command = await exec(script, runtime);
+  await command.endInput();
+  const files = read.mock.calls.map(([file]) => file);
+  read.mockRestore();
+  expect(files).toContainEqual(expect.stringMatching(/^\/proc\//));
+  return command;
+}
+
+function remains() {
+  const open = readdirSync(`/proc/${shim}/fd`).map((fd) => readlinkSync(`/proc/${shim}/fd/${fd}`));
+  const ownPipe = open.find((file) => file.endsWith(`${containerId}-stdout`))!;
+  return {
+    pipes: open.filter((file) => /^pipe:|troupe-command|ptmx/.test(file)).length,
+    records: readdirSync(ownPipe.replace(/(\/[^/]+){2}$/, '')).filter((name) => name.includes('command')),
+  };
+}
+
+beforeAll(async () => {
+  real = await startRealRuntime();
+  const { runtime } = real;
+  const names = { name: 'box', namespace: 'default', uid: 'uid-box', hostname: 'box', attempt: 0 };
+  const pod = { ...names, logDirectory: `${real.directory}/logs`, cgroupParent: `${real.cgroupRoot}/box` };
+  const main = {
+    name: 'main',
+    attempt: 0,
+    image: await runtime.pullImage('busybox'),
+    command: ['sleep', '999'],
+  };
+  containerId = await runtime.createContainer(await runtime.runPodSandbox(pod), main, pod);
+  await runtime.startContainer(containerId);
+  shim = statOf((await runtime.containerStatus(containerId)).pid!)!.parent;
+  atStart = remains();
+});
+afterEach(() =>
+  retry({ clock: real.clock, delayMs: 100, withinMs: 20_000 }, undefined, () =>
+    expect(remains()).toEqual(atStart),
+  ),
+);
+afterAll(async () => expect(await real.remove()).toEqual([]));
+
+test.each([false, true])(
+  'a command with unread input and output leaves nothing, terminal %s',
+  async (tty) => {
+    const command = await exec('yes & yes >&2 & sleep 1; sleep 4321', real.runtime, { tty, stderr: !tty });
+    void command.write(Buffer.alloc(1_000_000, 'x'));
+    await untilStarted();
+    expect(remains().records).toHaveLength(tty ? 2 : 3);
+    command.close();
+    await untilKilled();
+  },
+);
+
+test('commands that never start leave nothing', async () => {
+  (await exec('sleep 4321')).close();
+  await expect((await exec('', real.runtime, { command: ['nosuch'] })).exited).rejects.toThrow('nosuch');
+  await untilKilled();
+});
+
+test('a process in the background can write after its command was closed', async () => {
+  const command = await exec(BACKGROUND);
+  expect(await command.exited).toBe(0);
+  command.close();
+  await untilHolds('touch /go');
+  await untilHolds('rm /done');
+});
+
+test("kills the descendants of a command that the machine's /proc lacks, and no other command", async () => {
+  const command = await execHidden(NESTED);
+  await untilStarted();
+  const other = await exec('cat; exit 3');
+  await other.write(Buffer.alloc(0));
+  command.close();
+  await untilKilled();
+  await other.endInput();
+  expect(await other.exited).toBe(3);
+  other.close();
+});
+
+test('a new connection ends unfinished commands, and keeps a process in the background', async () => {
+  const earlier = connectCri({ socket: real.containerd.socket, clock: real.clock });
+  const finished = await exec(BACKGROUND, earlier);
+  await finished.exited;
+  // Without its process, the closed connection cannot kill the command, as after a crash.
+  const unfinished = await execHidden(NESTED, earlier);
+  earlier.close();
+  finished.close();
+  unfinished.close();
+  await untilStarted();
+  await real.runtime.endCommands!(containerId);
+  await untilKilled();
+  await untilHolds('touch /go');
+  await untilHolds('rm /done');
+});
+
+test('a command that a restart of containerd interrupts leaves nothing', async () => {
+  const command = await exec(NESTED);
+  await untilStarted();
+  await real.kill();
+  await expect(command.exited).rejects.toMatchObject({ code: 'RUNTIME' });
+  await real.revive();
+  await untilKilled();
+});
