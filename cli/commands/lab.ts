@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
+import { monitorSpace } from '../../lab/machines/disk-space.ts';
 import { checkImages } from '../../lab/machines/images.ts';
 import {
   fillDisks,
@@ -149,6 +150,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const { serveLeases } = await import('../../lab/machines/scenario/lease-server.ts');
     await serveLeases(requireLab(session, flags), onExit === 'remove', session.clock, session.io.signal);
   },
+  'serve-disks': (session, _names, flags) => monitorSpace(requireLab(session, flags), session.clock, session.io.signal),
   'serve-nats': async ({ clock, io }, _names, flags) => {
     if (flags.directory === undefined) throw new UsageError('flag needs an argument: --directory', 'lab');
     await serveNats(flags.directory, clock, io.signal);

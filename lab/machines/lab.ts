@@ -7,6 +7,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { markLabComplete } from './completeness.ts';
 import { createLabCredentials, issueLabAdministrator, writeJoinTokens } from './credentials.ts';
 import { createNatsDisk } from './disk.ts';
+import { startSpaceMonitor } from './disk-space.ts';
 import { changeFaults, faultsAfterHealing, readFaults, restoreFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { applicationFaultsOf } from './leased-faults.ts';
@@ -126,6 +127,7 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
     step.update('starting machines');
     await allFinished(plan.machines.map((machine) => configureAndStart(plan, machine, tools)));
     await waitForLabNodes(plan, tools, step);
+    startSpaceMonitor(plan);
     markLabComplete(plan);
   } catch (error) {
     const kept = tools.signal.aborted ? undefined : keepLogs(plan);
@@ -172,7 +174,7 @@ export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: C
   const directory = labPaths(plan.directory).machine(machine.name);
   if (isCutUnfinished(directory)) await killMachine(plan, machine, tools);
   if (powerOf(directory) !== 'off') return;
-  if (await isDiskMissing(directory)) await remountDisk(directory, tools.clock);
+  if (isDiskMissing(directory)) await remountDisk(directory, tools.clock);
   await boot(plan, machine, tools);
 }
 

@@ -1,54 +1,30 @@
-// The disk of a lab's node: a sparse ext4 image that is mounted on the machine's `node` folder, which has its volumes,
-// containers and images. The machine's keys, logs and NATS store are outside that folder, so no fault of this disk
-// reaches the control plane. The image is mounted on the computer, where its files stay readable while the machine is
-// off. A node has a plain folder instead if the computer cannot mount images, or if its lab predates them.
-import {
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  renameSync,
-  rmdirSync,
-  rmSync,
-  statfsSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+// The disk of a lab's node, which consists of two images.
+// - The data image is mounted on the machine's `node` folder, and has the pods' volumes. A power cut discards what is
+//   not synced there.
+// - The system image has the containers, their images and logs, and the agent's state. A power cut syncs it first.
+//
+// On one file system, the volumes would keep data that their pods never synced: Linux syncs the whole file system below
+// a container that exits, and syncing any file commits the renames and deletions of all others.
+//
+// The machine's keys, logs and NATS store are on neither image, so no fault of this disk reaches the control plane.
+// A node has a plain folder instead if the computer cannot mount images, or if its lab predates them.
+import { existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
-import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
-import { namesIn } from '../../daemon/state/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { poll, retry } from '../../messaging/retry.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
-import { controlDisk, type Disk, isDiskMounted } from './disk-control.ts';
+import { controlDisk, type Disk, type DiskAction, isDiskMounted } from './disk-control.ts';
+import { createImage, hasMount, remountImage, shutDownImage, syncImage, unmountImage } from './disk-image.ts';
 import { runChecked } from './tools.ts';
 
-/** The image's path in its machine's directory. */
+/** The data image's path in its machine's directory. */
 export const DISK_IMAGE = 'disk/troupe-lab.img';
-const MIN_BYTES = 2 ** 30;
-/** Half of the largest file on ext4. */
-const MAX_BYTES = 2 ** 43;
-/** With these options, a new image takes a few megabytes. */
-const FORMAT = [
-  ['-q', '-F', '-T', 'default', '-b', '4096', '-m', '0', '-J', 'size=64'],
-  ['-O', 'sparse_super2,^resize_inode'],
-  ['-E', 'lazy_itable_init=1,lazy_journal_init=1,num_backup_sb=0,nodiscard'],
-].flat();
-/**
- * - `nobarrier`: a lab does not outlive its computer's page cache, so a write that has reached the image is durable.
- * - `discard`: the computer gets back the space of deleted files.
- */
-const MOUNT_OPTIONS = 'loop,noinit_itable,nobarrier,discard';
-const MOUNT_ATTEMPTS = 5;
-const RELEASE_MS = 3_000;
-/** For the programs that read or write a whole disk. */
-const TRANSFER_MS = 600_000;
-/** The folders of the pods' volumes. */
-const VOLUME_FOLDERS = ['persistent', 'volumes'];
+export const SYSTEM_MOUNT_POINT = 'disk/system';
+const CONTAINERS = 'containerd/root';
+/** The node's folders on the system image. `troupe stop` on a member would unmount these, or fail to remove them. */
+const LINKED_FOLDERS = [CONTAINERS, 'cni'];
+/** The others, which need real paths. */
+const MOUNTED_FOLDERS = ['agent', 'containerd/state'];
 
 export interface DiskFaults {
   /** Every write that needs a new block fails with ENOSPC. */
@@ -57,47 +33,70 @@ export interface DiskFaults {
   readonly isStalled: boolean;
 }
 
-const FAULTS = [
-  { key: 'isFull', marker: 'full', start: 'fill', end: 'free' },
-  { key: 'isStalled', marker: 'stalled', start: 'freeze', end: 'thaw' },
-] as const;
+/** A file of this name exists for as long as the fault lasts. */
+type Marker = 'full' | 'stalled' | 'out-of-space';
 
 const fileOf = (directory: string, name: string) => join(directory, 'disk', name);
+const isMarked = (directory: string, marker: Marker) => existsSync(fileOf(directory, marker));
 
 /** The kernel lists mounts and loop devices by their real paths. */
-export function diskOf(directory: string): Disk {
+export function imagesOf(directory: string): [data: Disk, system: Disk] {
   const real = realpathSync(directory);
-  return { image: join(real, DISK_IMAGE), mountPoint: statePaths(real).node };
+  return [
+    { image: join(real, DISK_IMAGE), mountPoint: statePaths(real).node },
+    { image: fileOf(real, 'system.img'), mountPoint: join(real, SYSTEM_MOUNT_POINT) },
+  ];
 }
 
 export function hasNodeDisk(directory: string): boolean {
   return existsSync(join(directory, DISK_IMAGE));
 }
 
-/** Mounts an empty disk as large as the free space of the file system that holds it. If it cannot, it records why. */
+/** Mounts an empty disk. If it cannot, it records why. */
 export async function createNodeDisk(directory: string): Promise<void> {
-  const disk = diskOf(directory);
+  const [data, system] = imagesOf(directory);
   mkdirSync(fileOf(directory, ''), { recursive: true, mode: 0o700 });
   try {
     await runChecked('perl', ['-e', '1']);
-    const { bavail, bsize } = statfsSync(directory);
-    writeFileSync(disk.image, '', { mode: 0o600 });
-    truncateSync(disk.image, Math.min(Math.max(bavail * bsize, MIN_BYTES), MAX_BYTES));
-    await runChecked('mkfs.ext4', [...FORMAT, disk.image]);
-    await mountDisk(disk);
+    await createImage(data);
+    await createImage(system);
   } catch (error) {
-    rmSync(disk.image, { force: true });
+    if (hasMount(data)) await unmountImage(data);
+    for (const { image } of [system, data]) rmSync(image, { force: true });
     writeFileSync(fileOf(directory, 'error'), (error as Error).message);
     return;
   }
-  rmdirSync(join(disk.mountPoint, 'lost+found'));
-  await runChecked('sync', ['--file-system', disk.mountPoint]);
+  await mountSystemFolders(directory);
+  for (const folder of LINKED_FOLDERS) {
+    mkdirSync(join(system.mountPoint, folder), { mode: 0o711 });
+    symlinkSync(join(system.mountPoint, folder), join(data.mountPoint, folder));
+  }
+  // Without the agent's marker, `troupe up` would take the links for a user's files.
+  writeFileSync(statePaths(directory).ready, '', { mode: 0o600 });
+  await syncImage(data);
+}
+
+async function mountSystemFolders(directory: string): Promise<void> {
+  const [data, system] = imagesOf(directory);
+  for (const folder of MOUNTED_FOLDERS) {
+    const paths = [system, data].map(({ mountPoint }) => join(mountPoint, folder));
+    for (const path of paths) mkdirSync(path, { recursive: true, mode: 0o700 });
+    await runChecked('mount', ['--bind', ...paths]);
+  }
 }
 
 /** What to tell the user at a power cut of a node. Undefined if the node loses its unsynced data. */
 export function powerCutWarning(directory: string): string | undefined {
-  if (hasNodeDisk(directory)) return undefined;
-  return `a power cut of ${basename(directory)} loses no data, because ${whyNoDisk(directory)}`;
+  const because = (reason: string) => `a power cut of ${basename(directory)} loses no data, because ${reason}`;
+  if (!hasNodeDisk(directory)) return because(whyNoDisk(directory));
+  if (isMarked(directory, 'stalled')) return because('its disk was synced when it stalled');
+  if (hasLostLinks(directory)) return because('troupe down has erased the layout of its disk: create a new lab');
+  return undefined;
+}
+
+/** Whether the containers are on the data image. */
+function hasLostLinks(directory: string): boolean {
+  return orElse(false, () => lstatSync(join(statePaths(directory).node, CONTAINERS)).isDirectory());
 }
 
 function whyNoDisk(directory: string): string {
@@ -109,128 +108,87 @@ function whyNoDisk(directory: string): string {
 
 export function diskFaultsOf(directory: string): DiskFaults {
   return {
-    isFull: existsSync(fileOf(directory, 'full')),
-    isStalled: existsSync(fileOf(directory, 'stalled')),
+    isFull: isMarked(directory, 'full') || isMarked(directory, 'out-of-space'),
+    isStalled: isMarked(directory, 'stalled'),
   };
 }
 
 /** Starts or ends the given faults, which last through power cuts. Idempotent. Errors: `SETUP`. */
-export async function setDiskFaults(directory: string, faults: Partial<DiskFaults>): Promise<void> {
-  for (const { key, marker, start, end } of FAULTS) {
-    const path = fileOf(directory, marker);
-    if (faults[key] === false && existsSync(path)) {
-      // A disk that is not mounted has no fault, as after an interrupted power cut.
-      if (await isDiskMounted(diskOf(directory))) await controlDisk(diskOf(directory), end);
-      rmSync(path, { force: true });
-    }
-    if (!faults[key]) continue;
-    if (!hasNodeDisk(directory)) {
-      const problem = `the disk of ${basename(directory)} cannot be ${marker}`;
-      throw new TroupeError('SETUP', `${problem}, because ${whyNoDisk(directory)}`);
-    }
-    // The marker comes first, so that the fault can be healed if this process is killed.
-    writeFileSync(path, '');
-    await controlDisk(diskOf(directory), start).catch((error: unknown) => {
-      rmSync(path, { force: true });
-      throw error;
-    });
+export async function setDiskFaults(directory: string, { isFull, isStalled }: Partial<DiskFaults>): Promise<void> {
+  if (isFull !== undefined) await (isFull ? startFault : endFault)(directory, 'full');
+  if (isStalled !== undefined) await (isStalled ? startFault : endFault)(directory, 'stalled');
+}
+
+/** Keeps the disk full while the computer is out of space, whichever faults are healed. Errors: `SETUP`. */
+export async function setOutOfSpace(directory: string, isOutOfSpace: boolean): Promise<void> {
+  if (isOutOfSpace !== isMarked(directory, 'out-of-space'))
+    await (isOutOfSpace ? startFault : endFault)(directory, 'out-of-space');
+}
+
+async function startFault(directory: string, marker: Marker): Promise<void> {
+  if (!hasNodeDisk(directory)) {
+    const problem = `the disk of ${basename(directory)} cannot be ${marker}`;
+    throw new TroupeError('SETUP', `${problem}, because ${whyNoDisk(directory)}`);
+  }
+  // The marker comes first, so that the fault can be healed if this process is killed.
+  writeFileSync(fileOf(directory, marker), '');
+  try {
+    await controlImages(directory, marker === 'stalled' ? 'freeze' : 'fill');
+  } catch (error) {
+    await endFault(directory, marker).catch(() => rmSync(fileOf(directory, marker), { force: true }));
+    throw error;
   }
 }
 
+async function endFault(directory: string, marker: Marker): Promise<void> {
+  if (!isMarked(directory, marker)) return;
+  const staysFull = marker !== 'stalled' && isMarked(directory, 'full') && isMarked(directory, 'out-of-space');
+  for (const disk of staysFull ? [] : imagesOf(directory)) {
+    // An image that is not mounted has no fault, as after an interrupted power cut.
+    if (await isDiskMounted(disk)) await controlDisk(disk, marker === 'stalled' ? 'thaw' : 'free');
+  }
+  rmSync(fileOf(directory, marker), { force: true });
+}
+
+async function controlImages(directory: string, action: DiskAction): Promise<void> {
+  for (const disk of imagesOf(directory)) await controlDisk(disk, action);
+}
+
 /**
- * Syncs each file that is not in a volume, so that images, pod logs and the node's state survive a power cut.
- * containerd 1.6 does not sync the layers that it unpacks. The machine's processes must be stopped.
+ * Like {@link shutDownDisk}, but only the volumes lose data. containerd 1.6 does not sync the layers that it unpacks,
+ * and a report needs the pods' last logs. The machine's processes must be stopped.
  */
-export async function syncSystemFiles(directory: string): Promise<void> {
+export async function cutDiskPower(directory: string): Promise<void> {
   if (!hasNodeDisk(directory)) return;
-  const { mountPoint } = diskOf(directory);
-  // After an interrupted power cut the disk is already shut down, and can be neither read nor synced.
-  const names = orElse([], () => namesIn(mountPoint)).filter((name) => !VOLUME_FOLDERS.includes(name));
-  if (names.length === 0) return;
-  const paths = names.map((name) => join(mountPoint, name));
-  await runProgram('find', [...paths, '-xdev', '-type', 'f', '-exec', 'sync', '{}', '+'], '', TRANSFER_MS);
+  const [data, system] = imagesOf(directory);
+  if (hasLostLinks(directory)) await syncImage(data);
+  await shutDownImage(data);
+  await syncImage(system);
+  await shutDownImage(system);
 }
 
 /** Discards what is not synced, and fails all further access. Errors: `SETUP`. */
 export async function shutDownDisk(directory: string): Promise<void> {
-  if (!hasNodeDisk(directory)) return;
-  const disk = diskOf(directory);
-  if (!(await isDiskMounted(disk))) {
-    if ((await loopDevices(disk.image)).length === 0) return;
-    // Someone has unmounted it on the computer, but the file system lives on while it is in use or frozen.
-    mkdirSync(disk.mountPoint, { recursive: true, mode: 0o700 });
-    await runProgram('mount', ['-t', 'ext4', '-o', MOUNT_OPTIONS, disk.image, disk.mountPoint]);
-    if (!(await isDiskMounted(disk))) return;
-  }
-  await controlDisk(disk, 'shut down');
-  // Not even SIGKILL ends a process that waits for a frozen file system.
-  await controlDisk(disk, 'thaw');
+  if (hasNodeDisk(directory)) for (const disk of imagesOf(directory)) await shutDownImage(disk);
 }
 
 /** Unmounts the disk of a machine that is off, in every mount namespace. */
 export async function unmountDisk(directory: string): Promise<void> {
-  if (!hasNodeDisk(directory)) return;
-  const { image, mountPoint } = diskOf(directory);
-  await detachBlockVolumes(image);
-  await unmountAll(mountPoint);
-  // Every mount namespace that was created meanwhile has a copy of the mount. Removing the folder detaches them all.
-  if (existsSync(mountPoint) && namesIn(mountPoint).length === 0) rmdirSync(mountPoint);
-}
-
-/**
- * The loop devices of block volumes keep files of the disk open. They are matched by device number, because the kernel
- * no longer knows the full paths of those files once the machine's mounts are gone.
- */
-async function detachBlockVolumes(image: string): Promise<void> {
-  const own = await loopDevices(image);
-  const table = await runChecked('losetup', ['--noheadings', '--output', 'NAME,MAJ:MIN,BACK-MAJ:MIN']);
-  const rows = table.split('\n').map((line) => line.trim().split(/\s+/));
-  const numbers = rows.flatMap(([device, number]) => (own.includes(device!) ? [number] : []));
-  for (const [device, , backing] of rows)
-    if (backing && numbers.includes(backing)) await runProgram('losetup', ['--detach', device!]);
+  if (hasNodeDisk(directory)) for (const disk of imagesOf(directory)) await unmountImage(disk);
 }
 
 /** Mounts a disk that was shut down again, with its faults. The machine must be off. Errors: `SETUP`. */
 export async function remountDisk(directory: string, clock: Clock): Promise<void> {
   if (!hasNodeDisk(directory)) return;
-  const disk = diskOf(directory);
   await unmountDisk(directory);
-  const isReleased = async () => (await loopDevices(disk.image)).length === 0;
-  if (!(await poll(processPolling(clock, RELEASE_MS), undefined, isReleased)))
-    await replaceByCopy(disk.image);
-  await mountDisk(disk);
-  await setDiskFaults(directory, diskFaultsOf(directory));
+  for (const disk of imagesOf(directory)) await remountImage(disk, clock);
+  await mountSystemFolders(directory);
+  const { isFull, isStalled } = diskFaultsOf(directory);
+  if (isFull) await controlImages(directory, 'fill');
+  if (isStalled) await controlImages(directory, 'freeze');
 }
 
 /** Whether a machine that is off must have {@link remountDisk} before it boots. */
-export async function isDiskMissing(directory: string): Promise<boolean> {
-  return hasNodeDisk(directory) && !(await isDiskMounted(diskOf(directory)));
-}
-
-/** A process outside the machine, such as a user's shell, can keep the old file system open for any time. */
-async function replaceByCopy(image: string): Promise<void> {
-  const copy = `${image}.new`;
-  const { exitCode, stderr } = await runProgram('cp', ['--sparse=always', image, copy], '', TRANSFER_MS);
-  if (exitCode !== 0)
-    throw new TroupeError('SETUP', `${image} is in use, and cannot be copied: ${stderr.trim()}`);
-  renameSync(copy, image);
-}
-
-async function mountDisk({ image, mountPoint }: Disk): Promise<void> {
-  mkdirSync(mountPoint, { recursive: true, mode: 0o700 });
-  // Another mount can take the free device first.
-  await retry({ maxAttempts: MOUNT_ATTEMPTS }, undefined, async () => {
-    await createFreeLoopNode();
-    await runChecked('mount', ['-t', 'ext4', '-o', MOUNT_OPTIONS, image, mountPoint]);
-  });
-}
-
-/** The kernel adds loop devices on demand, but a container's /dev has only those that existed at its start. */
-async function createFreeLoopNode(): Promise<void> {
-  const [device] = /^\/dev\/loop\d+/.exec(await runChecked('losetup', ['--find'])) ?? [];
-  if (device === undefined || existsSync(device)) return;
-  const numbers = readFileSync(`/sys/block/${basename(device)}/dev`, 'utf8')
-    .trim()
-    .split(':');
-  await runProgram('mknod', ['--mode=600', device, 'b', ...numbers]);
+export function isDiskMissing(directory: string): boolean {
+  return hasNodeDisk(directory) && !imagesOf(directory).every(hasMount);
 }

@@ -1,12 +1,12 @@
 // Cuts the power of lab machines. The moment of the cut is when their processes are stopped, which is one synchronous
 // loop for all machines. The slower steps follow while nothing runs. The link goes before the processes, because the
-// kernel would tell peers that their connections have closed. The disk does too, because the kernel would sync it when
-// it unmounts the containers.
+// kernel would tell peers that their connections have closed. The disk does too, because the kernel would sync the
+// volumes that it unmounts.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { powerCutWarning, remountDisk, shutDownDisk, syncSystemFiles } from './node-disk.ts';
+import { cutDiskPower, powerCutWarning, remountDisk } from './node-disk.ts';
 import { type LabPlan, labPaths, type MachinePlan } from './plan.ts';
 import { powerOf, powerOff, processesOf } from './power.ts';
 import { disconnectMachine } from './switch.ts';
@@ -43,8 +43,7 @@ export async function killMachines(
 }
 
 async function finishCut(directory: string, clock: Clock): Promise<void> {
-  await syncSystemFiles(directory);
-  await shutDownDisk(directory);
+  await cutDiskPower(directory);
   await powerOff(directory, clock);
   await remountDisk(directory, clock);
   rmSync(markerOf(directory), { force: true });

@@ -5,12 +5,12 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { controlDisk, type Disk, type DiskAction } from '../../lab/machines/disk-control.ts';
-import { createNodeDisk, diskOf, shutDownDisk, unmountDisk } from '../../lab/machines/node-disk.ts';
+import { createNodeDisk, imagesOf, shutDownDisk, unmountDisk } from '../../lab/machines/node-disk.ts';
 import { runChecked } from '../../lab/machines/tools.ts';
 import { until } from '../support/real-cluster.ts';
 
 const machines = [mkdtempSync('/tmp/tdisk-'), mkdtempSync('/tmp/tdisk-')];
-const [own, other] = machines.map(diskOf) as [Disk, Disk];
+const [own, other] = machines.map((machine) => imagesOf(machine)[0]) as [Disk, Disk];
 const write = ({ mountPoint }: Disk, name: string) =>
   writeFile(join(mountPoint, name), 'text', { flush: true });
 

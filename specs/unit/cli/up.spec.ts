@@ -139,6 +139,7 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
   expect(found.get('root')!.found).toContain('without CAP_CHOWN, ');
   expect(found.get('crun')).toMatchObject({ verdict: 'missing', cure: 'apt-get install crun' });
   expect(found.get('restic')).toMatchObject({ verdict: 'warning', cure: 'apt-get install restic' });
+  expect(found.get('perl')).toMatchObject({ verdict: 'warning', cure: 'apt-get install perl' });
   expect(found.get('iproute2')).toBeUndefined();
   expect(found.get('cgroups')).toMatchObject({ verdict: 'warning', cure: 'boot with cgroup_enable=memory' });
   expect(found.get('bridge-nf')).toMatchObject({ verdict: 'warning' });

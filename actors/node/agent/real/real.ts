@@ -134,7 +134,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const computerInfo = await computerInfoFor(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const { containerLimits } = options.defaults;
-  const levels = realLevels({ nodePath: paths.files, imagePath, containerLimits });
+  const levels = realLevels({ nodePath: paths.volumes, imagePath, containerLimits });
   const capacity = await applyCapacity({ ...options, computerInfo, levels, cgroups });
   const network = networkOf(options, computerInfo, signal);
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));

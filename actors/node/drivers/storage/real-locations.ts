@@ -5,6 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { runOnPath } from '../files/real-shares.ts';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
@@ -56,6 +57,14 @@ export async function placeVolume(entry: string, folder: string | undefined): Pr
   // The link comes before the data, so that a crash leaves no data without an entry.
   if (isNew) await symlink(path, entry);
   return path;
+}
+
+/**
+ * Otherwise a power cut could leave a bound claim without its volume. A failure is ignored, because some network file
+ * systems cannot sync a directory.
+ */
+export async function syncNewVolume(entry: string, path: string): Promise<void> {
+  await runOnPath(path, 'sync', ['--', ...new Set([path, dirname(path), dirname(entry)])]);
 }
 
 /** Node's recursive `mkdir` never returns if a file system refuses with ENOENT, as /proc does. */

@@ -56,6 +56,7 @@ import {
   PRIVATE_MODE,
   placeVolume,
   removeWorkFolders,
+  syncNewVolume,
   trashOf,
 } from './real-locations.ts';
 import { limitDirectory, projectQuotaMount } from './real-quota.ts';
@@ -167,6 +168,7 @@ class RealStorage implements InternalStorage {
     if (provisioner === LOOP) {
       const fsType = request.volumeMode === 'Filesystem' ? fileSystemOf(request.parameters) : undefined;
       await createDiskImage(path, sizeBytes, fsType, await this.keptBytes(path));
+      await syncNewVolume(entry, path);
       return { ...result, source: { local: { path, ...(fsType && { fsType }) } } };
     }
     if (request.from && 'snapshotHandle' in request.from) {
@@ -183,6 +185,7 @@ class RealStorage implements InternalStorage {
       await userPaths.chmod(path, WORLD_WRITABLE_MODE);
       await this.limit(path, sizeBytes);
     }
+    await syncNewVolume(entry, path);
     return { ...result, source: { local: { path } } };
   }
 
