@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
-import { monitorSpace } from '../../lab/machines/disk-space.ts';
+import { monitorSpace, startSpaceMonitor } from '../../lab/machines/disk-space.ts';
 import { checkImages } from '../../lab/machines/images.ts';
 import {
   fillDisks,
@@ -148,9 +148,16 @@ const VERBS: Readonly<Record<string, Verb>> = {
   run: async (...args) => (await import('../lab/run.ts')).runLabScenario(...args),
   'serve-leases': async (session, [onExit], flags) => {
     const { serveLeases } = await import('../../lab/machines/scenario/lease-server.ts');
-    await serveLeases(requireLab(session, flags), onExit === 'remove', session.clock, session.io.signal);
+    const plan = requireLab(session, flags);
+    const ended = new AbortController();
+    // This process lives as long as a temporary lab, which therefore needs no `serve-disks`.
+    if (onExit === 'remove') void monitorSpace(plan, session.clock, ended.signal);
+    await serveLeases(plan, onExit === 'remove', session.clock, session.io.signal).finally(() =>
+      ended.abort(),
+    );
   },
-  'serve-disks': (session, _names, flags) => monitorSpace(requireLab(session, flags), session.clock, session.io.signal),
+  'serve-disks': (session, _names, flags) =>
+    monitorSpace(requireLab(session, flags), session.clock, session.io.signal),
   'serve-nats': async ({ clock, io }, _names, flags) => {
     if (flags.directory === undefined) throw new UsageError('flag needs an argument: --directory', 'lab');
     await serveNats(flags.directory, clock, io.signal);
@@ -193,6 +200,7 @@ async function up(session: Session, names: string[], flags: LabFlags): Promise<v
   const plan = await createLab(requested, session.clock);
   try {
     await startLab(plan, images, tools);
+    startSpaceMonitor(plan);
   } catch (error) {
     // Remove a lab that failed to start.
     await removeLab({ ...plan, clock: session.clock });

@@ -25,8 +25,10 @@ import {
   membersOf,
   NATS_PORT,
 } from './plan.ts';
+import { allFinished } from './tools.ts';
 
 const CONNECT_MS = 10_000;
+const CONCURRENT_TOKENS = 4;
 const TOKEN_MS = 86_400_000;
 const CREDENTIAL_MS = 30 * TOKEN_MS;
 
@@ -89,7 +91,7 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
   const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
   const { world, nats, context } = await connectWithContext({ ...options, withinMs: CONNECT_MS });
   try {
-    for (const machine of plan.machines.filter(({ isMember }) => !isMember)) {
+    const writeTokens = async (machine: MachinePlan) => {
       for (const role of ['host', 'node'] as const) {
         if (!machine.roles.includes(role) || (role === 'host' && machine === first)) continue;
         const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };
@@ -98,7 +100,10 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
         const { text } = await createToken({ ...world, context }, spec);
         writePrivate(token(machine.name, role), `${text}\n`);
       }
-    }
+    };
+    const joining = plan.machines.filter(({ isMember }) => !isMember);
+    for (let at = 0; at < joining.length; at += CONCURRENT_TOKENS)
+      await allFinished(joining.slice(at, at + CONCURRENT_TOKENS).map(writeTokens));
   } finally {
     await nats.close();
   }

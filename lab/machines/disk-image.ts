@@ -1,6 +1,16 @@
 // Creates, mounts and unmounts a sparse ext4 image. It is mounted on the computer, where its files stay readable while
 // its machine is off.
-import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, statfsSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  statfsSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';

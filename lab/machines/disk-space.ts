@@ -25,7 +25,16 @@ const nodesWithDisks = ({ directory, machines }: LabPlan): string[] =>
 export function startSpaceMonitor(plan: LabPlan): void {
   if (nodesWithDisks(plan).length === 0) return;
   const { name, directory } = plan;
-  const command = [process.execPath, programPath(), 'lab', 'serve-disks', '--name', name, '--directory', directory];
+  const command = [
+    process.execPath,
+    programPath(),
+    'lab',
+    'serve-disks',
+    '--name',
+    name,
+    '--directory',
+    directory,
+  ];
   spawn('nsenter', [`--net=${namespacePath(namespaceOf(name, SWITCH))}`, '--', ...command], {
     detached: true,
     cwd: '/',
@@ -36,9 +45,10 @@ export function startSpaceMonitor(plan: LabPlan): void {
 
 /** Runs until the lab is removed. */
 export async function monitorSpace(plan: LabPlan, clock: Clock, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted && existsSync(labPaths(plan.directory).plan)) {
+  const paths = labPaths(plan.directory);
+  while (!signal.aborted && existsSync(paths.plan)) {
     // A check can fail while a power cut unmounts an image.
-    await checkSpace(plan).catch(() => {});
+    if (existsSync(paths.completeMarker)) await checkSpace(plan).catch(() => {});
     await clock.sleep(POLL_MS, signal);
   }
 }

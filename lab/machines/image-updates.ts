@@ -1,12 +1,13 @@
 // Adds image archives to a lab that is up.
+
+import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Runtime } from '../../actors/node/ports/runtime.ts';
-import { checkHealthy } from './scenario/machine-run.ts';
 import { openArchives, pushArchive } from '../registry/archives.ts';
 import { archivesIn, type LabImage } from './images.ts';
 import { type LabPlan, labPaths, registryUrl } from './plan.ts';
+import { checkHealthy } from './scenario/machine-run.ts';
 import { connectRuntime } from './scenario/node-observer.ts';
 
 /** For a node that has just booted. */
@@ -25,7 +26,9 @@ export async function updateImages(plan: LabPlan, images: readonly LabImage[], c
     try {
       await work(runtime);
     } catch (cause) {
-      throw new TroupeError('SETUP', `cannot update the images of ${name}: ${(cause as Error).message}`, { cause });
+      throw new TroupeError('SETUP', `cannot update the images of ${name}: ${(cause as Error).message}`, {
+        cause,
+      });
     } finally {
       runtime.close();
     }

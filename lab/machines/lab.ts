@@ -7,12 +7,11 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { markLabComplete } from './completeness.ts';
 import { createLabCredentials, issueLabAdministrator, writeJoinTokens } from './credentials.ts';
 import { createNatsDisk } from './disk.ts';
-import { startSpaceMonitor } from './disk-space.ts';
 import { changeFaults, faultsAfterHealing, readFaults, restoreFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { applicationFaultsOf } from './leased-faults.ts';
 import { removeRelay } from './link-impairment.ts';
-import { keepLogs } from './logs.ts';
+import { hasLog, INIT_LOG, keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
 import { removeManualFaults } from './manual-faults.ts';
 import { formCluster } from './members.ts';
@@ -33,7 +32,7 @@ import { isCutUnfinished, killMachines } from './power-cut.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
 import { waitForFirstHost, waitForLabNodes, waitForNatsServers, waitForRegistry } from './ready.ts';
 import type { LinkImpairment } from './relay.ts';
-import { connectMachine } from './switch.ts';
+import { connectMachine, disconnectMachine } from './switch.ts';
 import { allFinished } from './tools.ts';
 
 export { killMachines };
@@ -100,34 +99,19 @@ export function readLab(directory: string): LabPlan | undefined {
  * a lab that failed to start, so the error names a directory with copies of its logs.
  */
 export async function startLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
-  const { clock, progress } = tools;
-  const step = progress.step('starting the switch');
-  const paths = labPaths(plan.directory);
+  const step = tools.progress.step('starting machines');
+  const failed = new AbortController();
+  const stageTools = { ...tools, signal: AbortSignal.any([tools.signal, failed.signal]) };
   try {
-    const createDisks = async (machines: readonly MachinePlan[]) => {
-      for (const { name, roles } of machines) {
-        if (roles.includes('nats')) await createNatsDisk(paths.machine(name));
-        if (roles.includes('node')) await createNodeDisk(paths.machine(name));
-      }
-    };
-    const plainNodes = plan.machines.filter(({ roles }) => roles.every((role) => role === 'node'));
-    writeSwitchFiles(plan);
-    await allFinished([
-      createDisks(plan.machines.filter((machine) => !plainNodes.includes(machine))),
-      powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock),
-    ]);
-    const startControlPlane = membersOf(plan).length > 0 ? startMembers : startServersAndFirstHost;
-    const pushImages = async () => {
-      step.update('serving images');
-      await waitForRegistry(plan, tools);
-      await serveImages(plan, images, (line) => step.update(line));
-    };
-    await allFinished([startControlPlane(plan, tools, step, pushImages), createDisks(plainNodes)]);
-    await writeJoinTokens(plan, tools);
-    step.update('starting machines');
-    await allFinished(plan.machines.map((machine) => configureAndStart(plan, machine, tools)));
+    const stages = [membersOf(plan).length > 0 ? startWithMembers : startWithServers, startRegistry];
+    // The first error ends the other stage, which must finish before the caller removes the lab.
+    await Promise.all(
+      stages.map((stage) =>
+        stage(plan, stageTools, step, images).catch((error: unknown) => failed.abort(error)),
+      ),
+    );
+    failed.signal.throwIfAborted();
     await waitForLabNodes(plan, tools, step);
-    startSpaceMonitor(plan);
     markLabComplete(plan);
   } catch (error) {
     const kept = tools.signal.aborted ? undefined : keepLogs(plan);
@@ -138,35 +122,54 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
   }
 }
 
-async function startMembers(
+async function startRegistry(
   plan: LabPlan,
   tools: LabTools,
   step: Step,
-  pushImages: () => Promise<void>,
+  images: readonly LabImage[],
 ): Promise<void> {
-  for (const machine of membersOf(plan)) await configureAndStart(plan, machine, tools);
-  await pushImages();
-  await formCluster(plan, tools, step);
-  await issueLabAdministrator(plan);
+  writeSwitchFiles(plan);
+  await powerOn(
+    labPaths(plan.directory).machine(SWITCH),
+    SWITCH,
+    namespaceOf(plan.name, SWITCH),
+    tools.clock,
+  );
+  await waitForRegistry(plan, tools);
+  await serveImages(plan, images, (line) => step.update(line));
 }
 
-async function startServersAndFirstHost(
-  plan: LabPlan,
-  tools: LabTools,
-  step: Step,
-  pushImages: () => Promise<void>,
-): Promise<void> {
-  step.update('starting nats-server');
+async function startWithMembers(plan: LabPlan, tools: LabTools, step: Step): Promise<void> {
+  for (const { name } of membersOf(plan)) await createNatsDisk(labPaths(plan.directory).machine(name));
+  await configureAndStart(plan, plan.machines, tools);
+  await formCluster(plan, tools, step);
+  await issueLabAdministrator(plan);
+  await writeJoinTokens(plan, tools);
+}
+
+/** The machines boot while the control plane starts, and then wait for their tokens. */
+async function startWithServers(plan: LabPlan, tools: LabTools, step: Step): Promise<void> {
   const servers = plan.machines.filter(({ roles }) => roles.includes('nats'));
+  for (const { name } of servers) await createNatsDisk(labPaths(plan.directory).machine(name));
   await createLabCredentials(plan, servers, tools.clock);
   writeNatsSettings(plan, servers);
-  for (const machine of servers) await configureAndStart(plan, { ...machine, roles: ['nats'] }, tools);
+  if (servers.length > 1) {
+    // The first host chooses the number of replicas by the servers that it finds.
+    await configureAndStart(plan, servers, tools, ['nats']);
+    await waitForNatsServers(plan, servers, tools);
+  }
+  const controlPlane = [...new Set([...servers, firstHost(plan)])];
+  await configureAndStart(plan, controlPlane, tools);
+  await configureAndStart(
+    plan,
+    plan.machines.filter((machine) => !controlPlane.includes(machine)),
+    tools,
+  );
+  step.update('starting nats-server');
   await waitForNatsServers(plan, servers, tools);
-  const first = firstHost(plan);
-  await configureAndStart(plan, { ...first, roles: first.roles.filter((role) => role !== 'node') }, tools);
-  await pushImages();
   step.update('waiting for the first host');
   await waitForFirstHost(plan, tools);
+  await writeJoinTokens(plan, tools);
 }
 
 /** Powers the machine on, unless it is already on or paused. Errors: `SETUP`. */
@@ -175,6 +178,9 @@ export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: C
   if (isCutUnfinished(directory)) await killMachine(plan, machine, tools);
   if (powerOf(directory) !== 'off') return;
   if (isDiskMissing(directory)) await remountDisk(directory, tools.clock);
+  // A relay from before the power-off still uses a link that no longer exists.
+  await removeRelay(plan, machine, tools.clock);
+  await disconnectMachine(plan, machine.name);
   await boot(plan, machine, tools);
 }
 
@@ -293,16 +299,26 @@ export function requireRoot(): void {
   throw new TroupeError('SETUP', 'creating machines needs root. Run as root, or with sudo.');
 }
 
-/** Writes the machine's units, and starts it if it is off. A running machine picks up new units by itself. */
-async function configureAndStart(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
-  writeMachineFiles(plan, machine);
-  await startMachine(plan, machine, tools);
+/** Writes the machines' units, and boots the new ones. A running machine picks up new units by itself. */
+function configureAndStart(
+  plan: LabPlan,
+  machines: readonly MachinePlan[],
+  tools: ClockTools,
+  onlyRoles?: MachinePlan['roles'],
+): Promise<void> {
+  return allFinished(
+    machines.map(async (machine) => {
+      const directory = labPaths(plan.directory).machine(machine.name);
+      const isNew = !hasLog(directory, INIT_LOG);
+      if (isNew && machine.roles.includes('node')) await createNodeDisk(directory);
+      writeMachineFiles(plan, { ...machine, roles: onlyRoles ?? machine.roles });
+      if (isNew) await boot(plan, machine, tools);
+    }),
+  );
 }
 
 async function boot(plan: LabPlan, machine: MachinePlan, { clock }: ClockTools): Promise<void> {
   const { name } = machine;
-  // A relay from before the power-off still uses a link that no longer exists.
-  await removeRelay(plan, machine, clock);
   await connectMachine(plan, machine);
   await restoreFaults(plan, clock);
   await powerOn(labPaths(plan.directory).machine(name), name, namespaceOf(plan.name, name), clock);

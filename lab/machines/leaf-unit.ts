@@ -1,5 +1,5 @@
 // The leaf node of a lab machine: a nats-server that links to the lab's servers with the credential of the machine's
-// node. It fails until the node has joined and saved that credential, and the machine's init restarts it.
+// node. It starts once the node has joined and saved that credential.
 import { join } from 'node:path';
 import { findServer, writePrivate } from '../../daemon/nats-server/index.ts';
 import { OWN_MAX_PAYLOAD_BYTES } from '../../messaging/checks.ts';
@@ -8,6 +8,7 @@ import { type LabPlan, LEAFNODE_PORT, labPaths } from './plan.ts';
 /** Not the usual client port, which a nats-server on a shared machine has. */
 const LEAF_ADDRESS = '127.0.0.1:4223';
 export const LEAF_URL = `nats://${LEAF_ADDRESS}`;
+const AFTER_FILE = 'until [ -s "$0" ]; do sleep 0.1; done; exec "$@"';
 
 /** Writes the server's configuration, and returns its command line. */
 export function leafUnit(plan: LabPlan, name: string): string[] {
@@ -26,5 +27,6 @@ export function leafUnit(plan: LabPlan, name: string): string[] {
     leafnodes: { remotes: [remote] },
   };
   writePrivate(fileOf('leaf.conf'), JSON.stringify(configuration, null, 2));
-  return [plan.natsServer ?? findServer(process.env), '--config', fileOf('leaf.conf')];
+  const server = [plan.natsServer ?? findServer(process.env), '--config', fileOf('leaf.conf')];
+  return ['sh', '-c', AFTER_FILE, remote.tls.ca_file, ...server];
 }

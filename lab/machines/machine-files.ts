@@ -3,7 +3,7 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state/state-directory.ts';
-import { programPath } from '../../daemon/supervision/roles.ts';
+import { programPath, roleArguments } from '../../daemon/supervision/roles.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
 import { LEAF_URL, leafUnit } from './leaf-unit.ts';
@@ -17,6 +17,9 @@ import {
   registryUrl,
   SWITCH,
 } from './plan.ts';
+
+/** Pipes the file $0 to a command once it exists, so that the command loads while the first host starts. */
+const WITH_TOKEN = '{ until [ -s "$0" ]; do sleep 0.05; done; cat "$0"; } | "$@"';
 
 /** The switch runs the registry. */
 export function writeSwitchFiles(plan: LabPlan): void {
@@ -45,17 +48,18 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
 function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> {
   const { name, roles } = machine;
   const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
-  const program = [process.execPath, ...installClock(stateDirectory.directory), programPath()];
+  const node = [process.execPath, ...installClock(stateDirectory.directory)];
   const directory = ['--directory', stateDirectory.directory];
   const tokenOf = (role: 'host' | 'node') => labPaths(plan.directory).token(name, role);
   const member = (role: 'host' | 'node', memberName: string, joins: boolean) => {
-    const flags = [...directory, '--context-file', stateDirectory.contextOf(role), '--name', memberName];
-    return [...program, role, ...flags, ...(joins ? ['--token-file', tokenOf(role)] : [])];
+    const flags = ['--context-file', stateDirectory.contextOf(role), '--name', memberName];
+    const command = [...node, ...roleArguments(role, stateDirectory.directory, flags)];
+    return joins ? ['sh', '-c', WITH_TOKEN, tokenOf(role), ...command, '--token', '-'] : command;
   };
   const units: Record<string, string[]> = {};
   if (roles.includes('nats')) {
     const server = plan.natsServer ? [`NATS_SERVER=${plan.natsServer}`] : [];
-    units.nats = [...server, ...program, 'lab', 'serve-nats', ...directory, '--name', plan.name];
+    units.nats = [...server, ...node, programPath(), 'lab', 'serve-nats', ...directory, '--name', plan.name];
   }
   const isFirst = firstHost(plan).name === name;
   if (roles.includes('host'))

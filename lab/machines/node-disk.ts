@@ -8,8 +8,18 @@
 //
 // The machine's keys, logs and NATS store are on neither image, so no fault of this disk reaches the control plane.
 // A node has a plain folder instead if the computer cannot mount images, or if its lab predates them.
-import { existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
+import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
@@ -57,7 +67,7 @@ export async function createNodeDisk(directory: string): Promise<void> {
   const [data, system] = imagesOf(directory);
   mkdirSync(fileOf(directory, ''), { recursive: true, mode: 0o700 });
   try {
-    await runChecked('perl', ['-e', '1']);
+    if (!(await findProgram('perl'))) throw new Error('perl is not installed: apt-get install perl');
     await createImage(data);
     await createImage(system);
   } catch (error) {
@@ -87,10 +97,12 @@ async function mountSystemFolders(directory: string): Promise<void> {
 
 /** What to tell the user at a power cut of a node. Undefined if the node loses its unsynced data. */
 export function powerCutWarning(directory: string): string | undefined {
-  const because = (reason: string) => `a power cut of ${basename(directory)} loses no data, because ${reason}`;
+  const because = (reason: string) =>
+    `a power cut of ${basename(directory)} loses no data, because ${reason}`;
   if (!hasNodeDisk(directory)) return because(whyNoDisk(directory));
   if (isMarked(directory, 'stalled')) return because('its disk was synced when it stalled');
-  if (hasLostLinks(directory)) return because('troupe down has erased the layout of its disk: create a new lab');
+  if (hasLostLinks(directory))
+    return because('troupe down has erased the layout of its disk: create a new lab');
   return undefined;
 }
 
@@ -114,7 +126,10 @@ export function diskFaultsOf(directory: string): DiskFaults {
 }
 
 /** Starts or ends the given faults, which last through power cuts. Idempotent. Errors: `SETUP`. */
-export async function setDiskFaults(directory: string, { isFull, isStalled }: Partial<DiskFaults>): Promise<void> {
+export async function setDiskFaults(
+  directory: string,
+  { isFull, isStalled }: Partial<DiskFaults>,
+): Promise<void> {
   if (isFull !== undefined) await (isFull ? startFault : endFault)(directory, 'full');
   if (isStalled !== undefined) await (isStalled ? startFault : endFault)(directory, 'stalled');
 }
@@ -142,7 +157,8 @@ async function startFault(directory: string, marker: Marker): Promise<void> {
 
 async function endFault(directory: string, marker: Marker): Promise<void> {
   if (!isMarked(directory, marker)) return;
-  const staysFull = marker !== 'stalled' && isMarked(directory, 'full') && isMarked(directory, 'out-of-space');
+  const staysFull =
+    marker !== 'stalled' && isMarked(directory, 'full') && isMarked(directory, 'out-of-space');
   for (const disk of staysFull ? [] : imagesOf(directory)) {
     // An image that is not mounted has no fault, as after an interrupted power cut.
     if (await isDiskMounted(disk)) await controlDisk(disk, marker === 'stalled' ? 'thaw' : 'free');

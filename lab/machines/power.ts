@@ -33,8 +33,11 @@ const EXIT_TIMEOUT_MS = 10_000;
  * line, which is restarted with exponential backoff whenever it exits. Each exit is logged in machine.log, with the
  * number of short runs in a row. New units are found within a second. The shell also reaps orphaned processes while
  * it sleeps. It first unmounts the disks of other machines, of any lab, which its mount namespace has inherited.
+ * It announces its start on descriptor 3.
  */
-const INIT = `set -e
+const INIT = `echo >&3
+exec 3>&-
+set -e
 directory=$1
 if mountpoint -q /run/netns; then umount -l /run/netns; fi
 findmnt -lno TARGET -t ext4 | while read -r point; do
@@ -93,7 +96,7 @@ export async function powerOn(
   const child = spawn('nsenter', [...args, 'sh', '-c', INIT, INIT_MARKER, directory, name], {
     detached: true,
     cwd: '/',
-    stdio: ['ignore', log, log],
+    stdio: ['ignore', log, log, 'pipe'],
     // The machine does not inherit the caller's environment.
     env: { PATH: systemPath(), HOME: '/root' },
   });
@@ -102,12 +105,10 @@ export async function powerOn(
   for (const event of ['exit', 'error'] as const) child.once(event, () => (hasExited = true));
   child.unref();
   let isUp = false;
-  const isSettled = () => {
-    // During exec, the init process briefly has no command line.
-    isUp = programOf(initPidOf(directory)) === 'sh';
-    return isUp || hasExited;
-  };
-  if ((await poll(processPolling(clock, BOOT_TIMEOUT_MS), undefined, isSettled)) && isUp) return;
+  const announcement = child.stdio[3]!.on('data', () => (isUp = true)).on('error', () => {});
+  await poll(processPolling(clock, BOOT_TIMEOUT_MS), undefined, () => isUp || hasExited);
+  announcement.destroy();
+  if (isUp) return;
   throw new TroupeError('SETUP', `machine ${name} failed to start${logTail(directory, INIT_LOG)}`);
 }
 

@@ -1,11 +1,13 @@
 // Waits for each stage of a lab's startup, and reports progress. A stage fails when it stalls, or as soon as a
 // process of the lab keeps exiting. The error names the process, and includes the last lines of its log.
+import { statSync } from 'node:fs';
 import { get } from 'node:http';
 import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { fetchServerInfo } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import type { Step } from '../../daemon/reporting.ts';
+import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -72,12 +74,21 @@ export function waitForLabNodes(plan: LabPlan, waitOptions: WaitOptions, step: S
   const names = plan.machines.filter(({ roles }) => roles.includes('node')).map(({ name }) => name);
   return asClient(plan, waitOptions, (client) =>
     until(plan, waitOptions, 'node', async () => {
-      const ready = (await nodesOf(client))?.filter(isReady).map(({ metadata }) => metadata.name) ?? [];
+      // Listing nodes would take CPU time from the start, so the agents' own markers are awaited first.
+      const registered = names.filter((name) => hasRegistered(labPaths(plan.directory).machine(name)));
+      const ready =
+        registered.length < names.length
+          ? registered
+          : ((await nodesOf(client))?.filter(isReady).map(({ metadata }) => metadata.name) ?? []);
       const missing = names.filter((name) => !ready.includes(name));
-      step.update(`waiting for ${missing.join(', ')} to be Ready`);
+      if (missing.length > 0) step.update(`waiting for ${missing.join(', ')} to be Ready`);
       return missing;
     }),
   );
+}
+
+function hasRegistered(directory: string): boolean {
+  return Boolean(statSync(statePaths(directory).ready, { throwIfNoEntry: false })?.size);
 }
 
 async function asClient<T>(
@@ -119,13 +130,14 @@ async function until(
   missing: () => Promise<readonly string[]>,
 ): Promise<void> {
   const progress = new StageProgress(clock);
-  let checkAt = 0;
+  let checkAt = clock.monotonic() + CHECK_PROCESSES_MS;
+  let off: string[] = [];
   const isDone = await poll({ clock, delayMs: POLL_MS }, signal, async () => {
     const machines = await missing();
     if (machines.length === 0) return true;
     if (clock.monotonic() < checkAt) return false;
     checkAt = clock.monotonic() + CHECK_PROCESSES_MS;
-    checkProcesses(plan);
+    off = checkProcesses(plan, off);
     for (const name of machines) {
       const log = readLog(labPaths(plan.directory).machine(name), unit);
       progress.observe(`${name} of ${machines.length}`, log.split('\n').slice(-RECENT_LINES));
@@ -147,12 +159,17 @@ function respondsOk(url: string): Promise<boolean> {
   });
 }
 
-/** Throws if a machine that was started is off, or if one of its units keeps exiting. */
-function checkProcesses(plan: LabPlan): void {
+/**
+ * Returns the machines that were started and are off. Throws if a unit keeps exiting, or if such a machine was off at
+ * the previous check too: one that boots has no command line during an exec.
+ */
+function checkProcesses(plan: LabPlan, offBefore: readonly string[]): string[] {
   const running = machineDirectories();
+  const off: string[] = [];
   for (const name of machineNames(plan)) {
     const directory = labPaths(plan.directory).machine(name);
-    if (hasLog(directory, INIT_LOG) && !running.includes(directory))
+    if (hasLog(directory, INIT_LOG) && !running.includes(directory)) off.push(name);
+    if (off.includes(name) && offBefore.includes(name))
       throw new TroupeError('SETUP', `the init of ${name} exited${logTail(directory, INIT_LOG)}`);
     for (const [unit, exits] of exitsInARow(directory)) {
       if (exits < MAX_EXITS_IN_A_ROW) continue;
@@ -160,6 +177,7 @@ function checkProcesses(plan: LabPlan): void {
       throw new TroupeError('SETUP', `${problem}${logTail(directory, unit)}`);
     }
   }
+  return off;
 }
 
 /** Shows the log of the unit on the first of these machines. */

@@ -44,14 +44,15 @@ export async function createSwitch(plan: LabPlan): Promise<void> {
   await ipBatch(namespace, [`link set box master ${segmentBridge(0)} up`]);
 }
 
-/** Creates a machine's network namespace, link and address, replacing any that exist. */
+/** Creates a machine's network namespace, link and address. */
 export async function connectMachine(plan: LabPlan, machine: MachinePlan): Promise<void> {
   const namespace = namespaceOf(plan.name, machine.name);
   const switchNamespace = namespaceOf(plan.name, SWITCH);
-  await disconnectMachine(plan, machine.name);
   await runChecked('ip', ['netns', 'add', namespace]);
-  const port = ['link', 'add', machine.name, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace];
-  await runChecked('ip', ['-n', switchNamespace, ...port]);
+  await ipBatch(switchNamespace, [
+    `link add ${machine.name} type veth peer name eth0 netns ${namespace}`,
+    `link set ${machine.name} master ${segmentBridge(machine.segment)} up`,
+  ]);
   await ipBatch(namespace, [
     'link set lo up',
     `link set eth0 address ${macOf(machine.address)}`,
@@ -59,7 +60,6 @@ export async function connectMachine(plan: LabPlan, machine: MachinePlan): Promi
     'link set eth0 up',
     `route add default via ${gatewayOf(plan.segments[machine.segment]!)}`,
   ]);
-  await ipBatch(switchNamespace, [`link set ${machine.name} master ${segmentBridge(machine.segment)} up`]);
 }
 
 /** Deletes the machine's link and network namespace, if they exist. */

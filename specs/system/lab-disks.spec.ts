@@ -4,13 +4,13 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { killMachine } from '../../lab/machines/lab.ts';
-import { systemClock } from '../../messaging/system/index.ts';
 import { setDiskFaults, shutDownDisk } from '../../lab/machines/node-disk.ts';
 import { registryUrl } from '../../lab/machines/plan.ts';
 import { initPidOf } from '../../lab/machines/power.ts';
 import { runChecked } from '../../lab/machines/tools.ts';
 import { writeOciArchive } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 import { podWithClaims } from '../support/claim-pods.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
 import { busybox, troupe, until } from '../support/real-cluster.ts';
@@ -39,7 +39,8 @@ async function createPod(name: string, node: string, claims: Record<string, obje
     { name: 'empty', emptyDir: {} },
     { name: 'host', hostPath: { path: join(scratch, name), type: 'DirectoryOrCreate' } },
   );
-  for (const one of ['empty', 'host']) pod.spec.containers[0].volumeMounts.push({ name: one, mountPath: `/${one}` });
+  for (const one of ['empty', 'host'])
+    pod.spec.containers[0].volumeMounts.push({ name: one, mountPath: `/${one}` });
   pod.spec.restartPolicy = 'Always';
   pod.spec.priorityClassName = 'system-node-critical';
   pod.spec.nodeSelector = { 'kubernetes.io/hostname': node };
@@ -87,13 +88,19 @@ test('a power cut of all machines keeps only synced data, also while the compute
 });
 
 test('a container that exits before a power cut syncs no volume of its node', async () => {
-  const each = (script: string) => inPod('b', `for at in /data/b /empty /host /root; do cd $at; ${script}; done`);
+  const each = (script: string) =>
+    inPod('b', `for at in /data/b /empty /host /root; do cd $at; ${script}; done`);
   await each('echo synced > g; sync g .; echo edited 1<> g');
   await lab.client.create(busybox('job', ['true'], { restartPolicy: 'Never', nodeName: 'n2' }));
-  await until('the container exits', async () => (await lab.client.get('pods', 'job')).status?.phase === 'Succeeded' || undefined);
+  await until(
+    'the container exits',
+    async () => (await lab.client.get('pods', 'job')).status?.phase === 'Succeeded' || undefined,
+  );
   await lab.lab('kill', 'n2');
   await lab.lab('heal');
-  expect(await each('echo $at $(cat g 2> /dev/null)')).toBe('/data/b synced\n/empty synced\n/host edited\n/root');
+  expect(await each('echo $at $(cat g 2> /dev/null)')).toBe(
+    '/data/b synced\n/empty synced\n/host edited\n/root',
+  );
 });
 
 test('a power cut undoes a rename that was not synced, and keeps the log', async () => {
@@ -103,24 +110,42 @@ test('a power cut undoes a rename that was not synced, and keeps the log', async
   await runChecked('sh', ['-c', 'sync -f "$0" && mv "$0" "$0.renamed"', file!]);
   await cutN2();
   expect(await inPod('b', 'ls /empty/old*')).toBe('/empty/old');
-  expect(await runChecked('grep', ['-r', 'words', join(folder('n2'), 'node/agent/logs')])).toContain('last words');
+  expect(await runChecked('grep', ['-r', 'words', join(folder('n2'), 'node/agent/logs')])).toContain(
+    'last words',
+  );
 });
 
 test('a pod whose volumes were created just before a power cut starts again', async () => {
   await runChecked('sync', ['-f', join(folder('n2'), 'node')]);
   await createPod('new', 'n2', { new: {} });
-  await until('the pod runs', async () => (await lab.client.get('pods', 'new')).status?.phase === 'Running' || undefined);
+  await until(
+    'the pod runs',
+    async () => (await lab.client.get('pods', 'new')).status?.phase === 'Running' || undefined,
+  );
   await cutN2();
   expect(await inPod('new', 'stat -c %a /data/new /empty')).toBe('777\n777');
 });
 
 test('lab up --image changes nothing while a node is off, and waits for one that boots', async () => {
-  const up = ['lab', 'up', '--image', join(scratch, 'image.tar'), '--name', lab.name, '--directory', lab.plan.directory];
+  const up = [
+    'lab',
+    'up',
+    '--image',
+    join(scratch, 'image.tar'),
+    '--name',
+    lab.name,
+    '--directory',
+    lab.plan.directory,
+  ];
   const isServed = async () => (await fetch(`${registryUrl(lab.plan)}/v2/library/own/tags/list`)).ok;
   await lab.lab('kill', 'n2');
   const refused = { ...(await troupe(up)), isServed: await isServed() };
   await lab.lab('heal');
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('n2: run troupe lab heal'), isServed: false });
+  expect(refused).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('n2: run troupe lab heal'),
+    isServed: false,
+  });
   expect(await troupe(up)).toMatchObject({ code: 0 });
   expect(await isServed()).toBe(true);
 });
@@ -176,7 +201,9 @@ test('nodes cannot together fill the disk that holds their lab', async () => {
   mkdirSync(small);
   await runChecked('mount', ['-t', 'tmpfs', '-o', 'size=4G', 'tmpfs', small]);
   try {
-    expect(await troupe(['lab', 'up', '--nodes', '2', '--image', 'busybox', ...flags])).toMatchObject({ code: 0 });
+    expect(await troupe(['lab', 'up', '--nodes', '2', '--image', 'busybox', ...flags])).toMatchObject({
+      code: 0,
+    });
     for (const node of ['n1', 'n2']) await runChecked('fallocate', ['--length', '2G', fileOn(node, 'large')]);
     await untilOutcome('No space left');
     await troupe(['lab', 'disk', 'n2', '--full', ...flags]);

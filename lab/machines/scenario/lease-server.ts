@@ -1,7 +1,6 @@
 // The process that injects and heals the faults of a scenario or test. It outlives the runner, so that a fault ends
 // when its lease expires or the runner dies.
 import { once } from 'node:events';
-import { connect } from '../../../library/connect.ts';
 import { scopedClock } from '../../../library/scoped-clock.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { retry } from '../../../messaging/retry.ts';
@@ -74,6 +73,7 @@ export async function serveLeases(
 }
 
 async function uncordon(plan: LabPlan, node: string, clock: Clock): Promise<void> {
+  const { connect } = await import('../../../library/connect.ts');
   const delayMs = (attempt: number) => 2_000 * 2 ** attempt;
   await retry({ clock, delayMs, maxAttempts: UNCORDON_ATTEMPTS }, undefined, async () => {
     await using client = await connect({ contextFile: labPaths(plan.directory).context });
