@@ -19,7 +19,6 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
-import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
@@ -67,7 +66,7 @@ export async function createNodeDisk(directory: string): Promise<void> {
   const [data, system] = imagesOf(directory);
   mkdirSync(fileOf(directory, ''), { recursive: true, mode: 0o700 });
   try {
-    if (!(await findProgram('perl'))) throw new Error('perl is not installed: apt-get install perl');
+    await runChecked('perl', ['-e', '1']);
     await createImage(data);
     await createImage(system);
   } catch (error) {

@@ -5,7 +5,13 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { controlDisk, type Disk, type DiskAction } from '../../lab/machines/disk-control.ts';
-import { createNodeDisk, imagesOf, shutDownDisk, unmountDisk } from '../../lab/machines/node-disk.ts';
+import {
+  createNodeDisk,
+  imagesOf,
+  powerCutWarning,
+  shutDownDisk,
+  unmountDisk,
+} from '../../lab/machines/node-disk.ts';
 import { runChecked } from '../../lab/machines/tools.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -78,6 +84,16 @@ test('a disk is released although a mount namespace that has ended attached one 
   await unmountDisk(machines[1]!);
   await until('the image is unused', async () => (await loopDevices(other.image)).length === 0 || undefined);
 }, 60_000);
+
+test('without perl, a power cut warns and names it', async () => {
+  const machine = mkdtempSync('/tmp/tdisk-');
+  machines.push(machine);
+  await writeFile(join(machine, 'perl'), '#!/bin/sh\nexit 127\n', { mode: 0o755 });
+  const { PATH } = process.env;
+  process.env.PATH = `${machine}:${PATH}`;
+  await createNodeDisk(machine).finally(() => (process.env.PATH = PATH));
+  expect(powerCutWarning(machine)).toMatch(/loses no data.*needs loop devices, mkfs.ext4 and perl \(perl /);
+});
 
 test('an image is sparse', () => {
   expect(statSync(other.image).blocks * 512).toBeLessThan(64 * 2 ** 20);
