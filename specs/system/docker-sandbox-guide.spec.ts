@@ -76,8 +76,7 @@ test('on several machines, tenants run on different nodes, and return to their f
     await onFirst(`troupe cordon ${nodes.join(' ')}; troupe uncordon ${node}`);
     await outputOf(`on-${node}`, `printf ${node} >file`);
   }
-  const placed = await onFirst("troupe get pods -o 'jsonpath={.items[*].spec.nodeName}'");
-  expect(placed.split(' ').sort()).toEqual(nodes);
+  expect((await onFirst('troupe get pods -o wide')).match(/\bm\d\b/g)!.sort()).toEqual(nodes);
   await onFirst('troupe uncordon m1 m2; troupe delete pods --all');
   for (const node of nodes) expect(await outputOf(`on-${node}`, 'cat file')).toBe(node);
 });

@@ -79,6 +79,12 @@ const pods = async (): Promise<Pod[]> =>
   JSON.parse((await troupe(['get', 'pods', '-o', 'json', '--directory', directory])).stdout).items;
 
 const cli = (args: string) => shell(`npx troupe ${args} --directory /var/lib/sandboxes`);
+
+async function volumeOf(tenant: string): Promise<string> {
+  const { stdout: claim } = await run(tenant, 'hostname');
+  return JSON.parse(await cli(`get pvc ${claim.trim()} -o json`)).spec.volumeName;
+}
+
 /** The service answers 503 between the end of a container and its replacement. */
 const eventually = (tenant: string, script: string) =>
   until(
@@ -250,13 +256,11 @@ describe('another tenant keeps its files and processes, and a third starts, whil
 
   accident('sends 100 commands at once [long]', async () => {
     await run(careless, `mkfifo gate; sleep 600 <>gate ${BACKGROUND}`);
-    const image = await cli(
-      `get pvc ${(await run(careless, 'hostname')).stdout.trim()} -o 'jsonpath={.spec.volumeName}'`,
-    );
+    const volume = await volumeOf(careless);
     const results = Promise.all(Array.from({ length: 100 }, () => run(careless, 'read line <gate')));
     await expectOthersUnharmed();
     // The tenant has no place for a further command, so the gate is opened from the node.
-    await shell(`seq 100 >"$(findmnt -rno TARGET | grep -m1 ${image})/work/gate"`);
+    await shell(`seq 100 >"$(findmnt -rno TARGET | grep -m1 ${volume})/work/gate"`);
     expect(await results).toMatchObject(Array(100).fill({ exitCode: 0 }));
   });
 
@@ -287,7 +291,7 @@ describe('another tenant keeps its files and processes, and a third starts, whil
 });
 
 test('a tenant that does not fit is told why, and starts once there is room [long]', async () => {
-  const image = await cli("get pv -o 'jsonpath={.items[0].spec.local.path}'");
+  const image = JSON.parse(await cli(`get pv ${await volumeOf('ada')} -o json`)).spec.local.path;
   // A sparse image reserves the whole disk, and uses none of it.
   await shell(`truncate -s 8T ${image}-sparse`);
   await expect(run('late', 'true')).rejects.toThrow(/: 503 .*persistent volumes/);
@@ -302,8 +306,8 @@ test('a tenant that does not fit is told why, and starts once there is room [lon
 }, 400_000);
 
 test("deleting a tenant's actor removes its files [long]", async () => {
-  const claim = (await run('leaver', 'touch file; hostname')).stdout.trim();
-  const volume = await cli(`get pvc ${claim} -o 'jsonpath={.spec.volumeName}'`);
+  await run('leaver', 'touch file');
+  const volume = await volumeOf('leaver');
   const images = () => shell(`find /var/lib/sandboxes/node/persistent -name '*${volume}*'`);
   expect(await images()).not.toBe('');
   await cli('delete sandbox leaver');
