@@ -49,7 +49,8 @@ function remains() {
   const open = readdirSync(`/proc/${shim}/fd`).map((fd) => readlinkSync(`/proc/${shim}/fd/${fd}`));
   const ownPipe = open.find((file) => file.endsWith(`${containerId}-stdout`))!;
   return {
-    pipes: open.filter((file) => /^pipe:|troupe-command|ptmx/.test(file)).length,
+    // Some shims close the named input pipe of a terminal only in their next garbage collection.
+    pipes: open.filter((file) => /^pipe:|troupe-command.*std(out|err)|ptmx/.test(file)),
     records: readdirSync(ownPipe.replace(/(\/[^/]+){2}$/, '')).filter((name) => name.includes('command')),
   };
 }
