@@ -78,7 +78,7 @@ const checksum = (bytes: Buffer) => createHash('sha256').update(bytes).digest('h
 const pods = async (): Promise<Pod[]> =>
   JSON.parse((await troupe(['get', 'pods', '-o', 'json', '--directory', directory])).stdout).items;
 
-const cli = (args: string) => shell(`npx troupe ${args} --directory /var/lib/sandboxes`);
+const cli = (args: string) => shell(`npx troupe ${args} --context-file /var/lib/sandboxes`);
 
 async function volumeOf(tenant: string): Promise<string> {
   const { stdout: claim } = await run(tenant, 'hostname');
