@@ -146,7 +146,8 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'exec',
-    'Runs a command in a container; closing the stream terminates it. So does the node after the milliseconds in the header `Troupe-Command-Timeout`. The result is `{"exitCode":0}`.',
+    'Runs a command in a container; closing the stream terminates it. So does the node after the milliseconds in ' +
+      'the header `Troupe-Command-Timeout`. The result is `{"exitCode":0}`.',
     'ExecRequest without uid',
     'a [stream](#streams): up `stdin`, `resize`; down `stdout`, `stderr`',
   ),
