@@ -14,6 +14,7 @@ import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
 import { realProbe } from '../checks/probe.ts';
 import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
+import { serverPaths } from '../nats-server/index.ts';
 import { mayHaveContainers } from '../rollback.ts';
 import {
   type DirectoryLock,
@@ -34,6 +35,7 @@ import {
   writePlan,
 } from '../state/state-directory.ts';
 import { checkNamesAreFree, stateFiles } from '../state/state-files.ts';
+import { keepLogsBounded } from '../supervision/log-rotation.ts';
 
 const READY_MS = 60_000;
 const REPORT_MS = 20_000;
@@ -102,6 +104,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     throw error;
   }
   const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  let stopRotation: (() => Promise<void>) | undefined;
   let ownsNode = false;
   let keepsContainers = false;
   return {
@@ -119,6 +122,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
     takeOver() {
       ownsNode = true;
+      stopRotation = startLogRotation(paths, options);
     },
     keepContainers() {
       if (options.isEphemeral) throw new TroupeError('BAD_REQUEST', NEEDS_STORE);
@@ -126,6 +130,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     },
     async close() {
       try {
+        await stopRotation?.();
         if (keepsContainers) return;
         if (ownsNode) await removeNode();
         else if (previous) writePlan(paths, previous);
@@ -133,6 +138,19 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
         unlock();
       }
     },
+  };
+}
+
+/** An embedded cluster has no supervisor to rotate its logs. Returns the function that stops the rotation. */
+function startLogRotation(paths: StateDirectory, { clock, trace }: ComputerOptions): () => Promise<void> {
+  const stop = new AbortController();
+  const running = keepLogsBounded(
+    { files: [join(paths.node, 'containerd', 'containerd.log')], natsLog: serverPaths(paths.nats).log },
+    { clock, signal: stop.signal, log: (line) => trace.log('warn', line) },
+  );
+  return () => {
+    stop.abort();
+    return running;
   };
 }
 

@@ -1,9 +1,10 @@
 // `startCluster({ runtime: 'containerd' })` with real containers, from a registry on loopback.
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
+import { MAX_LOG_BYTES } from '../../daemon/supervision/log-rotation.ts';
 import { serverProcesses } from '../../daemon/supervision/roles.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
 import { busybox, containerPids, leftovers, startMirror, troupe, until } from '../support/real-cluster.ts';
@@ -75,6 +76,16 @@ test('with a persistent store, the containers of a crashed program outlast a fai
   await using cluster = await startCluster({ ...options, nats: 'embedded' });
   expect(await compute(cluster)).toBe('42\n');
   expect(await containerPids(directory, uid)).toEqual(pids);
+}, 180_000);
+
+test('rotates the log of a containerd that keeps running', async () => {
+  const durable = { ...options, nats: 'embedded' } as const;
+  await (await startCluster(durable)).close({ keepContainers: true });
+  const log = join(directory, 'node/containerd/containerd.log');
+  await truncate(log, MAX_LOG_BYTES + 1);
+  await using _cluster = await startCluster(durable);
+  await until('the log is rotated', async () => (await stat(log)).size < MAX_LOG_BYTES || undefined);
+  expect((await stat(`${log}.1`)).size).toBeGreaterThan(MAX_LOG_BYTES);
 }, 180_000);
 
 test('with an in-memory store, the next start or troupe down removes the containers of a crashed program', async () => {

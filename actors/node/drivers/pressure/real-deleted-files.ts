@@ -13,7 +13,7 @@ const DELETED_MAPPING = /^0*(\w+)-0*(\w+) \S+ \w+ (\w+):(\w+) [^\n]* \(deleted\)
 type Reference = { readonly link: string } & ({ readonly mountId: string } | { readonly device: string });
 
 /**
- * The bytes of the deleted files that these processes hold in their writable layers, and on the file systems of `paths`.
+ * The bytes of deleted files that these processes hold in their writable layers, and on the file systems of `paths`.
  * Each file counts once. When `signal` is aborted, the result is what has been counted until then.
  */
 export async function deletedFileBytes(

@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
-/** Counts the entries and abort listeners that the fields of `root` lead to, by field name. Closures are not visible. */
+/** Counts the entries and abort listeners that the fields of `root` lead to, by field name. It misses closures. */
 function entriesByField(root: object): Record<string, number> {
   const counts: Record<string, number> = {};
   const found = new Map([[root, 'root']]);
