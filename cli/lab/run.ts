@@ -56,6 +56,13 @@ export async function runLabScenario(session: Session, names: string[], flags: F
   return deliverReport(session, flags.strict ? strictReport(report) : report, flags);
 }
 
+/** An archive replaces the default of --image, but a check beside the user's program often runs in busybox. */
+async function imagesOf(flags: Flags, objects: Inputs['objects']): Promise<string[]> {
+  const images = parseLabImages(flags);
+  const archived = await checkImages(images);
+  return archived.length > 0 ? [...images, ...usedLabImages(objects, archived)] : images;
+}
+
 async function runInLab(
   session: Session,
   { objects, scenario }: Inputs,
@@ -66,7 +73,7 @@ async function runInLab(
   const { signal, stderr } = session.io;
   checkMachineSupport(scenario);
   const seed = firstSeed(flags);
-  const images = parseLabImages(flags);
+  const images = await imagesOf(flags, [...objects, ...appliedObjects(scenario.steps)]);
   const { definitions: given, invariants } = moduleLoader(flags.module ?? [])();
   const definitions = [...given, ...definitionsFor(scenario)];
   const topology = {
@@ -75,10 +82,6 @@ async function runInLab(
     hosts: `${scenario.cluster.hosts}`,
   };
   const requested = parseLabTopology(session, topology);
-  const archived = await checkImages(images);
-  // An archive replaces the default of --image, but a check beside the user's program often runs in busybox.
-  if (archived.length > 0)
-    images.push(...usedLabImages([...objects, ...appliedObjects(scenario.steps)], archived));
   requireRoot();
   const existing = readLab(requested.directory);
   if (existing) {
