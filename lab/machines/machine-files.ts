@@ -70,9 +70,9 @@ function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> 
       ...(plan.hostArgs ?? []),
     ];
   if (roles.includes('node')) units.node = member('node', name, true);
-  if (plan.leaves?.includes(name)) {
+  if (units.node && plan.leaves?.includes(name)) {
     units.leaf = leafUnit(plan, name);
-    units.node!.push('--server', LEAF_URL);
+    units.node.push('--server', LEAF_URL);
   }
   return units;
 }
