@@ -1,17 +1,17 @@
 // The files that one copy creates below its local root. All paths are raw names.
 //
 // Nothing is written through a symlink: each directory from the root down is checked before its first use, and other
-// entries are created exclusively. No copy removes a directory, so a check holds unless another program changes the tree.
+// entries are created exclusively. No copy removes a directory, so a check holds unless another program does.
 //
 // The calls are synchronous, because for a small file the thread pool costs several times as much as the system calls.
 import {
+  type BigIntStats,
   closeSync,
   fchmodSync,
   fstatSync,
   lstatSync,
   mkdirSync,
   openSync,
-  type Stats,
   symlinkSync,
   unlinkSync,
 } from 'node:fs';
@@ -22,7 +22,7 @@ import { toPath, toText } from './raw-names.ts';
 export class LocalTree {
   readonly #root: string;
   /** The inodes of new files and links. Names would not do, because a file system can take two names for one. */
-  readonly #created = new Set<number>();
+  readonly #created = new Set<bigint>();
   /** The directory that was checked last, with a final separator. */
   #checked = '';
   #hasReplaced = false;
@@ -48,9 +48,9 @@ export class LocalTree {
     const file = this.#create(at, () => openSync(toPath(at), 'wx', mode));
     if (file === undefined) return undefined;
     try {
-      const found = fstatSync(file);
-      this.#created.add(found.ino);
-      if ((found.mode & 0o777) !== mode) fchmodSync(file, mode);
+      const found = fstatSync(file, { bigint: true });
+      this.#created.add(identityOf(found));
+      if ((Number(found.mode) & 0o777) !== mode) fchmodSync(file, mode);
       return file;
     } catch (error) {
       closeSync(file);
@@ -62,17 +62,17 @@ export class LocalTree {
   createSymlink(at: string, target: string): boolean {
     const link = this.#create(at, () => {
       symlinkSync(toPath(target), toPath(at));
-      return lstatSync(toPath(at));
+      return lstatSync(toPath(at), { bigint: true });
     });
-    if (link) this.#created.add(link.ino);
+    if (link) this.#created.add(identityOf(link));
     return link !== undefined;
   }
 
   /** The file at `at`, if this copy has created it. */
-  createdFile(at: string): Stats | undefined {
+  createdFile(at: string): BigIntStats | undefined {
     this.#ensureParent(at);
     const found = find(at);
-    return found?.isFile() && this.#created.has(found.ino) ? found : undefined;
+    return found?.isFile() && this.#created.has(identityOf(found)) ? found : undefined;
   }
 
   /** Replaces a file or link that is older than this copy. `create` must fail if the name exists. */
@@ -87,7 +87,7 @@ export class LocalTree {
     this.#hasReplaced = true;
     const found = find(at);
     if (found?.isDirectory()) throw new LocalError(`${toText(at)} is a directory`);
-    if (found && this.#created.has(found.ino)) return undefined;
+    if (found && this.#created.has(identityOf(found))) return undefined;
     if (found) unlinkSync(toPath(at));
     return create();
   }
@@ -97,6 +97,11 @@ export class LocalTree {
   }
 }
 
-function find(at: string): Stats | undefined {
-  return lstatSync(toPath(at), { throwIfNoEntry: false });
+function find(at: string): BigIntStats | undefined {
+  return lstatSync(toPath(at), { bigint: true, throwIfNoEntry: false });
+}
+
+/** An inode number has 64 bits, and is unique only on its device. */
+function identityOf({ dev, ino }: BigIntStats): bigint {
+  return (dev << 64n) + ino;
 }

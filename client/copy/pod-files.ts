@@ -22,6 +22,7 @@ import {
   targetOf,
   upload,
 } from './transfer.ts';
+import { NAME_IS_USED } from './unpack.ts';
 
 const LIMITS = { readBytes: 64 * 2 ** 20, copyBytes: 4 * 2 ** 30, entries: 1_000_000, stderrBytes: 2_048 };
 /** How the C library describes ENOENT. Only tar's first message counts, because another error can cause it later. */
@@ -95,6 +96,7 @@ export class PodFiles {
     let bytes = 0;
     let entries = 0;
     let skipReason: string | undefined;
+    let lostName: string | undefined;
     const onBytes = (count: number): void => {
       bytes += count;
       if (bytes > maxBytes) throw this.#tooLarge(path, `${maxBytes} bytes: raise maxBytes`);
@@ -106,11 +108,18 @@ export class PodFiles {
     await this.#attempt('copyOut', path, options, COPY_OUT_OPTIONS, async (remote) => {
       const onSkipped = (name: string, reason: string): void => {
         skipReason = reason;
+        if (reason === NAME_IS_USED) lostName ??= name;
         remote.onSkipped(name, reason);
       };
       if (localPath.endsWith('/')) await mkdir(localPath, { recursive: true });
       return download({ ...remote, onBytes, onEntry, onSkipped }, localPath);
     });
+    // A client need not listen to warnings, so lost content is an error.
+    if (lostName !== undefined)
+      throw new TroupeError(
+        'BAD_REQUEST',
+        `copyOut: cannot copy ${this.#describe(lostName)}: ${NAME_IS_USED}`,
+      );
     if (entries === 1 && skipReason)
       throw new TroupeError('BAD_REQUEST', `copyOut: cannot copy ${this.#describe(path)}: ${skipReason}`);
     if (entries > 0) return;

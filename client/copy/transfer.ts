@@ -9,8 +9,7 @@ import { type PackOptions, packTree } from './pack.ts';
 import { unpackTree } from './unpack.ts';
 
 /** GNU tar exits with 1 after these messages, and BusyBox after any error. */
-const CHANGED =
-  /: (file changed as we read it|File removed before we read it|File shrank by \d+ bytes?; padding with zeros)$/;
+const CHANGED = /: (file changed as we read it|File removed before we read it)$/;
 const IGNORED = /: socket ignored$/;
 const MESSAGE_END_LENGTH = 100;
 

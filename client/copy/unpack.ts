@@ -15,7 +15,7 @@ import { forEachEntry, rejected, type TarEntry } from './tar-entries.ts';
 const MAX_HELD_BYTES = 16 * 2 ** 20;
 /** A larger file is written by the thread pool, so that the event loop does not wait for a slow disk. */
 const SMALL_FILE_BYTES = 256 * 1024;
-const NAME_IS_USED = 'another file of this copy has the same local name';
+export const NAME_IS_USED = 'another file of this copy has the same local name';
 
 const append = promisify(writeFile);
 
@@ -132,7 +132,12 @@ class Unpacker {
     if (symlink) return this.#addSymlink(at, entry.name, symlink.target);
     const found = this.#tree.createdFile(first);
     if (!found) throw rejected(`hard link ${JSON.stringify(toText(entry.name))} has no target file`);
-    await this.#addFile(at, { ...entry, mode: found.mode, size: found.size, content: contentOf(first) });
+    await this.#addFile(at, {
+      ...entry,
+      mode: Number(found.mode),
+      size: Number(found.size),
+      content: contentOf(first),
+    });
   }
 
   #addSymlink(at: string, name: string, target: string): void {

@@ -178,21 +178,25 @@ describe('with GNU only', () => {
 
   test.each([
     ['echo more >>log', 'log: file changed'],
-    [': >log', 'log: File shrank'],
     ['rm -f next', 'next: File removed'],
   ])('copyOut warns if "%s" runs meanwhile', async (script, warning) => {
     await copyDuring(script);
     expect([sh('cat out/result'), warnings]).toEqual(['42', [expect.stringContaining(warning)]]);
   });
 
+  test('copyOut fails if tar has padded a file that shrank', async () => {
+    await expect(copyDuring(': >log')).rejects.toThrow('File shrank');
+  });
+
   test('a changed file does not hide another message', async () => {
     await expect(copyDuring('echo more >>log', '--checkpoint-action=echo')).rejects.toThrow('exit code 1');
   });
 
-  test('a PAX archive keeps UTF-8 names, and warns of others that collide', async () => {
+  test('a PAX archive keeps UTF-8 names, and fails for others that collide', async () => {
     sh('mkdir dir');
     for (const name of ['\xc3\xbc', '\xfc', '\xe4']) fs.writeFileSync(bytesOf(`${root}/dir/${name}`), '');
-    await pod({ TAR_OPTIONS: '--format=pax' }).copyOut(`${root}/dir`, `${root}/out`);
+    const copy = pod({ TAR_OPTIONS: '--format=pax' }).copyOut(`${root}/dir`, `${root}/out`);
+    await expect(copy).rejects.toThrow('the same local name');
     expect(fs.readdirSync(`${root}/out`)).toEqual(['ü', '\ufffd']);
     expect(warnings).toEqual([expect.stringContaining('the same local name')]);
   });
