@@ -18,18 +18,24 @@ import { labLeftovers } from '../support/lab.ts';
 import { askStore, numberStore, openStore, StoreConnection } from '../support/number-store.ts';
 
 const PASSWORD = 'correct-horse-battery';
+const SECRET = {
+  apiVersion: 'v1',
+  kind: 'Secret',
+  metadata: { name: 'db' },
+  stringData: { password: PASSWORD },
+};
 const work = mkdtempSync(join(tmpdir(), 'troupe-lab-api-'));
 const pod = (name: string) => ({ kind: 'Pod', name });
 let lab: Lab;
 
 jest.setTimeout(300_000);
+afterEach(() => jest.restoreAllMocks());
 beforeAll(async () => {
   const image = await buildBusybox(work);
   const images = [join(work, 'docker.tar.gz'), join(work, 'oci.tar')];
   writeFileSync(images[0]!, gzipSync(await dockerArchive(image, ['first:1', 'store:latest'])));
   writeFileSync(images[1]!, await ociArchive(image, 'registry.example/team/store:2'));
-  const secret = `apiVersion: v1\nkind: Secret\nmetadata: { name: db }\nstringData: { password: ${PASSWORD} }`;
-  writeFileSync(join(work, 'secret.yaml'), secret);
+  writeFileSync(join(work, 'secret.yaml'), JSON.stringify(SECRET));
   const stores = [
     ...numberStore('a', 'n1', 'store'),
     ...numberStore('b', 'n2', 'registry.example/team/store:2'),
@@ -144,9 +150,9 @@ test.each<[string, () => Promise<unknown>]>([
 
 test.each<[string, StepSpec]>([
   ['found only 2 of its 3 targets', { type: 'pod-pause', count: 3, duration: '1ms' }],
-  ['had no effect', { type: 'apply', file: join(work, 'secret.yaml') }],
+  ['had no effect', { type: 'apply', objects: [SECRET] }],
 ])('a step warns that it %s', async (message, step) => {
-  using emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
   await lab.run(step);
   expect(emitWarning.mock.calls).toEqual([[expect.stringContaining(message), { code: 'TROUPE_LAB' }]]);
 });
