@@ -6,7 +6,16 @@ import { Sandbox, useSandbox } from './sandbox.ts';
 
 const { DIRECTORY = '/var/lib/sandboxes', PORT = '8080', MIRROR, CONTEXT } = process.env;
 const MAX_BYTES = 16 * 1024 * 1024;
-const STATUS = { BAD_REQUEST: 400, NOT_FOUND: 503, TOO_LARGE: 413, UNAVAILABLE: 503, TIMEOUT: 504 };
+const STATUS: Record<string, number> = {
+  BAD_REQUEST: 400,
+  URIError: 400,
+  TOO_LARGE: 413,
+  NOT_FOUND: 503,
+  RUNTIME: 503,
+  UNAVAILABLE: 503,
+  TIMEOUT: 504,
+  TimeoutError: 504,
+};
 
 const embedded = CONTEXT
   ? undefined
@@ -34,7 +43,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
 }
 
 async function handle(request: IncomingMessage): Promise<Buffer | string> {
-  const [, tenant, ...names] = request.url!.split('/').map(decodeURIComponent);
+  const [, tenant, ...names] = request.url!.replace(/\?.*/, '').split('/').map(decodeURIComponent);
   const path = `/work/${names.join('/')}`;
   const body = await bodyOf(request);
   const pod = await useSandbox(cluster, tenant!);
@@ -62,7 +71,7 @@ const server = createServer(async (request, response) => {
   });
   const body = await handle(request).catch((error) => {
     const isMissingFile = error.code === 'NOT_FOUND' && error.details.exitCode;
-    response.statusCode = isMissingFile ? 404 : (STATUS[error.code as keyof typeof STATUS] ?? 500);
+    response.statusCode = isMissingFile ? 404 : (STATUS[error.code] ?? STATUS[error.name] ?? 500);
     return error.message;
   });
   if (!server.listening) response.setHeader('connection', 'close');

@@ -6,11 +6,15 @@ import { claimOf, podOf } from './sandbox-pod.ts';
 const podIn = ({ children }: RelatedChanged) => children.find(({ kind }) => kind === 'Pod');
 const phaseIn = (event: RelatedChanged) => podIn(event)?.status?.phase;
 const problemIn = (event: RelatedChanged) =>
+  podIn(event)?.status?.containerStatuses?.[0]?.state?.waiting?.message ??
   podIn(event)?.status?.conditions?.find(({ type }: { type: string }) => type === 'PodScheduled')?.message;
 const again = (target: string) => ({ target, reenter: true });
 
 const machine = setup({
-  types: {} as { context: { problem?: string }; events: { type: 'use' | 'effect.failed' } | RelatedChanged },
+  types: {} as {
+    context: { problem?: string };
+    events: { type: 'use' } | { type: 'effect.failed'; message: string } | RelatedChanged;
+  },
   actions: { createPod: effect(), deletePod: effect() },
   delays: { idle: 600_000 },
 }).createMachine({
@@ -24,7 +28,11 @@ const machine = setup({
     ],
   },
   states: {
-    creating: { entry: [assign({ problem: undefined }), 'createPod'], after: { 5000: again('creating') } },
+    creating: {
+      entry: [assign({ problem: undefined }), 'createPod'],
+      after: { 5000: again('creating') },
+      on: { 'effect.failed': { target: 'idle', actions: assign({ problem: ({ event }) => event.message }) } },
+    },
     starting: { after: { idle: 'idle' }, on: { use: again('starting') } },
     ready: {
       after: { idle: 'idle' },

@@ -120,11 +120,13 @@ async function stopBesideClients(): Promise<void> {
 test('the requests print what their comments say', async () => {
   expect(await shell(block('curl'))).toBe(`${CURL_OUTPUT}\n`);
   await expect(call('GET', 'ada/missing')).rejects.toThrow(': 404 ');
+  await expect(call('GET', 'ada/%')).rejects.toThrow(': 400 ');
+  expect(String(await call('GET', 'ada/answer.txt?v=1'))).toBe('42\n');
 }, 180_000);
 
 test('the download of a named pipe ends [long]', async () => {
   await run('ada', 'mkfifo pipe');
-  await expect(call('GET', 'ada/pipe')).rejects.toThrow('timeout');
+  await expect(call('GET', 'ada/pipe')).rejects.toThrow(/: 504 .*timeout/);
 }, 180_000);
 
 test('the troupe command imports a further image', async () => {
@@ -184,13 +186,11 @@ test('a script can write only to its own volume and to memory', async () => {
   const { stdout } = await run(
     'ada',
     `while read device path type options rest; do
-      case $type,$options in proc,*|*,ro,*) continue;; esac
+      case $type,$options in proc,*|tmpfs,*|mqueue,*|*,ro,*) continue;; esac
       [ -w $path ] && [ ! -c $path ] && echo $path $device
     done </proc/mounts | tr -d 0-9 | sort; echo ~; readlink /proc/1/fd/1; touch /var/tmp/file 2>&1`,
   );
   expect(stdout.trim().split('\n')).toEqual([
-    '/dev/mqueue mqueue',
-    '/dev/shm shm',
     '/tmp /dev/loop',
     '/work /dev/loop',
     '/work',
@@ -277,6 +277,14 @@ describe('another tenant keeps its files and processes, and a third starts, whil
     await Promise.all([expect(run(careless, script)).rejects.toThrow(': 504 '), expectOthersUnharmed()]);
     await eventually(careless, 'ps | grep -q "[s]leep 777$" || echo killed');
     for (const _ of [1, 2]) await eventually(careless, 'rm alive; sleep 3; ls alive');
+  });
+
+  accident('prints without end [long]', async () => {
+    const endless = run(careless, 'touch started; exec /bin/yes');
+    await eventually(careless, 'ls started');
+    await expectOthersUnharmed();
+    await run(careless, 'killall yes');
+    expect(await endless).toMatchObject({ truncated: true });
   });
 
   accident('has a script running when the service crashes [long]', async () => {

@@ -78,6 +78,22 @@ test('an idle sandbox keeps its volume, and makes room for a tenant that did not
   expect(await uids('persistentvolumes')).toEqual(volumes);
 });
 
+test('a tenant that a quota refuses is told so, and its next use tries again [long]', async () => {
+  await using cluster = await startCluster({ definitions: [Sandbox], time: 'virtual' });
+  await cluster.apply(readFileSync('examples/kinds/sandbox.yaml', 'utf8'));
+  await cluster
+    .resource('resourcequotas')
+    .create({ metadata: { name: 'none' }, spec: { hard: { pods: '0' } } });
+  await cluster.advance('1s');
+  await expect(useSandbox(cluster, 'ada')).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+    message: expect.stringContaining('exceeded quota'),
+  });
+  expect((await cluster.actor(Sandbox, { id: 'ada' }).get()).status.phase).toBe('idle');
+  await cluster.delete('resourcequotas', 'none');
+  await useSandbox(cluster, 'ada');
+});
+
 test('a transfer of a negative amount is declined', async () => {
   await using cluster = await startCluster({ definitions: [Wallet, Transfer], time: 'virtual', nodes: 0 });
   await cluster.actor(Wallet, 'ada').apply({ cents: 100 });
