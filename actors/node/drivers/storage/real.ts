@@ -189,7 +189,7 @@ class RealStorage implements InternalStorage {
     return { ...result, source: { local: { path } } };
   }
 
-  /** The space that an image must leave free. Eviction frees no image, so the pressure that one causes would not end. */
+  /** The space that an image must leave free. Eviction frees no image, so pressure from one would not end. */
   private async keptBytes(image: string): Promise<number> {
     const pods = dirname(this.volumes.absolute(STAGED));
     if (
