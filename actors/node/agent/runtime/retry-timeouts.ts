@@ -3,11 +3,11 @@ import { exponential, type RetryPolicy, retry } from '../../../../messaging/retr
 import { runtimeErrorKind } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 
-/** Repeats a read that misses its deadline, until the agent stops. */
+/** Repeats an idempotent call that misses its deadline, until the agent stops. */
 export function retryTimeouts<T>(
   { clock, limits, signal, trace }: NodeScope,
   action: string,
-  read: () => Promise<T>,
+  call: () => Promise<T>,
 ): Promise<T> {
   const policy: RetryPolicy = {
     clock,
@@ -15,5 +15,5 @@ export function retryTimeouts<T>(
     retryIf: (error) => runtimeErrorKind(error) === 'timeout',
     onRetry: (error) => trace.log('warn', `failed to ${action} in time; retrying`, { error: String(error) }),
   };
-  return retry(policy, signal, read);
+  return retry(policy, signal, call);
 }

@@ -1,6 +1,7 @@
 // A node's exec, attach and port-forward streams on the manual clock, and how they end.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ByteStream, StreamVerb } from '../../../../messaging/stream/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 import { EXEC_PROGRAMS } from '../../../support/simulated-programs.ts';
 
@@ -248,16 +249,18 @@ test('kills a command at its deadline, while its client stays connected', async 
   await agent.stop({ leavePods: true });
 });
 
-test('a new agent ends the commands that it finds', async () => {
+test('a new agent ends the commands that it finds, even if the runtime misses a deadline', async () => {
   const fixture = await running();
   const { clock, runtime } = fixture;
   const [container] = await runtime.listContainers();
   await runtime.exec({ ...STREAMS, containerId: container!.id, command: ['lasting'] });
   await fixture.agent.stop({ leavePods: true });
   expect(killed).toBe(false);
+  const late = new TroupeError('RUNTIME', 'context deadline exceeded', { details: { kind: 'timeout' } });
+  jest.spyOn(runtime, 'endCommands').mockRejectedValueOnce(late);
   const next = await fixture.start();
   await clock.until(next.ready);
-  await clock.advance(1);
+  await clock.advance(5_000);
   expect(killed).toBe(true);
   await next.stop({ leavePods: true });
 });
