@@ -161,7 +161,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     machineUse: () => machineUse(containerLimits),
     capacity,
     levels,
-    deletedFileBytes: deletedFileMeter(pidsOf, paths.files, imagePath),
+    deletedFileBytes: deletedFileMeter(pidsOf, [paths.files, paths.volumes], imagePath),
     evictionHard: options.evictionHard,
     reserved: options.reserved,
     ...describeComputer(computerInfo, options, networking?.proxyName),
@@ -227,13 +227,13 @@ async function openRuntime(
 
 function deletedFileMeter(
   pidsOf: typeof cgroupPids,
-  nodePath: string,
+  nodePaths: readonly string[],
   imagePath: () => Promise<string | undefined>,
 ) {
   let images: string | undefined;
   return async (group: string, signal: AbortSignal): Promise<number> => {
     images ??= await imagePath().catch(() => undefined);
-    return deletedFileBytes(await pidsOf(group), [nodePath, images ?? nodePath], signal);
+    return deletedFileBytes(await pidsOf(group), nodePaths.concat(images ?? []), signal);
   };
 }
 
