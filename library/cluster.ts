@@ -351,7 +351,7 @@ async function startMembers(
       world: await worldOf('n1'),
     });
     closers.push(() => real.stop({ drain: false }));
-    await computer.withReadyTimeout(untilReady([real]));
+    await computer.withReadyTimeout(untilReady([real]), real);
     return { hosts, nodes: [] };
   }
   const nodes = await startSimulatedNodes(options, { targets, worldOf, closers }, shared);

@@ -6,9 +6,7 @@ import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { type RealNode, type RealNodeOptions, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { poll } from '../../messaging/retry.ts';
 import { packageFile, silentTrace } from '../../messaging/system/index.ts';
-import { slowdown } from '../../messaging/system/load.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
@@ -36,9 +34,8 @@ import {
 } from '../state/state-directory.ts';
 import { checkNamesAreFree, stateFiles } from '../state/state-files.ts';
 import { keepLogsBounded } from '../supervision/log-rotation.ts';
+import { untilReady } from './ready-timeout.ts';
 
-const READY_MS = 60_000;
-const REPORT_MS = 20_000;
 const FIXED_SETTINGS = {
   runtime: 'containerd',
   embedded: true,
@@ -65,7 +62,7 @@ export interface EmbeddedComputer {
     options: Pick<RealNodeOptions, 'world' | 'shards' | 'recordEvent' | 'podNetwork'>,
   ): Promise<RealNode>;
   /** Applies a timeout to the wait for the node. Errors: `TIMEOUT`. */
-  withReadyTimeout(ready: Promise<void>): Promise<void>;
+  withReadyTimeout(ready: Promise<void>, node: RealNode): Promise<void>;
   /** Call when the cluster has started. Until then, `close` leaves the containers of an earlier process running. */
   takeOver(): void;
   /** Makes `close` only release the directory. Errors: `BAD_REQUEST` if the store is in memory. */
@@ -119,7 +116,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
         chooseSnapshotter: () => chooseSnapshotter(realProbe(), paths.directory),
       });
     },
-    withReadyTimeout: (ready) => untilReady(ready, plan.node, options),
+    withReadyTimeout: (ready, { agent }) => untilReady(ready, agent, options),
     takeOver() {
       ownsNode = true;
       stopRotation = startLogRotation(paths, options);
@@ -162,26 +159,6 @@ function warn(trace: Trace, warning: string): void {
 async function removeAgentFiles({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {
   const stale = stateFiles(directory, plan).managed.filter((path) => path.startsWith('node/agent/'));
   for (const path of stale) await rm(join(directory, path), { recursive: true, force: true });
-}
-
-/** A starting node shows no progress, so the time limit grows with the computer's load. */
-async function untilReady(
-  ready: Promise<void>,
-  node: string,
-  { clock, trace }: ComputerOptions,
-): Promise<void> {
-  const [done, startedAt] = [new AbortController(), clock.monotonic()];
-  const waitedMs = () => Math.round(clock.monotonic() - startedAt);
-  const isLate = poll({ clock, delayMs: REPORT_MS, waitsFirst: true }, done.signal, () => {
-    trace.log('warn', `still waiting for node ${node} to be Ready`);
-    return waitedMs() >= READY_MS * slowdown();
-  });
-  if (await Promise.race([ready.finally(() => done.abort()), isLate]))
-    throw new TroupeError(
-      'TIMEOUT',
-      `node ${node} was not Ready within ${waitedMs()} ms; run "troupe doctor"`,
-    );
-  await ready;
 }
 
 function checkOwner(

@@ -16,6 +16,8 @@ export interface Agent {
 
 /** An agent, as the process that runs it on a real computer controls it. */
 export interface ManagedAgent extends Agent {
+  /** True once the pods of the previous agent are adopted. */
+  readonly hasAdopted: boolean;
   /**
    * Prepares for the node's shutdown: accepts no pods, restarts no containers, and resolves when Services have dropped
    * the pods of `group`. DNS, the Service proxy and the relays keep serving. Only a new agent resumes the pods.

@@ -335,6 +335,10 @@ class RunningAgent implements ManagedAgent {
     }));
   }
 
+  get hasAdopted(): boolean {
+    return this.inbox !== undefined;
+  }
+
   pod(uid: string): Pod | undefined {
     return this.podWorkers.worker(uid)?.pod;
   }

@@ -119,7 +119,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/up/summary.ts: up --systemd',
     'daemon/checks/kernel-checks.ts',
     'daemon/checks/process-checks.ts',
-    'daemon/node/embedded-computer.ts: doctor',
+    'daemon/node/ready-timeout.ts: doctor',
     'daemon/supervision/systemd-unit.ts: up',
   ],
   'The system spec joins its members with the one that this computer prints, but never installs a unit.': [
