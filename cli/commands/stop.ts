@@ -48,6 +48,7 @@ export const command: CommandDefinition<StopFlags> = {
     session.print(`cluster "${plan?.cluster ?? cluster}" is stopped on this machine; its data is kept`);
     if (keepContainers && plan?.runtime === 'containerd' && plan.joined?.role !== 'host')
       session.print('Its containers keep running, without probes or restarts.');
+    if (plan?.embedded) return session.print('To start it again, run the program that embeds it.');
     const start = plan?.joined ? `${plan.joined.role} join` : 'up --detach';
     if (plan) session.print(`Start it again with: troupe ${start} --directory ${shellWord(directory)}`);
   },

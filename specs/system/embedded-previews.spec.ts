@@ -62,7 +62,7 @@ test('previews keep their URLs and volumes through SIGKILL and Ctrl-C', async ()
   await until('one volume is left', () => persistentVolumes(`${directory}/node`).length === 1 || undefined);
   service.kill('SIGKILL');
   await once(service, 'exit');
-  await troupe(['stop', '--directory', directory]);
+  expect((await troupe(['stop', '--directory', directory])).stdout).toContain('the program that embeds it');
 
   await start();
   expect(await call('GET')).toEqual([fix]);
