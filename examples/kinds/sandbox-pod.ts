@@ -36,7 +36,8 @@ export const podOf = (uid: string) => ({
         image: 'sandbox:1',
         // The shell reaps orphaned processes, which would count towards the PID limit.
         // It closes the container's log, which a script could otherwise fill through /proc/1/fd.
-        command: ['sh', '-c', 'exec >/dev/null 2>&1; sleep infinity & wait'],
+        // It ignores SIGTERM, so that a script's `killall sleep` does not end the pod.
+        command: ['sh', '-c', 'exec >/dev/null 2>&1; trap "" TERM; sleep infinity & wait'],
         // This file is on the node's disk and has no size limit, so it goes in a folder that only root can enter.
         terminationMessagePath: '/root/termination-log',
         workingDir: '/work',

@@ -42,7 +42,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-async function handle(request: IncomingMessage): Promise<Buffer | string> {
+async function handle(request: IncomingMessage, closed: AbortSignal): Promise<Buffer | string> {
   const [, tenant, ...names] = request.url!.replace(/\?.*/, '').split('/').map(decodeURIComponent);
   const path = `/work/${names.join('/')}`;
   const body = await bodyOf(request);
@@ -51,7 +51,7 @@ async function handle(request: IncomingMessage): Promise<Buffer | string> {
   const signal = AbortSignal.timeout(30_000);
   switch (request.method) {
     case 'POST':
-      return JSON.stringify(await pod.run(['sh', '-c', body.toString()], { timeoutMs: 60_000 }));
+      return JSON.stringify(await pod.run(['sh', '-c', `${body}`], { timeoutMs: 60_000, signal: closed }));
     case 'PUT':
       await pod.writeFile(path, body, { atomic: true, signal });
       return '';
@@ -65,14 +65,16 @@ async function handle(request: IncomingMessage): Promise<Buffer | string> {
 let requests = 0;
 const server = createServer(async (request, response) => {
   requests += 1;
+  const closed = new AbortController();
   response.on('close', () => {
+    closed.abort();
     requests -= 1;
     if (requests === 0 && !server.listening) server.closeAllConnections();
   });
-  const body = await handle(request).catch((error) => {
+  const body = await handle(request, closed.signal).catch((error) => {
     const isMissingFile = error.code === 'NOT_FOUND' && error.details.exitCode;
     response.statusCode = isMissingFile ? 404 : (STATUS[error.code] ?? STATUS[error.name] ?? 500);
-    return error.message;
+    return [error.message, error.stdout, error.stderr].filter(Boolean).join('\n');
   });
   if (!server.listening) response.setHeader('connection', 'close');
   response.setHeader('content-type', 'application/octet-stream').write(body, () => response.end());
@@ -80,6 +82,6 @@ const server = createServer(async (request, response) => {
 
 function stop() {
   server.close(() => (embedded ? embedded.close({ keepContainers: true }) : cluster.close()));
-  if (requests === 0) server.closeAllConnections();
+  setTimeout(() => server.closeAllConnections(), requests === 0 ? 0 : 10_000).unref();
 }
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop);

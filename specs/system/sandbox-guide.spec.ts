@@ -274,7 +274,10 @@ describe('another tenant keeps its files and processes, and a third starts, whil
 
   accident('exceeds its timeout beside a server that prints [long]', async () => {
     const script = "(sh -c 'while echo line; do touch alive; sleep 1; done' &); /bin/sleep 777; true";
-    await Promise.all([expect(run(careless, script)).rejects.toThrow(': 504 '), expectOthersUnharmed()]);
+    await Promise.all([
+      expect(run(careless, script)).rejects.toThrow(/: 504 .*\nline/),
+      expectOthersUnharmed(),
+    ]);
     await eventually(careless, 'ps | grep -q "[s]leep 777$" || echo killed');
     for (const _ of [1, 2]) await eventually(careless, 'rm alive; sleep 3; ls alive');
   });
@@ -285,6 +288,27 @@ describe('another tenant keeps its files and processes, and a third starts, whil
     await expectOthersUnharmed();
     await run(careless, 'killall yes');
     expect(await endless).toMatchObject({ truncated: true });
+  });
+
+  accident('abandons a script, and runs killall sleep [long]', async () => {
+    const left = request({ host: '127.0.0.1', port, method: 'POST', path: `/${careless}` });
+    left.on('error', () => {}).end('touch /dev/shm/old; /bin/sleep 40; touch finished');
+    await eventually(careless, 'ps | grep "[s]leep 40$"');
+    left.destroy();
+    await eventually(careless, 'ps | grep -q "[s]leep 40" || echo killed');
+    const { stdout } = await run(careless, 'killall sleep; sleep 1; ls; ls /dev/shm');
+    expect(stdout).toBe('own\nold\n');
+    await expectOthersUnharmed();
+  });
+
+  accident('stalls an upload during a deploy [long]', async () => {
+    const stalled = connect(port, '127.0.0.1').resume();
+    stalled.write(`PUT /${careless}/own HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\nne`);
+    await expectOwnFile();
+    expect(await stop('SIGTERM')).toBe(0);
+    await start();
+    await expectOthersUnharmed();
+    await expectOwnFile();
   });
 
   accident('has a script running when the service crashes [long]', async () => {
