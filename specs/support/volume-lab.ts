@@ -40,9 +40,10 @@ export class VolumeLab {
   /** Makes the agent on `n1` crash once after each volume operation step, for as long as the `steps` file exists. */
   async crashAfterEachStep(steps: string): Promise<void> {
     const unit = path.join(labPaths(this.lab.plan.directory).units('n1'), 'node');
-    const [node, ...words] = (await readFile(unit, 'utf8')).split('\0').slice(0, -1);
+    const words = (await readFile(unit, 'utf8')).split('\0').slice(0, -1);
     const fatal = ['--require', path.join(import.meta.dirname, 'fatal-steps.cjs')];
-    await this.addUnit('node', [`STEPS=${steps}`, ...RESTART_LOOP, node!, ...fatal, ...words]);
+    words.splice(words.indexOf(process.execPath) + 1, 0, ...fatal);
+    await this.addUnit('node', [`STEPS=${steps}`, ...RESTART_LOOP, ...words]);
     await this.lab.lab('kill', 'n1', '--process', 'agent');
   }
 
