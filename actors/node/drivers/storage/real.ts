@@ -65,8 +65,6 @@ import { ResticSnapshots } from './real-snapshots/snapshots.ts';
 const STAGED = 'staged';
 /** Writable for any container user. */
 const WORLD_WRITABLE_MODE = 0o777;
-/** Images leave room above the eviction threshold for logs and the store: this share of the disk, up to `maxBytes`. */
-const MARGIN = { share: 0.01, maxBytes: 256 * 2 ** 20 };
 
 export interface RealStorageOptions {
   /** The free bytes below which the node evicts pods, for a disk of this size. Default: it evicts none. */
@@ -198,8 +196,7 @@ class RealStorage implements InternalStorage {
     )
       return 0;
     const { blocks, bsize } = await statfs(pods);
-    const threshold = this.evictionBytes(blocks * bsize);
-    return threshold && threshold + Math.min(Math.floor(blocks * bsize * MARGIN.share), MARGIN.maxBytes);
+    return this.evictionBytes(blocks * bsize);
   }
 
   async unprovision(request: Unprovision): Promise<void> {
