@@ -36,9 +36,27 @@ const { execFile } = childProcess;
 childProcess.execFile = (program, args, options, answer) =>
   execFile(program, args, options, (...result) => {
     const path = args.findLast((word) => word.startsWith('/'));
-    if (PROGRAMS.includes(program)) done(program, path);
+    // An incomplete image is removed before each attempt.
+    if (PROGRAMS.includes(program) && !(program === 'rm' && path.endsWith('.new'))) done(program, path);
     answer(...result);
   });
+
+// A lab's disk is a loop device, on which a child process makes the calls for volumes.
+const { spawn } = childProcess;
+childProcess.spawn = (...words) => {
+  const child = spawn(...words);
+  const send = child.send?.bind(child);
+  if (!send) return child;
+  const calls = new Map();
+  child.send = (call, ...rest) => {
+    if (['mkdir', 'rmdir', 'rename'].includes(call.name)) calls.set(call.id, call);
+    return send(call, ...rest);
+  };
+  return child.on('message', ({ id, error }) => {
+    const call = calls.get(id);
+    if (call && !error) done(call.name, call.args[call.name === 'rename' ? 1 : 0]);
+  });
+};
 
 const { mkdir, rename, rm, rmdir, unlink } = files;
 files.mkdir = async (path, options) => {

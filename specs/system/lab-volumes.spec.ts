@@ -77,7 +77,7 @@ test('claims bind according to the binding rules, and a pod gets the files or de
 
   const claims = bound.map((rule) => rule.claim);
   const device = '/dev/device-for-device';
-  const write = `for one in /data/*; do echo \${one##*/} > $one/file; done; echo device-for-device > ${device}; sync`;
+  const write = `for one in /data/*; do echo \${one##*/} > $one/file; done; echo device-for-device > ${device}; sync /data/*/file ${device}`;
   await world.runToCompletion('n1', podWithClaims('writer', claims, write));
   const read = `cat /data/*/file > /dev/termination-log; head -n 1 ${device} >> /dev/termination-log`;
   const names = claims.map(({ metadata }) => metadata.name).sort();
@@ -184,7 +184,7 @@ test("a pod on another machine reads a network volume's data, after the first po
 
 describe('a CSI driver installed on a machine', () => {
   const DRIVER = 'csi-loop.troupe.dev';
-  const write = (to: string) => `echo written > ${to}; sync; head -c 7 ${to} > /dev/termination-log`;
+  const write = (to: string) => `echo written > ${to}; sync ${to}; head -c 7 ${to} > /dev/termination-log`;
   let volumes: string;
 
   beforeAll(async () => {
@@ -284,7 +284,7 @@ test('keeps the data and leaks nothing when the agent is killed after each setup
   await writeFile(steps, '');
   await world.crashAfterEachStep(steps);
   await client.create(claim('data', '16Mi', { storageClassName: 'loop', accessModes: ['ReadWriteOncePod'] }));
-  const first: any = podWithClaim('first', 'data', 'echo kept > /data/file; sync; sleep 3600');
+  const first: any = podWithClaim('first', 'data', 'echo kept > /data/file; sync -f /data; sleep 3600');
   first.spec.nodeSelector = { 'kubernetes.io/hostname': 'n1' };
   await client.create(first);
   await client.pod('first').until(running, WITHIN_RESTARTS);
