@@ -101,7 +101,7 @@ export function powerCutWarning(directory: string): string | undefined {
   if (!hasNodeDisk(directory)) return because(whyNoDisk(directory));
   if (isMarked(directory, 'stalled')) return because('its disk was synced when it stalled');
   if (hasLostLinks(directory))
-    return because('troupe down has erased the layout of its disk: create a new lab');
+    return because('the layout of its disk was erased with its node: create a new lab');
   return undefined;
 }
 
