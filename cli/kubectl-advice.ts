@@ -66,7 +66,10 @@ function lacksFormat(command: Command, words: readonly string[]): boolean {
  */
 function kubeconfigOf(globals: GlobalOptions, env: Io['env']): string | undefined {
   if (globals.server || env.TROUPE_SERVER || givenConnectionFlag(globals)) return undefined;
-  if (globals.contextFile) return adminKubeconfigPath(dirname(globals.contextFile));
+  const { contextFile } = globals;
+  // The directory of a local store has no kubeconfig, and one beside it would be another cluster's.
+  if (contextFile && existsSync(`${contextFile}/.`)) return undefined;
+  if (contextFile) return adminKubeconfigPath(dirname(contextFile));
   const cluster = globals.cluster ?? env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   if ((env.NATS_URL || env.NATS_CONTEXT) && !existsSync(contextPath(cluster, env))) return undefined;
   return adminKubeconfigPath(defaultStateDirectory(cluster, env));

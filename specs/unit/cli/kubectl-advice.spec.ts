@@ -37,6 +37,7 @@ test.each([
   ['--cluster lab edit pod/a', {}, '/state/troupe/lab/kubeconfig'],
   ['edit pod/a', { TROUPE_CLUSTER: 'lab' }, '/state/troupe/lab/kubeconfig'],
   ["edit '--context-file=/a b/context.json' pod/a", {}, "'/a b/kubeconfig'"],
+  ['edit --context-file=/tmp pod/a', {}, 'FILE'],
   ['--server nats://app:secret@127.0.0.1 --tlsfirst edit pod/a', {}, 'FILE'],
   ['edit pod/a', { NATS_URL: 'nats://127.0.0.1' }, 'FILE'],
 ])('"%s" with %j names the same cluster', async (line, env, path) => {
