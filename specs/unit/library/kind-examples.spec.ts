@@ -94,6 +94,16 @@ test('a tenant that a quota refuses is told so, and its next use tries again [lo
   await useSandbox(cluster, 'ada');
 });
 
+test('a tenant whose image is missing is told so [long]', async () => {
+  const images = { 'sandbox:1': { pullError: 'imageNotFound' } } as const;
+  await using cluster = await startCluster({ definitions: [Sandbox], time: 'virtual', images });
+  await cluster.apply(readFileSync('examples/kinds/sandbox.yaml', 'utf8'));
+  await expect(useSandbox(cluster, 'ada')).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+    message: expect.stringContaining('sandbox:1'),
+  });
+});
+
 test('a transfer of a negative amount is declined', async () => {
   await using cluster = await startCluster({ definitions: [Wallet, Transfer], time: 'virtual', nodes: 0 });
   await cluster.actor(Wallet, 'ada').apply({ cents: 100 });
