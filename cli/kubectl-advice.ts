@@ -1,5 +1,5 @@
 // Rewrites a command line for kubectl, if it has a verb, an output format or a dry run that only kubectl has.
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../daemon/context.ts';
@@ -41,8 +41,10 @@ export function kubectlAdvice(program: Command, argv: readonly string[], env: Io
   const { command, operands } = readCommandLine(program, words);
   const isVerb = KUBECTL_VERBS[command.name()]?.includes(operands[0] ?? '');
   if (!isVerb && !lacksFormat(command, words) && !lacksDryRun(command, words)) return undefined;
-  const path = orElse(undefined, () => kubeconfigOf(program.opts<GlobalOptions>(), env));
-  const args = [...kubectlWords(program, words), ...argv.slice(end).map(quoted)];
+  const path = orElse(undefined, () =>
+    kubeconfigOf(program.opts<GlobalOptions>(), command.opts().directory, env),
+  );
+  const args = [...kubectlWords(program, command, words), ...argv.slice(end).map(quoted)];
   const heading = path ? 'Use kubectl for this' : 'Use kubectl for this, with a kubeconfig of that cluster';
   return `\n\n${heading}:\n\tkubectl --kubeconfig ${shellWord(path ?? 'FILE')} ${args.join(' ')}`;
 }
@@ -64,26 +66,32 @@ function lacksFormat(command: Command, words: readonly string[]): boolean {
  * Undefined for a cluster on other computers. The advice has the path itself, because after a failed `$(…)` kubectl
  * would act on the user's default cluster.
  */
-function kubeconfigOf(globals: GlobalOptions, env: Io['env']): string | undefined {
+function kubeconfigOf(
+  globals: GlobalOptions,
+  directory: string | undefined,
+  env: Io['env'],
+): string | undefined {
   if (globals.server || env.TROUPE_SERVER || givenConnectionFlag(globals)) return undefined;
-  const { contextFile } = globals;
-  // The directory of a local store has no kubeconfig, and one beside it would be another cluster's.
-  if (contextFile && existsSync(`${contextFile}/.`)) return undefined;
-  if (contextFile) return adminKubeconfigPath(dirname(contextFile));
+  const given = directory ?? globals.contextFile;
+  // The directory of an embedded cluster has no kubeconfig.
+  if (given && (directory || statSync(given, { throwIfNoEntry: false })?.isDirectory()))
+    return [adminKubeconfigPath(given)].find((path) => existsSync(path));
+  if (globals.contextFile) return adminKubeconfigPath(dirname(globals.contextFile));
   const cluster = globals.cluster ?? env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   if ((env.NATS_URL || env.NATS_CONTEXT) && !existsSync(contextPath(cluster, env))) return undefined;
   return adminKubeconfigPath(defaultStateDirectory(cluster, env));
 }
 
 /** Quotes the words for a shell, without Troupe's own flags and with a placeholder for each secret. */
-function kubectlWords(program: Command, words: readonly string[]): string[] {
+function kubectlWords(program: Command, command: Command, words: readonly string[]): string[] {
   const isOfSecret = words.some((word) => /^secrets?(\/|$)/i.test(word));
   const secretFlags = isOfSecret ? [...SECRET_FLAGS, '-p', '--patch'] : SECRET_FLAGS;
+  const options = [...program.options, ...command.options.filter(({ long }) => long === '--directory')];
   const printed: string[] = [];
   for (let at = 0; at < words.length; at++) {
     const word = words[at]!;
     const flag = /^(--[^=]+|-.)/.exec(word)?.[0] ?? '';
-    const own = program.options.find(({ long }) => long === flag && !SHARED_FLAGS.includes(flag));
+    const own = options.find(({ long }) => long === flag && !SHARED_FLAGS.includes(flag));
     const isSecret = secretFlags.includes(flag);
     if (!own) printed.push(isSecret ? `${flag}=<value>` : quoted(word));
     if ((isSecret || own?.required) && word === flag) at++;

@@ -44,6 +44,12 @@ test.each([
   expect(await advice(line, env)).toBe(`${path} edit pod/a`);
 });
 
+test('--directory names no other cluster, and is not passed on', async () => {
+  expect(await advice(`get pods --directory '${import.meta.dirname}' -o kyaml`)).toBe(
+    'FILE get pods -o kyaml',
+  );
+});
+
 test.each([
   [
     'create secret generic s --from-literal a=b -o kyaml',
