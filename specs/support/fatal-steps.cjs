@@ -33,13 +33,15 @@ function done(what, path) {
 }
 
 const { execFile } = childProcess;
-childProcess.execFile = (program, args, options, answer) =>
-  execFile(program, args, options, (...result) => {
-    const path = args.findLast((word) => word.startsWith('/'));
-    // An incomplete image is removed before each attempt.
-    if (PROGRAMS.includes(program) && !(program === 'rm' && path.endsWith('.new'))) done(program, path);
+childProcess.execFile = (program, args, options, answer) => {
+  const path = args.findLast((word) => word.startsWith('/'));
+  // An incomplete image is removed before each attempt.
+  const isStep = program === 'rm' ? existsSync(path) && !path.endsWith('.new') : PROGRAMS.includes(program);
+  return execFile(program, args, options, (...result) => {
+    if (isStep) done(program, path);
     answer(...result);
   });
+};
 
 // A lab's disk is a loop device, on which a child process makes the calls for volumes.
 const { spawn } = childProcess;
