@@ -155,6 +155,8 @@ test("the sandbox guide's unit keeps a sandbox through a deploy and a crash", as
       'signal',
     ]);
   } finally {
-    await machine.run('systemctl disable --now sandboxes; troupe down --volumes --directory /var/lib/sandboxes');
+    await machine.run(
+      'systemctl disable --now sandboxes; troupe down --volumes --directory /var/lib/sandboxes',
+    );
   }
 });
