@@ -403,7 +403,9 @@ step('recovery: every machine is erased, and one file of credentials brings the 
     await lab.lab('start', member);
     await lab.onMember(member, 'down --volumes --yes');
     rmSync(join(directoryOf(member), 'backups'), { recursive: true, force: true });
-    expect(['nats', 'node'].flatMap((folder) => namesIn(join(directoryOf(member), folder)))).toEqual([]);
+    // The lab has mounted a part of the machine's disk on node/agent, so that folder stays.
+    const left = ['nats', 'node', 'node/agent'].map((folder) => namesIn(join(directoryOf(member), folder)));
+    expect(left).toEqual([[], ['agent'], []]);
   }
   const since = acknowledged.length;
 
