@@ -31,7 +31,7 @@ export function useCompileCache(dist: string): void {
   // Files that root leaves in a user's installation would keep that user from removing it.
   if (!enableCompileCache || !flushCompileCache || statSync(dist).uid !== process.geteuid?.()) return;
   const directory = join(dist, '.compile-cache');
-  if (!prepare(directory)) return;
+  if (process.env.NODE_DISABLE_COMPILE_CACHE !== undefined || !prepare(directory)) return;
   enableCompileCache(directory);
   setTimeout(flushCompileCache, FLUSH_MS).unref();
 }

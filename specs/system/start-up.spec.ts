@@ -85,14 +85,16 @@ test("only the package's owner keeps a compile cache, and a damaged one is ignor
   for (const path of ['bin', 'lib/vendor', '../package.json'])
     cpSync(join(DIST, path), join(dist, path), { recursive: true });
   const cache = join(dist, '.compile-cache');
-  const help = async () =>
-    (await run(NODE, [join(dist, 'bin/main.js'), 'get', '--help'], { env: {} })).stdout;
+  const help = async (env = {}) =>
+    (await run(NODE, [join(dist, 'bin/main.js'), 'get', '--help'], { env })).stdout;
   const { uid, gid } = statSync(dist);
   chownSync(dist, NOBODY, gid);
   const expected = await help();
   expect(existsSync(cache)).toBe(false);
 
   chownSync(dist, uid, gid);
+  await help({ NODE_DISABLE_COMPILE_CACHE: '1' });
+  expect(existsSync(cache)).toBe(false);
   await help();
   expect(statSync(cache).mode & 0o777).toBe(0o700);
   const folder = join(cache, readdirSync(cache)[0]!);
