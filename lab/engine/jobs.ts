@@ -12,6 +12,8 @@ export class JobWatch {
   /** The UIDs of the Jobs that had ended before the run. Applying them again does not run them. */
   readonly #earlier: ReadonlySet<string | undefined>;
   readonly #failures = new Map<string, Problem>();
+  /** By UID, the last version of each Job that has changed and not ended, even if it was deleted. */
+  readonly #unfinished = new Map<string | undefined, Job>();
 
   /** Call it before the manifests are applied. */
   constructor(objects: ObjectIndex, manifests: readonly KubeObject[]) {
@@ -54,7 +56,7 @@ export class JobWatch {
     const failed = this.failures.map(
       ({ message }) => `${message}. To fail the run, add the invariant jobs-succeed`,
     );
-    const undecided = this.#jobs().flatMap((job) => {
+    const undecided = [...new Set([...this.#jobs(), ...this.#unfinished.values()])].flatMap((job) => {
       if (this.#earlier.has(job.metadata.uid))
         return `${labelOf(job)} had ended before the run, so it did not run again`;
       return hasEnded(job) ? [] : `${labelOf(job)} did not finish, so its result is unknown`;
@@ -67,15 +69,12 @@ export class JobWatch {
   }
 
   #note(job: Job): void {
+    if (!this.#paths.has(pathOf(job))) return;
+    if (hasEnded(job)) this.#unfinished.delete(job.metadata.uid);
+    else this.#unfinished.set(job.metadata.uid, job);
     const subject = labelOf(job);
     const failed = job.status?.conditions?.find(({ type, status }) => type === 'Failed' && status === 'True');
-    if (
-      !failed ||
-      !this.#paths.has(pathOf(job)) ||
-      this.#earlier.has(job.metadata.uid) ||
-      this.#failures.has(subject)
-    )
-      return;
+    if (!failed || this.#earlier.has(job.metadata.uid) || this.#failures.has(subject)) return;
     const pods = this.#objects.list('Pod').filter((pod) => this.#objects.controllersOf(pod).includes(job));
     const message = `${subject} failed: ${failed.message ?? failed.reason}`;
     this.#failures.set(subject, { subject, message, related: [subject, ...pods.map(labelOf)] });

@@ -49,7 +49,8 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
     const names = target.kind === 'Node' ? nodes : target.kind === 'Host' ? hosts : undefined;
     if (!names) continue;
     if (target.name !== undefined && !names.includes(target.name)) {
-      if (peers && target.kind === 'Node') refuseNode(`${id}.target.name`, target.name, nodes, findings);
+      if (target.kind === 'Node' && !/^n\d+$/.test(target.name))
+        refuseNode(`${id}.target.name`, target.name, nodes, findings);
       else findings.unsupported(`${id}.target.name`, target.name, names);
     }
     if (typeof count === 'number' && count > names.length) {
@@ -58,7 +59,7 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
   }
 }
 
-/** The sides of a partition are nodes by default, unlike those of delay and loss. */
+/** For a name that may be a pod's, in a step whose targets are nodes by default. */
 function refuseNode(path: string, name: string, nodes: readonly string[], findings: Findings): void {
   findings.invalid(
     path,

@@ -136,11 +136,13 @@ export class RunningLab implements Lab {
     );
     try {
       this.#monitor.stop();
-      const [unseen] = [...(await this.#steps.unseenErrors()), ...this.#checkJobs()];
+      const unseen = [...(await this.#steps.unseenErrors()), ...this.#checkJobs()];
+      // An error of `stop` would hide that of a check which has failed.
+      const thrown = this.#checkers.some(({ verdict }) => verdict?.error) ? undefined : unseen.shift();
+      for (const error of unseen) this.#steps.warn((error as Error).message);
       for (const warning of finalWarnings(this.#record())) this.#steps.warn(warning);
       if (options.report) await writeTestReport(options.report, evidence, this.#record());
-      // An error of `stop` would hide that of a check which has failed.
-      if (unseen && !this.#checkers.some(({ verdict }) => verdict?.error)) throw unseen;
+      if (thrown) throw thrown;
     } finally {
       await this.#forwarder.close();
       await remove();

@@ -11,16 +11,18 @@ import { convergenceProblem } from '../../engine/convergence.ts';
 import { checkReferences, invalidField } from '../../engine/input-errors.ts';
 import type { JobWatch } from '../../engine/jobs.ts';
 import { noEffectWarnings, shortfallWarnings } from '../../engine/no-effect.ts';
+import { labelOf, type ObjectIndex } from '../../engine/objects.ts';
 import { durationOf, isFault, planSchedule } from '../../engine/plan.ts';
 import type { StepResult, Violation } from '../../engine/result.ts';
 import { Scheduler } from '../../engine/scheduler.ts';
 import type { ClusterState } from '../../engine/state.ts';
 import { isTrafficFault } from '../../engine/targets.ts';
 import type { LabWorld } from '../../engine/world.ts';
+import { shortList } from '../../reports/report.ts';
 import { checkScenario } from '../../scenarios/rules.ts';
 import { appliedObjects, flattenSteps, type Scenario, type Step } from '../../scenarios/scenario.ts';
 import { stepReader } from '../../scenarios/step-schema.ts';
-import { checkMachineSupport } from '../scenario/support.ts';
+import { checkMachineSupport, MACHINE_FAULTS } from '../scenario/support.ts';
 import type { LabFault } from './types.ts';
 
 /** `inject` waits this long for a target to enter its `state`. */
@@ -79,7 +81,7 @@ export class TestSteps {
 
   async inject(spec: unknown): Promise<LabFault> {
     const { world, signal } = this.#options;
-    const step = await this.#parse(spec);
+    const step = await this.#parse(spec, MACHINE_FAULTS);
     if (!isFault(step)) throw invalidField(`${step.id}.type`, `${step.type} is not a fault: use lab.run`);
     let onInjected = (): void => {};
     const injected = new Promise<void>((resolve) => (onInjected = resolve));
@@ -142,11 +144,17 @@ export class TestSteps {
     process.emitWarning(this.#options.redactor()(warning), { code: 'TROUPE_LAB' });
   }
 
-  async #parse(spec: unknown): Promise<Step> {
+  /** The error for an unknown type lists `suggested`, if it is given. */
+  async #parse(spec: unknown, suggested?: readonly string[]): Promise<Step> {
     const { world, signal } = this.#options;
     signal.throwIfAborted();
-    const findings = new Findings();
-    const step = readStep(spec, `steps[${this.#count++}]`, findings);
+    let findings = new Findings();
+    const path = `steps[${this.#count++}]`;
+    const step = readStep(spec, path, findings);
+    if (suggested && findings.causes.some(({ field }) => field === `${path}.type`)) {
+      findings = new Findings();
+      findings.unsupported(`${path}.type`, Object(spec).type ?? '', suggested);
+    }
     const scenario = { ...this.#options.scenario, steps: [step] };
     if (findings.clean) refuseUndefinedSides(spec as GivenStep, step.id, findings);
     if (findings.clean) checkScenario(scenario, findings);
@@ -197,7 +205,7 @@ export class TestSteps {
     const ended = scheduler.run(plan).then(() => {
       phase.abort();
       if (errors.length > 0) throw errors[0];
-      requireHits(step, scheduler);
+      requireHits(step, scheduler, world.objects);
       this.#warnOf(step, scheduler);
     });
     ended.catch(({ message }: Error) =>
@@ -242,18 +250,22 @@ function refuseUndefinedSides(spec: GivenStep, path: string, findings: Findings)
     refuseUndefinedSides(one, `${path}.steps[${index}]`, findings);
 }
 
-function requireHits(root: Step, scheduler: Scheduler): void {
+function requireHits(root: Step, scheduler: Scheduler, objects: ObjectIndex): void {
   const missed = scheduler.results(0).find((result) => result.isFault && result.hits === 0);
   if (!missed) return;
   const step = flattenSteps([root]).find(({ id }) => id === missed.stepId)!;
   const title = `${step.type} (${step.id})`;
   const warning = [...scheduler.warnings].find((text) => text.startsWith(title));
-  const reason = warning ? `it${warning.slice(title.length)}` : reasonOfMiss(step, missed);
+  const reason = warning ? `it${warning.slice(title.length)}` : reasonOfMiss(step, missed, objects);
   throw new TroupeError('NOT_FOUND', `${title} hit nothing: ${reason}`);
 }
 
-function reasonOfMiss(step: Step, { spans }: StepResult): string {
+function reasonOfMiss(step: Step, { spans }: StepResult, objects: ObjectIndex): string {
   if (!('target' in step)) return 'it found no machine';
-  if (spans.length === 0) return `its count and the target ${JSON.stringify(step.target)} select nothing`;
+  if (spans.length === 0) {
+    const existing = objects.list(step.target.kind).map(labelOf);
+    const among = existing.length > 0 ? ` among ${shortList(existing)}` : '';
+    return `its count and the target ${JSON.stringify(step.target)} select nothing${among}`;
+  }
   return countsPackets(step) ? 'it affected no packet' : 'its target is not running';
 }
