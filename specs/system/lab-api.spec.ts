@@ -220,3 +220,12 @@ test('stop ends a fault, writes the report without Secrets, and leaves nothing',
   const machines = ['n1', 'n2'].map((name) => join(lab.directory, name));
   expect(await labLeftovers(lab.name, lab.directory, machines)).toEqual([]);
 });
+
+test('a power cut of a node without pods gives a warning', async () => {
+  await using other = await startLab({ nodes: 2, manifests: numberStore('db', 'n2') });
+  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  for (const target of ['n1', pod('db')]) await other.run({ type: 'node-kill', target, duration: '1ms' });
+  expect(emitWarning.mock.calls.map(([text]) => text)).toEqual([
+    expect.stringContaining('node-kill (steps[0]) hit only n1, which ran no pod'),
+  ]);
+});

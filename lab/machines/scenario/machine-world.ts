@@ -15,6 +15,7 @@ import { hasCondition, ObjectIndex, pathOf } from '../../engine/objects.ts';
 import { isTrafficFault } from '../../engine/targets.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../../engine/world.ts';
 import { hostNameOf, type LabPlan, labPaths, type MachinePlan, type MachineRole } from '../plan.ts';
+import { idleNodeWarning } from './idle-nodes.ts';
 import { followLaterPods } from './later-pods.ts';
 import type { LeaseClient } from './lease-client.ts';
 import type { LeaseEffect } from './leases.ts';
@@ -136,6 +137,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       const nodes = targets.map(({ name }) => name);
       for (const warning of sparedVolumeWarnings(nodes, this.objects)) warn(warning);
     }
+    const idleWarning = idleNodeWarning(fault, injection, this.objects);
     const named = faultsOfStep(fault, injection, this.#plan, this.objects);
     const report = ({ hits, warnings }: LeaseEffect): void => {
       for (const [index, count] of hits.entries()) if (count > 0) hit(named[index]!.name, count);
@@ -150,7 +152,12 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
         : undefined,
     );
     if (fault.type === 'store-restart') await heal();
-    return heal;
+    if (!idleWarning) return heal;
+    return () => {
+      // A pod may have come to the node during the fault.
+      if (idleNodeWarning(fault, injection, this.objects)) warn(idleWarning);
+      return heal();
+    };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
