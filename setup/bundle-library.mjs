@@ -32,8 +32,13 @@ const READABLE = { minifyWhitespace: false, lineLimit: 0 };
 /** Dependencies that an in-memory cluster may never use. */
 const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'ipaddr.js', 'yaml'];
 
-/** A user's bundle in the ES module format has no `__dirname`. There, the directory of the program stands in. */
+/**
+ * Node.js 20 has the symbols of `using` only in its main context, and Jest 29 runs tests in another.
+ * A user's bundle in the ES module format has no `__dirname`. There, the directory of the program stands in.
+ */
 const BANNER = `"use strict";
+Symbol.dispose ??= Symbol.for("nodejs.dispose");
+Symbol.asyncDispose ??= Symbol.for("nodejs.asyncDispose");
 const __directory = typeof __dirname === "string" ? __dirname : require("node:path").dirname(process.argv[1] ?? ".");`;
 
 const OPTIONS = {

@@ -154,6 +154,21 @@ test('works in Jest with the default configuration', async () => {
   expect(JSON.parse(report).numPassedTests).toBe(4);
 });
 
+test('a cluster is disposable in Jest 29, whose tests lack those symbols on Node.js 20', async () => {
+  const flags = ['--prefix', 'jest-29', '--prefer-offline', '--no-audit', '--ignore-scripts'];
+  await installed.run('npm', 'install', ...flags, 'jest@29.7.0');
+  await write(
+    'disposal.test.cjs',
+    `test('disposes', async () => {
+      const cluster = await require('troupe').startCluster({ time: 'virtual' });
+      expect(typeof Symbol.asyncDispose).toBe('symbol');
+      await cluster[Symbol.asyncDispose]();
+    }, 60_000);`,
+  );
+  const report = await node('jest-29/node_modules/jest/bin/jest.js', '--json', 'disposal.test.cjs');
+  expect(JSON.parse(report).numPassedTests).toBe(1);
+});
+
 test('works in vitest', async () => {
   await write('vitest.test.ts', `import { test } from 'vitest'; ${IMPORTS}${LAB_TESTS}${TESTS}`);
   const report = await node('node_modules/.bin/vitest', 'run', '--reporter=json', 'vitest.test.ts');
