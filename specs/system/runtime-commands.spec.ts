@@ -1,5 +1,6 @@
 // What remains of a command in its container and in containerd's shim, after its client or its agent has gone.
 import fs, { readdirSync, readlinkSync } from 'node:fs';
+import { text } from 'node:stream/consumers';
 import { connectCri } from '../../actors/node/drivers/runtime/cri/cri.ts';
 import { retry } from '../../messaging/retry.ts';
 import { statOf } from '../../messaging/system/process-state.ts';
@@ -65,6 +66,7 @@ beforeAll(async () => {
     attempt: 0,
     image: await runtime.pullImage('busybox'),
     command: ['sleep', '999'],
+    resources: { oomScoreAdj: 998 },
   };
   containerId = await runtime.createContainer(await runtime.runPodSandbox(pod), main, pod);
   await runtime.startContainer(containerId);
@@ -87,6 +89,16 @@ test.each([false, true])(
     expect(remains().records).toHaveLength(tty ? 2 : 3);
     command.close();
     await untilKilled();
+  },
+);
+
+test.each(['sleep 1; cat /proc/self/oom_score_adj', '(sleep 1; cat /proc/self/oom_score_adj) &'])(
+  "a command has its container's OOM score: %s",
+  async (script) => {
+    const command = await exec(script);
+    const output = await text(command.stdout);
+    command.close();
+    expect(output).toBe('998\n');
   },
 );
 

@@ -13,7 +13,7 @@ import type { ExecRequest, Process, TerminalSize } from '../../../ports/runtime.
 import { DEADLINE_MS, ignoreRuntimeNotFound } from '../cri/cri-call.ts';
 import { runtimeError } from '../cri/cri-errors.ts';
 import type { Wire } from '../cri/cri-shapes.ts';
-import { commandProcess, type ProcessIdentity } from '../cri/exec-processes.ts';
+import { commandProcess, type ProcessIdentity, raiseOomScore } from '../cri/exec-processes.ts';
 import { processPolling } from '../processes.ts';
 import { type CommandId, deleteCommand, killCommand, type TaskServices } from './command-end.ts';
 import { type Output, pipeDirectory, pipePath, recordedCommands } from './command-pipes.ts';
@@ -172,6 +172,7 @@ class TaskCommand {
     exit.catch(() => {});
     const { pid } = await this.#services.tasks('Start', this.#id);
     this.#hasStarted = true;
+    if (spec.oomScoreAdj !== undefined) raiseOomScore(initPid, pid, spec.oomScoreAdj);
     this.#process = commandProcess(initPid, pid);
     exit.then(
       ({ exitStatus }) => {

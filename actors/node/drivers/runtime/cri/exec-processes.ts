@@ -3,12 +3,13 @@
 // parent is the shim. The processes are listed before the command starts, and the lookups for one container run in
 // sequence, because two commands can be identical.
 
-import { readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../../../messaging/shared-abort.ts';
 import { statOf } from '../../../../../messaging/system/process-state.ts';
+import { orElse } from '../../../../../schemas/errors.ts';
 import type { Process } from '../../../ports/runtime.ts';
 import { CGROUP_ROOT } from '../cgroups/cgroups.ts';
 import { commandLine, processPolling, signalProcess, withDescendants } from '../processes.ts';
@@ -20,7 +21,7 @@ const CANDIDATE_SETTLE_MS = 200;
 /** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */
 const SIGHUP_GRACE_MS = 500;
 /** Bounds the search for the processes of a command that keeps forking. */
-const MAX_STOP_ROUNDS = 5;
+const MAX_ROUNDS = 5;
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -124,10 +125,35 @@ export function commandProcess(initPid: number, pid: number): ProcessIdentity | 
 
 /** True for a helper of the shim, such as `runsc exec`, which only stands for the command. */
 function sharesMountsWithParent(pid: number): boolean {
+  return shareMounts(pid, statOf(pid)?.parent);
+}
+
+function shareMounts(pid: number, other: number | undefined): boolean {
   try {
-    return readlinkSync(`/proc/${pid}/ns/mnt`) === readlinkSync(`/proc/${statOf(pid)?.parent}/ns/mnt`);
+    return readlinkSync(`/proc/${pid}/ns/mnt`) === readlinkSync(`/proc/${other}/ns/mnt`);
   } catch {
     return false;
+  }
+}
+
+/**
+ * Gives the command `pid`, and what it has started so far, the container's `oom_score_adj`. crun 1.8 leaves it that of
+ * the shim, so the kernel would kill the main processes of this and other pods in its place.
+ */
+export function raiseOomScore(initPid: number, pid: number, score: number): void {
+  const fileOf = (one: number | undefined) => `/proc/${one}/oom_score_adj`;
+  const scoreOf = (one: number | undefined) => Number.parseInt(read(fileOf(one)), 10);
+  if (scoreOf(pid) === score || scoreOf(initPid) !== score) return;
+  const inherited = scoreOf(statOf(initPid)?.parent);
+  if (!(inherited < score)) return;
+  // The cgroup also has the processes whose parent has already exited.
+  for (let round = 0; round < MAX_ROUNDS; round += 1) {
+    const found = cgroupPids(initPid).filter(
+      (one) => scoreOf(one) === inherited && shareMounts(one, initPid),
+    );
+    if (found.length === 0) return;
+    for (const one of found)
+      orElse(undefined, () => writeFileSync(fileOf(one), String(score), { flag: 'r+' }));
   }
 }
 
@@ -146,7 +172,7 @@ export async function terminateTree(root: ProcessIdentity | undefined, clock: Cl
 function killTrees(roots: number[]): void {
   const stopped = new Set<number>();
   let running = roots;
-  for (let round = 0; round < MAX_STOP_ROUNDS && running.length > 0; round += 1) {
+  for (let round = 0; round < MAX_ROUNDS && running.length > 0; round += 1) {
     for (const pid of running) {
       signalProcess(pid, 'SIGSTOP');
       stopped.add(pid);
