@@ -2,7 +2,6 @@
 // not started, so it can be sent again. A client's waiting commands for one pod take turns, and only the first retries.
 import { HEADER } from '../messaging/envelope.ts';
 import { type RetryPolicy, retry } from '../messaging/retry.ts';
-import { type SerialQueue, serialQueue } from '../messaging/serial-queue.ts';
 import { hasCode, type TroupeError } from '../schemas/errors.ts';
 import type { Client } from './client.ts';
 import { PodStreams } from './pod-streams.ts';
@@ -20,10 +19,8 @@ interface QueuedOptions extends Omit<ExecOptions, 'tty'> {
   readonly remainingMs?: () => number;
 }
 
-interface Queue {
-  readonly inTurn: SerialQueue;
-  length: number;
-}
+/** Each entry gives a waiting command its turn. A `serialQueue` would keep those that have stopped waiting. */
+type Queue = Set<() => void>;
 
 const queuesByClient = new WeakMap<Client, Map<string, Queue>>();
 
@@ -57,17 +54,24 @@ export async function execInTurn(
     retryIf: isFull,
     onRetry: (error) => requester.onRetry(error as TroupeError),
   };
-  const queue = queues.get(pod) ?? { inTurn: serialQueue(), length: 0 };
+  const queue: Queue = queues.get(pod) ?? new Set();
   queues.set(pod, queue);
-  queue.length += 1;
-  const started = queue.inTurn(() => retry(policy, signal, start));
+  let giveTurn!: () => void;
+  const turn = new Promise<void>((resolve) => {
+    giveTurn = resolve;
+  });
+  if (queue.add(giveTurn).size === 1) giveTurn();
   try {
-    const remote = await unlessAborted(started, signal);
+    await unlessAborted(turn, signal);
+    signal?.throwIfAborted();
+    const remote = await unlessAborted(retry(policy, signal, start), signal);
     signal?.throwIfAborted();
     return remote!;
   } finally {
-    queue.length -= 1;
-    if (queue.length === 0) queues.delete(pod);
+    queue.delete(giveTurn);
+    const [first] = queue;
+    if (first) first();
+    else queues.delete(pod);
   }
 }
 

@@ -3,6 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import type { SimulatedExec } from '../../../actors/node/drivers/simulated/runtime-images.ts';
 import { execInTurn } from '../../../client/command-queue.ts';
@@ -113,6 +116,29 @@ describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
     await held[0]!.close();
     expect([await Promise.all(reads), (await run).stdout]).toEqual([Array(10).fill('content'), 'in']);
     await Promise.all(held.map((one) => one.close()));
+  });
+
+  test('a command that has stopped waiting is released while an earlier one still waits', async () => {
+    const hold = () => execInTurn(cluster, 'box', ['cat'], { stdin: true });
+    const held = await Promise.all(Array.from({ length: 64 }, hold));
+    let waiting!: ReturnType<typeof hold>;
+    await new Promise<void>((onWait) => {
+      waiting = execInTurn(cluster, 'box', ['cat'], { onWait });
+    });
+    const abandon = async () => {
+      const [command, stop] = [['cat'], new AbortController()];
+      const onWait = () => setImmediate(() => stop.abort('why'));
+      await expect(execInTurn(cluster, 'box', command, { signal: stop.signal, onWait })).rejects.toBe('why');
+      return new WeakRef(command);
+    };
+    const abandoned = await abandon();
+    await nextTurn();
+    setFlagsFromString('--expose-gc');
+    runInNewContext('gc')();
+    const kept = abandoned.deref();
+    await Promise.all(held.map((one) => one.close()));
+    await Promise.all([pod.run(['cat'], { timeoutMs: Infinity }), waiting.then((one) => one.close())]);
+    expect(kept).toBeUndefined();
   });
 
   test.each([
