@@ -97,8 +97,8 @@ export class PodFiles {
     let entries = 0;
     let skipReason: string | undefined;
     let lostName: string | undefined;
-    const onBytes = (count: number): void => {
-      bytes += count;
+    const onFile = (size: number): void => {
+      bytes += size;
       if (bytes > maxBytes) throw this.#tooLarge(path, `${maxBytes} bytes: raise maxBytes`);
     };
     const onEntry = (): void => {
@@ -112,7 +112,7 @@ export class PodFiles {
         remote.onSkipped(name, reason);
       };
       if (localPath.endsWith('/')) await mkdir(localPath, { recursive: true });
-      return download({ ...remote, onBytes, onEntry, onSkipped }, localPath);
+      return download({ ...remote, onFile, onEntry, onSkipped }, localPath);
     });
     // A client need not listen to warnings, so lost content is an error.
     if (lostName !== undefined)

@@ -6,7 +6,7 @@ import { BoundedOutput, isMissingProgram, needing } from '../command-output.ts';
 import { LocalError } from '../local-error.ts';
 import type { RemoteProcess } from '../remote.ts';
 import { type PackOptions, packTree } from './pack.ts';
-import { unpackTree } from './unpack.ts';
+import { type UnpackOptions, unpackTree } from './unpack.ts';
 
 /** GNU tar exits with 1 after these messages, and BusyBox after any error. */
 const CHANGED = /: (file changed as we read it|File removed before we read it)$/;
@@ -14,13 +14,14 @@ const IGNORED = /: socket ignored$/;
 const MESSAGE_END_LENGTH = 100;
 
 /** A path in a container, a function that runs commands in that container, and the observers of a copy. */
-export interface Remote extends Pick<PackOptions, 'onBytes' | 'onSkipped'> {
+export interface Remote
+  extends Pick<PackOptions, 'onBytes' | 'onSkipped'>,
+    Pick<UnpackOptions, 'onEntry' | 'onFile'> {
   readonly path: string;
   /** The name of the operation in errors. */
   readonly operation: string;
   run(command: readonly string[], stdin?: boolean): Promise<RemoteProcess>;
   onStderr(bytes: Uint8Array): void;
-  readonly onEntry?: () => void;
 }
 
 export async function mustExist(local: string): Promise<void> {

@@ -27,6 +27,8 @@ export interface UnpackOptions {
   readonly onBytes: (count: number) => void;
   readonly onSkipped: (name: string, reason: string) => void;
   readonly onEntry?: () => void;
+  /** Called before a file is created or replaced. */
+  readonly onFile?: (size: number) => void;
 }
 
 /** Errors: `BAD_REQUEST` for a name that escapes the destination, or that leads through a symlink. */
@@ -111,6 +113,7 @@ class Unpacker {
   }
 
   async #addFile(at: string, { name, mode, size, content }: TarEntry): Promise<void> {
+    this.#options.onFile?.(size);
     const file = this.#tree.createFile(at, mode & 0o777);
     if (file === undefined) return this.#skip(at, name, NAME_IS_USED);
     try {

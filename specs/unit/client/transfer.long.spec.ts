@@ -214,3 +214,13 @@ describe('with GNU only', () => {
     });
   });
 });
+
+test('a file that exceeds maxBytes leaves the local file as it is', async () => {
+  installPrograms(`${root}/bin`, 'GNU');
+  sh('head -c 600 /dev/zero >large; echo old >local');
+  const copy = (maxBytes: number) => pod().copyOut(`${root}/large`, `${root}/local`, { maxBytes });
+  await expect(copy(599)).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  expect(sh('cat local')).toBe('old');
+  await copy(600);
+  sh('cmp large local');
+});
