@@ -71,8 +71,11 @@ function withSuggestion(error: UsageError, program: Command, argv: readonly stri
   const { flag, verb } = error.unknown;
   const { command } = readCommandLine(program, argv);
   const flags = () => optionsOf(command).flatMap(({ long }) => long ?? []);
-  const text = flag
-    ? suggestionText(flag, command === program ? [...flags(), '--version'] : flags())
+  // A command without --directory takes the directory as its context file.
+  const takesContext = () => !unusedSharedFlags(command).some(({ long }) => long === '--context-file');
+  const meant = flag === '--directory' && command !== program && takesContext() ? '--context-file' : flag;
+  const text = meant
+    ? suggestionText(meant, command === program ? [...flags(), '--version'] : flags())
     : suggestionText(
         verb ?? '',
         verbsOf(command).map(([word]) => word),

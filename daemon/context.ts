@@ -61,8 +61,13 @@ export async function removeContext(path: string): Promise<void> {
 export async function loadContext(path: string): Promise<Context | undefined> {
   let text: string;
   try {
-    const { mode } = await stat(path);
-    if ((mode & 0o077) !== 0) {
+    const found = await stat(path);
+    if (found.isDirectory()) {
+      const remedy =
+        'name the context.json in it. An embedded cluster has none, so use the result of startCluster';
+      throw new TroupeError('SETUP', `the context file ${path} is a directory: ${remedy}`);
+    }
+    if ((found.mode & 0o077) !== 0) {
       throw new TroupeError('SETUP', `the context file ${path} can be read by others: chmod 600 ${path}`);
     }
     text = await readFile(path, 'utf8');

@@ -53,6 +53,14 @@ test('rejects a context file that others can read', async () => {
   });
 });
 
+test.each([0o700, 0o755])('rejects a directory with the mode %d as a context file', async (mode) => {
+  await chmod(root, mode);
+  await expect(loadContext(root)).rejects.toMatchObject({
+    code: 'SETUP',
+    message: expect.stringContaining('is a directory: name the context.json'),
+  });
+});
+
 test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['{"server": "nats://x"}']])(
   'rejects a context file that contains %s without printing its content',
   async (text) => {

@@ -87,6 +87,10 @@ describe('invalid command lines', () => {
     ],
     ['get foo', 'error: the server doesn\'t have a resource type "foo"'],
     ['get pods --foo', "error: unknown flag: --foo\nSee 'troupe get --help' for usage."],
+    [
+      'exec web --directory /srv -- ls',
+      "error: unknown flag: --directory\n\nDid you mean this?\n\t--context-file\n\nSee 'troupe exec --help' for usage.",
+    ],
     ['get pods -x', "error: unknown shorthand flag: 'x' in -x\nSee 'troupe get --help' for usage."],
     ['get pods -o', "error: flag needs an argument: --output\nSee 'troupe get --help' for usage."],
     [
