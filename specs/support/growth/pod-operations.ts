@@ -62,6 +62,12 @@ export async function measurePodOperations(sizes: typeof POD_SIZES) {
   const operations: Record<string, () => Promise<boolean>> = {
     run: () => pod.run(['wc'], { input: content }).then(hasReceived),
     writeFile: () => pod.writeFile('/file', content).then(hasReceived),
+    'atomic writeFile': () => pod.writeFile('/file', content, { atomic: true }).then(hasReceived),
+    async 'run with onStdout'() {
+      let streamed = '';
+      await pod.run(['cat'], { onStdout: (part) => (streamed += part), maxOutputBytes: 1 });
+      return streamed === content.toString();
+    },
     readFile: async () => content.equals(await pod.readFile('/file')),
     copyOut: () => pod.copyOut('/file', local).then(() => content.equals(readFileSync(`${local}/file`))),
     copyIn: () => pod.copyIn(`${local}/file`, '/').then(hasReceived),
