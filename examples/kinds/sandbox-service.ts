@@ -45,21 +45,19 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
 async function handle(request: IncomingMessage, closed: AbortSignal): Promise<Buffer | string> {
   const [, tenant, ...names] = request.url!.replace(/\?.*/, '').split('/').map(decodeURIComponent);
   const path = `/work/${names.join('/')}`;
+  const { method } = request;
+  const isCopy = (method === 'PUT' || method === 'GET') && names.length > 0;
+  if (!tenant || !(method === 'POST' || isCopy))
+    throw new TroupeError('BAD_REQUEST', 'use POST /TENANT, or PUT or GET /TENANT/FILE');
   const body = await bodyOf(request);
-  const pod = await useSandbox(cluster, tenant!);
+  const pod = await useSandbox(cluster, tenant);
+  if (method === 'POST')
+    return JSON.stringify(await pod.run(['sh', '-c', `${body}`], { timeoutMs: 60_000, signal: closed }));
   // A copy can wait for ever, for example if the path is a named pipe.
   const signal = AbortSignal.timeout(30_000);
-  switch (request.method) {
-    case 'POST':
-      return JSON.stringify(await pod.run(['sh', '-c', `${body}`], { timeoutMs: 60_000, signal: closed }));
-    case 'PUT':
-      await pod.writeFile(path, body, { atomic: true, signal });
-      return '';
-    case 'GET':
-      return pod.readFile(path, { maxBytes: MAX_BYTES, signal });
-    default:
-      throw new TroupeError('BAD_REQUEST', 'use POST, PUT or GET');
-  }
+  if (method === 'GET') return pod.readFile(path, { maxBytes: MAX_BYTES, signal });
+  await pod.writeFile(path, body, { atomic: true, signal });
+  return '';
 }
 
 let requests = 0;

@@ -124,6 +124,12 @@ test('the requests print what their comments say', async () => {
   expect(String(await call('GET', 'ada/answer.txt?v=1'))).toBe('42\n');
 }, 180_000);
 
+test('an invalid request creates no sandbox', async () => {
+  for (const request of ['POST ', 'PUT /file', 'GET favicon.ico', 'DELETE bob/file'])
+    await expect(call(...(request.split(' ') as [string, string]))).rejects.toThrow(': 400 ');
+  expect(await cli('get sandboxes -o name')).toMatch(/^(\S+\/ada\n)?$/);
+}, 180_000);
+
 test('the download of a named pipe ends [long]', async () => {
   await run('ada', 'mkfifo pipe');
   await expect(call('GET', 'ada/pipe')).rejects.toThrow(/: 504 .*timeout/);
