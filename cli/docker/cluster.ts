@@ -8,8 +8,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 import { type Engine, findEngine, PROGRAMS } from './engine.ts';
 import { ensureImage } from './image.ts';
+import { VOLUME_PATH } from './locations.ts';
 import { checkIsUnused, type DockerRecord, readRecord, removeRecord, writeRecord } from './record.ts';
-import { VOLUME_PATH } from './routes.ts';
 
 const LABEL = 'dev.troupe.owner';
 const DIRECTORY_LABEL = 'dev.troupe.directory';

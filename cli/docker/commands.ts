@@ -12,8 +12,8 @@ import type { DockerCluster } from './cluster.ts';
 import { checkIsReadable } from './files.ts';
 import { checkFlags, innerFlags } from './flags.ts';
 import { ensureImage } from './image.ts';
+import { type DockerInvocation, isInVolume } from './locations.ts';
 import { withCluster } from './open.ts';
-import { type DockerInvocation, isInVolume } from './routes.ts';
 import { Task } from './task.ts';
 
 export function runInside(session: Session, line: DockerInvocation): Promise<number> {

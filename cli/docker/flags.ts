@@ -8,7 +8,6 @@ import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Invocation } from '../shared-flags/uses.ts';
 import { flagName } from '../up/remembered-flags.ts';
-import { SEVERAL_MACHINES } from './routes.ts';
 
 type Options = Invocation['options'];
 
@@ -26,6 +25,8 @@ export const COPIED_FLAGS: Readonly<Record<string, readonly string[]>> = {
   restore: ['encryptionKeyFile'],
 };
 
+export const SEVERAL_MACHINES =
+  'other machines cannot reach its container, so use the Compose file for several';
 const OWN_MOUNT = 'run the image yourself, with that path mounted';
 export const OWN_NATS =
   'the container has its own nats-server, so run the image yourself to use other servers';

@@ -7,7 +7,7 @@ import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
 import { DockerCluster } from './cluster.ts';
 import { checkFlags } from './flags.ts';
-import type { DockerInvocation } from './routes.ts';
+import type { DockerInvocation } from './locations.ts';
 
 /** If `work` fails on a cluster that this call created, nothing of it remains but the image. */
 export async function withCluster<T>(

@@ -11,7 +11,7 @@ import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { isClusterName } from '../../messaging/subjects.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { PROGRAMS, type Program } from './engine.ts';
-import { RECORD_FILE } from './routes.ts';
+import { RECORD_FILE } from './locations.ts';
 
 const FORMAT = 1;
 export const CREDS_FILE = 'admin.creds';

@@ -6,18 +6,8 @@ import { DEFAULT_CLUSTER, defaultStateDirectory, explicitContext } from '../../d
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { FLAG_USES, type Invocation, namesServer, rowName } from '../shared-flags/uses.ts';
-
-/** Marks the state directory of a cluster that runs in Docker. */
-export const RECORD_FILE = 'troupe-docker.json';
-export const VOLUME_PATH = '/var/lib/troupe';
-export const SEVERAL_MACHINES =
-  'other machines cannot reach its container, so use the Compose file for several';
-
-export interface DockerInvocation extends Invocation {
-  readonly command: string;
-  /** The absolute state directory on this computer. */
-  readonly directory: string;
-}
+import { SEVERAL_MACHINES } from './flags.ts';
+import { type DockerInvocation, isInVolume, RECORD_FILE } from './locations.ts';
 
 type Handler = (session: Session, line: DockerInvocation) => Promise<number>;
 
@@ -28,8 +18,6 @@ const INSIDE: Route = { load: async () => (await import('./commands.ts')).runIns
 const BACKUP: Route = { load: async () => (await import('./commands.ts')).backup };
 const RESTORE: Route = { load: async () => (await import('./commands.ts')).restore };
 const OWN_DIRECTORY: Route = { remedy: 'to join another cluster, pass its --cluster or another --directory' };
-
-export const isInVolume = (file: string): boolean => file.startsWith(`${VOLUME_PATH}/`) && !existsSync(file);
 
 export const ROUTES: Readonly<Record<string, (line: Invocation) => Route>> = {
   up: () => ({ load: async () => (await import('./up.ts')).up }),

@@ -8,9 +8,9 @@ import { parseGracePeriod } from '../up/grace-period-flag.ts';
 import { withInterrupt } from '../up/signals.ts';
 import type { DockerCluster } from './cluster.ts';
 import { innerFlags } from './flags.ts';
+import { type DockerInvocation, VOLUME_PATH } from './locations.ts';
 import { withCluster } from './open.ts';
 import { removeCredentials } from './record.ts';
-import { type DockerInvocation, VOLUME_PATH } from './routes.ts';
 import { Task } from './task.ts';
 
 export function stop(session: Session, line: DockerInvocation): Promise<number> {

@@ -20,9 +20,9 @@ import { eachLine } from './engine.ts';
 import { checkIsReadable } from './files.ts';
 import { COPIED_FLAGS, checkFlags, OWN_NATS, parsePublish, refusal } from './flags.ts';
 import { ensureImage } from './image.ts';
+import type { DockerInvocation } from './locations.ts';
 import { withCluster } from './open.ts';
 import { readRecord } from './record.ts';
-import type { DockerInvocation } from './routes.ts';
 import {
   type ContainerSettings,
   isSummaryLine,

@@ -325,10 +325,9 @@ test('a folder imports only from itself and earlier layers', () => {
   expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
 });
 
-test('the files of actors/ have no import cycle, not even through types', () => {
-  const actors = product.filter(({ path }) => path.startsWith('actors/'));
-  expect(actors).not.toHaveLength(0);
-  expect(checks.importCycles(actors)).toEqual([]);
+test.each(['actors', 'cli'])('the files of %s/ have no import cycle, not even through types', (folder) => {
+  expect(sourcesIn(folder)).not.toHaveLength(0);
+  expect(checks.importCycles(sourcesIn(folder))).toEqual([]);
 });
 
 test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cycle', (folder) => {

@@ -13,8 +13,9 @@ import {
   parsePublish,
   REFUSED_FLAGS,
 } from '../../../cli/docker/flags.ts';
+import { RECORD_FILE } from '../../../cli/docker/locations.ts';
 import { writeRecord } from '../../../cli/docker/record.ts';
-import { RECORD_FILE, ROUTES } from '../../../cli/docker/routes.ts';
+import { ROUTES } from '../../../cli/docker/routes.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { COMMANDS } from '../../../cli/table.ts';
