@@ -50,5 +50,6 @@ function importTarget(
 
 function answerClaim(claim: NodeClaim, context: NodeNameGrant): NodeClaimAnswer {
   if (isHolder(context, claim)) return { granted: true, epoch: context.epoch };
-  return { granted: false, holder: context.holder?.address };
+  const isSameMachine = context.holder?.machine === claim.machine;
+  return { granted: false, holder: context.holder?.address, ...(isSameMachine && { isSameMachine }) };
 }

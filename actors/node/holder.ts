@@ -30,6 +30,14 @@ export function isNewContest(
   return at - contender.at > NAME_CONFLICT_MS / 2;
 }
 
+/**
+ * A request with the holder's machine ID comes from its next boot or from a clone. Only a clone is still refused when
+ * its request is recorded again, because a former boot sends no heartbeats.
+ */
+export function mayBeReboot(grant: NodeNameGrant, { machine, boot }: NodeNameHolder, at: number): boolean {
+  return grant.holder?.machine === machine && !(isContested(grant, at) && grant.contender?.boot === boot);
+}
+
 export function isContested({ contender }: NodeNameGrant, at: number): boolean {
   return contender !== undefined && at - contender.at <= NAME_CONFLICT_MS;
 }
@@ -68,9 +76,10 @@ export function nameConflictEvent(
   { holder }: NodeNameGrant,
   claim: NodeNameHolder,
 ): EventDetails {
+  const remedy = holder?.machine === claim.machine ? 'another name and machine ID' : 'another name';
   const message =
     `another machine${at(claim)} cannot register as node ${name} while the current ` +
-    `one${at(holder)} is sending heartbeats: give it another name`;
+    `one${at(holder)} is sending heartbeats: give it ${remedy}`;
   return { type: 'Warning', reason: 'NodeNameConflict', message };
 }
 

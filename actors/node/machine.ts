@@ -1,7 +1,7 @@
 // The state machine of the Node actor: the agent reports the node's status, the node gets a pod CIDR, and it is ready
 // while its heartbeats arrive. It performs no I/O.
 
-import { assign, setup } from 'xstate';
+import { and, assign, setup } from 'xstate';
 import { sameJson } from '../../schemas/json.ts';
 import type { Node } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
@@ -17,6 +17,7 @@ import {
   isHolder,
   isIdle,
   isNewContest,
+  mayBeReboot,
   nameConflictEvent,
   takeoverEvent,
 } from './holder.ts';
@@ -136,6 +137,7 @@ export const nodeMachine = setup({
     isNewContest: ({ context, event }) =>
       !isHolder(context, eventOf(event, 'node.claim')) &&
       isNewContest(context, eventOf(event, 'node.claim'), event.at),
+    mayBeReboot: ({ context, event }) => mayBeReboot(context, eventOf(event, 'node.claim'), event.at),
     hasCidr: ({ context }) => cidrOf(context.object) !== '',
     isEvicting: ({ context }) => context.isEvicting === true,
     mayEvict: ({ context }, { value }: { value: string }) =>
@@ -189,7 +191,11 @@ export const nodeMachine = setup({
           },
           { actions: ['describe', retaint('ready')] },
         ],
-        'node.claim': [GRANT_IF_UNHELD, { guard: 'isNewContest', actions: [recordNameConflict, 'contest'] }],
+        'node.claim': [
+          GRANT_IF_UNHELD,
+          { guard: and(['isNewContest', 'mayBeReboot']), actions: 'contest' },
+          { guard: 'isNewContest', actions: [recordNameConflict, 'contest'] },
+        ],
         'node.late': { actions: ['setLate', recordLate] },
         'node.heard': { guard: 'isLate', actions: ['clearLate', recordResumed] },
         'node.silent': { target: 'silent', actions: ['clearLate', 'setChangedAt', retaint('silent')] },

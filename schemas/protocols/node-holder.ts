@@ -22,7 +22,17 @@ export type NodeClaim = t.TypeOf<typeof NodeClaim>;
  * request.
  */
 export const NodeClaimAnswer = t.intersection(
-  [t.type({ granted: t.boolean }), t.partial({ epoch: t.number, holder: meta(t.string, 'Its address.') })],
+  [
+    t.type({ granted: t.boolean }),
+    t.partial({
+      epoch: t.number,
+      holder: meta(t.string, 'Its address.'),
+      isSameMachine: meta(
+        t.boolean,
+        "The holder has the same machine ID: it is this machine's former boot, or a clone.",
+      ),
+    }),
+  ],
   'NodeClaimAnswer',
 );
 export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;

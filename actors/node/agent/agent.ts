@@ -3,7 +3,7 @@
 // schedule pods or write to the cluster's store; its durable state is in private files.
 
 import type { Subscription } from '../../../messaging/ports.ts';
-import { exponential, poll } from '../../../messaging/retry.ts';
+import { exponential, poll, retryUntilAborted } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/cgroups/memory-cgroups.ts';
@@ -23,7 +23,12 @@ import { resolverWith } from './pod/dns.ts';
 import type { SandboxInfo } from './pod/events.ts';
 import { type ShutdownGroup, shutdownGroupOf } from './pod/node-shutdown.ts';
 import { PodWorkers } from './pod/pod-workers.ts';
-import { adoptStoredPods, listRuntimeInventory, type RuntimeInventory } from './recovery/adoption.ts';
+import {
+  adoptPods,
+  adoptStoredPods,
+  listRuntimeInventory,
+  type RuntimeInventory,
+} from './recovery/adoption.ts';
 import { OrphanCollector } from './recovery/orphans.ts';
 import { StrayContainerCollector } from './recovery/strays.ts';
 import { ClusterReferences } from './references/cluster.ts';
@@ -244,17 +249,20 @@ class RunningAgent implements ManagedAgent {
     this.closers.push(offStatus, () => this.heartbeat?.stop());
     void this.scope.runtime.watch();
     this.services.start();
-    this.adopting = this.adopt();
+    const loading = membership.load();
+    this.adopting = loading.then(() => this.adopt());
     this.networking.start(this.adopting);
-    void membership.run();
-    Promise.all([this.adopting, membership.joined]).then(
-      () => this.resolveReady(),
-      (error: unknown) => {
-        this.rejectReady(error);
-        if (!this.shutdown.signal.aborted)
-          this.scope.trace.log('error', 'failed to start the agent', { error: String(error) });
-      },
-    );
+    void membership.run(loading);
+    Promise.all([this.adopting, membership.joined])
+      .then(() => this.adopting)
+      .then(
+        () => this.resolveReady(),
+        (error: unknown) => {
+          this.rejectReady(error);
+          if (!this.shutdown.signal.aborted)
+            this.scope.trace.log('error', 'failed to start the agent', { error: String(error) });
+        },
+      );
   }
 
   /** Adopts existing pods, and only then starts handling requests. */
@@ -313,6 +321,11 @@ class RunningAgent implements ManagedAgent {
       this.subscription = undefined;
       return;
     }
+    this.podWorkers.resume();
+    if (this.podWorkers.paused.length > 0) {
+      if (!this.podWorkers.isSuspended) this.adopting = this.adopting.then(() => this.adoptPausedPods());
+      return;
+    }
     this.subscription ??= bus.subscribe(client.subjects.nodeAll(this.node), (message) =>
       handleAgentRequest(inbox, message),
     );
@@ -324,6 +337,19 @@ class RunningAgent implements ManagedAgent {
       (error: unknown) =>
         scope.trace.log('debug', 'failed to list the pods on this node', { error: String(error) }),
     );
+  }
+
+  /** Adopts the pods that were paused while the name was refused, and only then handles requests again. */
+  private async adoptPausedPods(): Promise<void> {
+    const { scope, podWorkers, limits } = this;
+    const { clock, signal, trace } = scope;
+    const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+    const onRetry = (error: unknown) =>
+      trace.log('warn', 'failed to resume the pods', { error: String(error) });
+    await retryUntilAborted({ clock, delayMs, onRetry }, signal, () =>
+      adoptPods(scope, podWorkers, podWorkers.paused),
+    );
+    this.onMembershipChange(true);
   }
 
   pods(): AgentPod[] {

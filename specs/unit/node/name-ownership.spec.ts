@@ -112,7 +112,11 @@ test("grants the name to another machine with a higher epoch after the holder's 
 });
 
 test('treats a rebooted machine as a new holder of the node name, and records a Rebooted Event', () => {
-  expect(replyTo(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
+  expect(replyTo(ready(), claim('1', 5_000, 'b2'))).toEqual({
+    granted: false,
+    holder: '10.0.0.1',
+    isSameMachine: true,
+  });
   const booted = walk([claim('1', 70_000, 'b2')], silent());
   expect(contextOf(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });
   expect(eventsOf(booted)[0]).toEqual({

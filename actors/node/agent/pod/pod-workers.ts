@@ -26,6 +26,10 @@ interface Entry {
   saved: Promise<void>;
   /** The cluster had fewer pods than this node, so this one may have been deleted by force. */
   mayBeForced?: boolean;
+  /** Its machines are stopped, and it does not report. Adopting the pod again replaces the entry. */
+  isPaused?: boolean;
+  /** It is being removed without a report to its actor. */
+  isDiscarded?: boolean;
 }
 
 /** The time that kubelet leaves the containers of a pod that was deleted by force. */
@@ -50,8 +54,8 @@ export class PodWorkers {
   private readonly fences = new Map<string, FenceRecord>();
   /** Workers by container or sandbox ID. */
   private readonly owners = new Map<string, PodWorker>();
-  /** Set while pods are removed without reporting to their actors. */
-  private isRemovingAll = false;
+  /** Set while this computer is refused the node name. */
+  private isPaused = false;
   /** When each group of pods began to shut down, in epoch milliseconds. */
   private readonly shutdownTimes = new Map<ShutdownGroup, number>();
   private onEmpty: (() => void) | undefined;
@@ -137,13 +141,21 @@ export class PodWorkers {
   /** Resumes a pod from its checkpoint and its state in the runtime. */
   adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined, loggedRuns?: RunCounts): void {
     const uid = checkpoint.pod.metadata.uid!;
-    if (this.entries.has(uid)) return;
+    const known = this.entries.get(uid);
+    if (known && (this.isPaused || !known.isPaused)) return;
+    if (known) this.drop(known);
     this.recordFence(uid, { fence: checkpoint.fence, isGone: false });
     if (!checkpoint.ended)
       this.reservations.adopt(uid, podRequestsOf(checkpoint.pod), toColocatedPod(checkpoint.pod));
     const isRemnant = !found && (checkpoint.graceSeconds !== undefined || checkpoint.ended !== undefined);
-    const { worker, reporter } = this.add(checkpoint, isRemnant);
+    const entry = this.add(checkpoint, isRemnant);
+    const { worker, reporter } = entry;
     worker.volumes.isAdopted = true;
+    if (this.isPaused) {
+      for (const id of found?.sandboxes ?? []) worker.addSandbox(id);
+      this.pauseEntry(entry);
+      return;
+    }
     if (found) worker.adopt(found, loggedRuns);
     else if (isRemnant) worker.stop(0);
     else worker.run(loggedRuns);
@@ -207,20 +219,56 @@ export class PodWorkers {
     }
   }
 
-  /** Terminates all pods without reporting to their actors. Resolves when all are removed. */
+  /** Starts, probes and reports nothing more. Running containers are left alone. */
+  pause(): void {
+    this.isPaused = true;
+    for (const entry of this.entries.values()) if (!entry.isDiscarded) this.pauseEntry(entry);
+  }
+
+  /** Ends the pause. Each pod stays paused until it is adopted again. */
+  resume(): void {
+    this.isPaused = false;
+  }
+
+  /** The checkpoints of the pods that are paused. */
+  get paused(): PodCheckpoint[] {
+    return [...this.entries.values()]
+      .filter(({ isPaused }) => isPaused)
+      .map(({ worker }) => worker.checkpoint);
+  }
+
+  /** Terminates and removes a pod without reporting to its actor. The containers of a paused pod get no grace period. */
+  discard(uid: string): void {
+    let entry = this.entries.get(uid);
+    if (!entry || entry.isDiscarded) return;
+    if (entry.isPaused) {
+      const { checkpoint, sandboxes } = entry.worker;
+      this.drop(entry);
+      entry = this.add(checkpoint);
+      entry.worker.volumes.isAdopted = true;
+      for (const id of sandboxes) entry.worker.addSandbox(id);
+    }
+    const { worker, reporter } = entry;
+    entry.isDiscarded = true;
+    reporter.stop();
+    worker.stop(worker.pod.spec?.terminationGracePeriodSeconds ?? 30);
+    if (worker.isGone) void this.finish(uid);
+  }
+
+  /** Discards all pods. Resolves when they are removed. */
   async removeAll(): Promise<void> {
-    this.isRemovingAll = true;
     const empty = new Promise<void>((resolve) => {
       this.onEmpty = resolve;
     });
-    for (const { worker, reporter } of this.entries.values()) {
-      reporter.stop();
-      worker.stop(worker.pod.spec?.terminationGracePeriodSeconds ?? 30);
-      if (worker.isGone) void this.finish(worker.uid);
-    }
+    for (const uid of [...this.entries.keys()]) this.discard(uid);
     if (this.entries.size > 0) await empty;
-    this.isRemovingAll = false;
     this.onEmpty = undefined;
+  }
+
+  private pauseEntry(entry: Entry): void {
+    entry.isPaused = true;
+    entry.worker.suspend();
+    entry.reporter.stop();
   }
 
   /** Checkpoints and applies a newer spec. */
@@ -302,7 +350,7 @@ export class PodWorkers {
     const { uid } = worker;
     this.active.delete(worker);
     this.reservations.release(uid);
-    if (this.isRemovingAll) void this.finish(uid);
+    if (this.entries.get(uid)?.isDiscarded) void this.finish(uid);
   }
 
   /**
@@ -324,18 +372,22 @@ export class PodWorkers {
   private forget(uid: string): void {
     const entry = this.entries.get(uid);
     if (!entry) return;
-    this.entries.delete(uid);
-    this.active.delete(entry.worker);
-    entry.worker.detach();
-    this.onChange(entry.worker);
-    entry.reporter.stop();
+    this.drop(entry);
     this.reservations.release(uid);
     this.recordFence(uid, {
       fence: Math.max(entry.worker.checkpoint.fence, this.fences.get(uid)?.fence ?? 0),
       isGone: true,
     });
-    for (const [id, owner] of this.owners) if (owner === entry.worker) this.owners.delete(id);
     if (this.entries.size === 0) this.onEmpty?.();
+  }
+
+  private drop({ worker, reporter }: Entry): void {
+    this.entries.delete(worker.uid);
+    this.active.delete(worker);
+    worker.detach();
+    this.onChange(worker);
+    reporter.stop();
+    for (const [id, owner] of this.owners) if (owner === worker) this.owners.delete(id);
   }
 
   /** Rejects a stale fence. Returns the previous record. */

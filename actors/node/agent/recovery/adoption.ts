@@ -9,7 +9,7 @@ import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runt
 import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
 import { attemptOfLogFile } from '../logs/log-parts.ts';
-import { isUid, readCheckpoints } from '../pod/checkpoint.ts';
+import { isUid, type PodCheckpoint, readCheckpoints } from '../pod/checkpoint.ts';
 import { inspectSandbox } from '../pod/effects.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
@@ -58,6 +58,16 @@ export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): 
   const { checkpoints, unreadable } = await readCheckpoints(node.files);
   for (const name of unreadable) node.trace.log('warn', 'skipping an unreadable pod file', { name });
   await pruneLastKnown(node, new Set(checkpoints.map(({ pod }) => pod.metadata.uid!)));
+  await adoptPods(node, podWorkers, checkpoints);
+  return checkpoints.length;
+}
+
+/** Adopts these pods in the state that they have in the runtime. */
+export async function adoptPods(
+  node: NodeScope,
+  podWorkers: PodWorkers,
+  checkpoints: readonly PodCheckpoint[],
+): Promise<void> {
   const all = await retryTimeouts(node, 'list the pods', () => listRuntimeInventory(node));
   await inParallel(checkpoints, CONCURRENT_ADOPTIONS, async (one) => {
     const { uid, name, namespace = 'default' } = one.pod.metadata;
@@ -66,7 +76,6 @@ export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): 
     );
     podWorkers.adopt(one, found, found?.ready ? undefined : await loggedRuns(node, one.pod));
   });
-  return checkpoints.length;
 }
 
 /**

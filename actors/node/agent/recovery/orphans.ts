@@ -121,27 +121,11 @@ export class OrphanCollector {
     return [...uids].filter((uid) => !this.podWorkers.worker(uid));
   }
 
-  /** The pods that are bound to this node, by UID. Retries until the API replies. */
+  /** Retries until the API replies. */
   private fetchBoundPods(): Promise<ReadonlyMap<string, Pod> | undefined> {
     const { clock, limits, signal, node } = this.node;
     const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
-    return retryUntilAborted({ clock, delayMs }, signal, () => this.listPods(`spec.nodeName=${node}`));
-  }
-
-  /** Reads all pages or fails, because a pod on an unread page would be treated as an orphan. */
-  private async listPods(fieldSelector: string): Promise<ReadonlyMap<string, Pod>> {
-    const id = { plural: 'pods', namespace: '', name: '' };
-    const pods = new Map<string, Pod>();
-    for (let continueToken: string | undefined; ; ) {
-      const page = (await this.client.callApi('list', id, undefined, {
-        fieldSelector,
-        continue: continueToken,
-      })) as PodList;
-      if (!Array.isArray(page.items)) throw new Error('the response is not a list');
-      for (const pod of page.items) pods.set(pod.metadata.uid ?? '', pod);
-      continueToken = page.metadata?.continue;
-      if (continueToken === undefined) return pods;
-    }
+    return retryUntilAborted({ clock, delayMs }, signal, () => listBoundPods(this.client, node));
   }
 
   private async adopt(pod: Pod, inventory: RuntimeInventory): Promise<void> {
@@ -168,5 +152,21 @@ export class OrphanCollector {
     await cgroups.remove(`${cgroupRoot}/pod${uid}`);
     await storage.release(uid);
     for (const folder of POD_FOLDERS) await volumes.remove(`${folder}/${uid}`);
+  }
+}
+
+/** The pods that are bound to a node, by UID. Reads all pages or fails, since an unlisted pod is removed. */
+export async function listBoundPods(client: AgentClient, node: string): Promise<ReadonlyMap<string, Pod>> {
+  const id = { plural: 'pods', namespace: '', name: '' };
+  const pods = new Map<string, Pod>();
+  for (let continueToken: string | undefined; ; ) {
+    const page = (await client.callApi('list', id, undefined, {
+      fieldSelector: `spec.nodeName=${node}`,
+      continue: continueToken,
+    })) as PodList;
+    if (!Array.isArray(page.items)) throw new Error('the response is not a list');
+    for (const pod of page.items) pods.set(pod.metadata.uid ?? '', pod);
+    continueToken = page.metadata?.continue;
+    if (continueToken === undefined) return pods;
   }
 }

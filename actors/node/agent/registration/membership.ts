@@ -1,9 +1,11 @@
 // Manages a node's membership in its cluster. The computer acquires the node name, registers the node, gets its pod
-// CIDR and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If another
-// computer holds the name, this one terminates its pods, stops reporting and keeps retrying. If the Node object was
-// deleted, it waits until the cluster has removed its pods, then registers as a new node. This class neither subscribes
-// to the bus nor runs pods. A request for the name results in `held` (this computer has it), `conflict` (another
-// computer has it), `absent` (there is no Node object) or `unknown` (the request failed).
+// CIDR and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If the Node
+// object was deleted, it waits until the cluster has removed its pods, then registers as a new node. This class neither
+// subscribes to the bus nor runs pods.
+//
+// A computer that is refused the name starts nothing, stops reporting and asks again. The refusal alone does not show a
+// rival: after a power cut, the holder is this computer's former boot until the hosts have missed its heartbeats. So the
+// computer is *displaced*, and stops its containers, only once the holder is known to be another one.
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Random } from '../../../../messaging/ports.ts';
@@ -13,6 +15,7 @@ import type { Node } from '../../../../schemas/node.ts';
 import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
+import { removeLostPods, stopDisplacedPods } from '../recovery/displaced-pods.ts';
 import type { NodeScope } from '../scope.ts';
 import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './node-checkpoint.ts';
 import type { Registration } from './registration.ts';
@@ -39,11 +42,16 @@ export interface MembershipOptions {
   readonly onChange: (isNew: boolean) => void;
 }
 
-type NameStatus = 'held' | 'conflict' | 'absent' | 'unknown';
+/** This computer has the name, there is no Node object, the request failed, or it was refused. */
+type NameStatus = 'held' | 'absent' | 'unknown' | NodeClaimAnswer;
 
 const VERSION_TIMEOUT_MS = 200;
 /** Interval for checking whether the cluster has removed the pods of a deleted node. */
 const REMOVAL_POLL_MS = 2_000;
+/** Refusals that last this long come from a holder that sends heartbeats. A silent one loses the name after 5 s. */
+const RIVAL_AFTER_MS = 20_000;
+/** Interval for requesting the name while the holder may be this computer's former boot. */
+const REBOOT_POLL_MS = 500;
 
 export class Membership {
   private readonly options: MembershipOptions;
@@ -60,6 +68,8 @@ export class Membership {
   private isJoined = false;
   private wake: (() => void) | undefined;
   private isCheckRequested = false;
+  /** Monotonic time since which every request for the name was refused. */
+  private refusedSince: number | undefined;
   private onJoined!: () => void;
   private onFailed!: (error: unknown) => void;
   /** Resolves when the node first accepts pods, and rejects if it cannot. */
@@ -85,11 +95,17 @@ export class Membership {
     return this.holdsName || this.isLeaving;
   }
 
+  /** Reads the checkpoint. Must precede the adoption of pods, since a displaced computer starts none. */
+  async load(): Promise<void> {
+    this.stored = await readNodeCheckpoint(this.options.scope.files);
+    if (this.stored.isDisplaced) this.options.podWorkers.pause();
+  }
+
   /** Uses a stored pod CIDR immediately, and assumes that a name granted during this boot is still held. */
-  async run(): Promise<void> {
-    const { scope, registration, identity, random, client } = this.options;
+  async run(loading: Promise<void>): Promise<void> {
+    const { registration, identity, random, client } = this.options;
     try {
-      this.stored = await readNodeCheckpoint(scope.files);
+      await loading;
     } catch (error) {
       return this.onFailed(error);
     }
@@ -101,7 +117,7 @@ export class Membership {
       this.holdsName = true;
     } else {
       // An epoch from another boot or computer is invalid, even if this write fails.
-      await this.saveEpoch(undefined);
+      await this.trySave({ epoch: undefined });
     }
     if (podCIDR === undefined) registration.setNotReady('KubeletNotReady', 'the node has no pod CIDR yet');
     // If it fails, `join` tries again and reports the error.
@@ -139,12 +155,13 @@ export class Membership {
     const { scope, random, registration } = this.options;
     this.isCheckRequested = false;
     const status = await this.requestName();
+    if (typeof status === 'object') return this.onRefused(status);
+    this.refusedSince = undefined;
     if (status === 'absent') {
       await this.handleNodeDeleted();
       this.registered = await registration.create();
     } else if (status === 'held') await this.waitForNextCheck(scope.limits.confirmMs * (0.5 + random.next()));
-    else if (status === 'conflict') await this.onNameLost();
-    return status === 'absent' || status === 'held';
+    return status !== 'unknown';
   }
 
   private async requestName(): Promise<NameStatus> {
@@ -153,14 +170,9 @@ export class Membership {
     const id = { plural: 'nodes', namespace: '', name: scope.node };
     const claim = { type: 'node.claim', machine, boot, address: scope.hostIP };
     try {
-      const { granted, epoch, holder } = ((await client.sendEvent(id, claim)) ??
-        {}) as Partial<NodeClaimAnswer>;
-      if (granted === false) {
-        const fields = { node: scope.node, holder };
-        scope.trace.log('error', 'another machine is registered under this node name', fields);
-        return 'conflict';
-      }
-      await this.onNameGranted(epoch);
+      const answer = (await client.sendEvent(id, claim)) as NodeClaimAnswer | undefined;
+      if (answer?.granted === false) return answer;
+      await this.onNameGranted(answer?.epoch);
       return 'held';
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) return 'absent';
@@ -176,7 +188,7 @@ export class Membership {
     this.holdsName = true;
     this.isLeaving = false;
     if (isNew) {
-      await this.saveEpoch(epoch);
+      await this.trySave({ epoch, isDisplaced: undefined });
       onChange(true);
     }
     if (!this.isJoined) {
@@ -217,17 +229,32 @@ export class Membership {
     this.options.registration.setNotReady('KubeletNotReady', undefined);
   }
 
-  /** Terminates the local pods, because another computer now holds the node name. */
-  private async onNameLost(): Promise<void> {
-    const { scope, podWorkers, adopted } = this.options;
-    await this.releaseName();
-    this.options.onChange(false);
+  /** Returns false if the next request should follow a back-off. */
+  private async onRefused({ holder, isSameMachine }: NodeClaimAnswer): Promise<boolean> {
+    const { scope, client, podWorkers, adopted, onChange } = this.options;
+    const { clock, signal, trace, node } = scope;
+    const isFirst = this.refusedSince === undefined;
+    this.refusedSince ??= clock.monotonic();
+    const isLasting = clock.monotonic() - this.refusedSince >= RIVAL_AFTER_MS;
+    // A name that was granted during this boot cannot have gone back to a former one.
+    const isDisplaced = this.isNode || this.stored.isDisplaced || !isSameMachine || isLasting;
+    podWorkers.pause();
+    this.isLeaving = false;
+    this.releaseName();
+    onChange(false);
+    if (!isDisplaced) {
+      if (isFirst)
+        trace.log('info', "waiting for the node name, which this machine's former boot holds", { node });
+      await clock.sleep(REBOOT_POLL_MS, signal);
+      return true;
+    }
+    trace.log('error', 'another machine is registered under this node name', { node, holder });
+    if (!this.stored.isDisplaced) await this.trySave({ epoch: undefined, isDisplaced: true });
     await adopted();
-    if (podWorkers.size === 0) return;
-    scope.trace.log('error', 'terminating local pods: another machine has replaced this node', {
-      pods: podWorkers.size,
-    });
-    await podWorkers.removeAll();
+    if (podWorkers.size === 0) return false;
+    await stopDisplacedPods(scope, podWorkers);
+    if (isLasting) await removeLostPods(scope, client, podWorkers);
+    return false;
   }
 
   /** After the Node was deleted, waits until the cluster has removed its pods before registering again. */
@@ -239,7 +266,8 @@ export class Membership {
       node,
     });
     this.isLeaving = true;
-    await this.releaseName();
+    this.releaseName();
+    await this.save({ epoch: undefined });
     await adopted();
     while (podWorkers.size > 0 && !signal.aborted && !(await this.nodeExists())) {
       podWorkers.confirm();
@@ -247,12 +275,11 @@ export class Membership {
     }
   }
 
-  private async releaseName(): Promise<void> {
+  private releaseName(): void {
     this.options.registration.stopReporting();
     this.options.client.epoch = undefined;
     this.holdsName = false;
     this.isJoined = false;
-    await this.save({ epoch: undefined });
   }
 
   /** Whether the Node object has been recreated in the meantime. */
@@ -263,8 +290,8 @@ export class Membership {
   }
 
   /** A full disk must not stop the node from handling requests. Without a saved epoch, the next start requests one. */
-  private async saveEpoch(epoch: number | undefined): Promise<void> {
-    await this.save({ epoch }).catch((error) =>
+  private async trySave(change: NodeCheckpoint): Promise<void> {
+    await this.save(change).catch((error) =>
       this.options.scope.trace.log('warn', "failed to save the node's registration", {
         error: String(error),
       }),

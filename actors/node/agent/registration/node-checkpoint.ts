@@ -11,21 +11,23 @@ export interface NodeCheckpoint {
   /** The boot for which the epoch was granted. */
   readonly boot?: string;
   readonly epoch?: number;
+  /** Set from when another computer was found to hold the name, until this one is granted it. */
+  readonly isDisplaced?: boolean;
 }
 
 /** Returns an empty checkpoint if the file is missing or invalid. */
 export async function readNodeCheckpoint(files: Files): Promise<NodeCheckpoint> {
   const content = await files.read(NODE_FILE);
   try {
-    const { podCIDR, machine, boot, epoch } = JSON.parse(new TextDecoder().decode(content)) as Record<
-      string,
-      unknown
-    >;
+    const { podCIDR, machine, boot, epoch, isDisplaced } = JSON.parse(
+      new TextDecoder().decode(content),
+    ) as Record<string, unknown>;
     return {
       ...(typeof podCIDR === 'string' && { podCIDR }),
       ...(typeof machine === 'string' && { machine }),
       ...(typeof boot === 'string' && { boot }),
       ...(typeof epoch === 'number' && { epoch }),
+      ...(isDisplaced === true && { isDisplaced }),
     };
   } catch {
     return {};

@@ -156,14 +156,16 @@ export class Attachments {
   }
 
   /** Detaches all volumes of a pod. */
-  async release(uid: string): Promise<void> {
+  async release(uid: string, isSelected: (volume: NodeVolume) => boolean = () => true): Promise<void> {
     // Waits for attach operations in flight, so that their volumes are detached too.
     const inFlight = [...this.attaching]
       .filter(([, one]) => one.attachment.pod.uid === uid)
       .map(([done]) => done);
     await Promise.allSettled(inFlight);
     const podUses = [...this.volumes.values()].flatMap(({ volume, uses }) =>
-      uses.filter((use) => use.uid === uid && !use.isOver).map((use) => ({ volume, use })),
+      uses
+        .filter((use) => use.uid === uid && !use.isOver && isSelected(volume))
+        .map((use) => ({ volume, use })),
     );
     const outcomes = await Promise.allSettled(podUses.map(({ volume, use }) => this.detach(volume, use)));
     const failed = outcomes.find((outcome) => outcome.status === 'rejected');

@@ -145,6 +145,14 @@ export class PodVolumes {
     await volumes.remove(memoryFolder(this.uid));
   }
 
+  /** Unmounts the persistent volumes of a pod whose containers have stopped. Its own volumes stay. */
+  async detachClaims(): Promise<void> {
+    const { volumes, storage } = this.options.node;
+    this.stop();
+    await volumes.remove(`${podFolder(this.uid)}/parts`);
+    await storage.release(this.uid, ({ isOfPod }) => !isOfPod);
+  }
+
   private async detach(): Promise<void> {
     const { node, recordEvent } = this.options;
     try {

@@ -1,0 +1,155 @@
+// A machine that loses power and boots again, and what a refusal of its name does to its pods and their files.
+import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
+import { AgentMachine } from '../../support/machines.ts';
+
+/** Runs the pod `web` with an emptyDir, and the pod `once` that never restarts. */
+async function started() {
+  const world = new KernelWorld().withKinds(POD_KINDS);
+  await world.host('h1');
+  const client = world.client();
+  const { clock } = world;
+  const machine = new AgentMachine(world, 'a');
+  await machine.start('n1');
+  await clock.until(machine.agent!.ready);
+  const containers = [
+    { name: 'main', image: 'nginx', volumeMounts: [{ name: 'spool', mountPath: '/spool' }] },
+  ];
+  const web = podNamed('web', { nodeName: 'n1', containers, volumes: [{ name: 'spool', emptyDir: {} }] });
+  await clock.until(client.create(web));
+  await clock.until(client.create(podNamed('once', { nodeName: 'n1', restartPolicy: 'Never' })));
+  await clock.advance(3_000);
+  expect(await machine.running()).toEqual(['once', 'web']);
+  const disconnected = new Set<string>();
+  world.network.faults = { connected: (name) => !disconnected.has(name) };
+  return {
+    world,
+    clock,
+    client,
+    machine,
+    starts: jest.spyOn(machine.runtime, 'startContainer'),
+    removals: jest.spyOn(machine.volumes, 'remove'),
+    spool: `pods/${(await clock.until(client.get('pods', 'web'))).metadata.uid}`,
+    setConnected(name: string, isConnected: boolean) {
+      if (isConnected) disconnected.delete(name);
+      else disconnected.add(name);
+      world.network.refresh();
+    },
+    async cutPower() {
+      await machine.agent!.stop({ leavePods: true });
+      machine.runtime.losePower();
+    },
+    async summary(name: string) {
+      const { status } = await clock.until(client.get('pods', name));
+      return [status!.phase, status!.containerStatuses![0]!.restartCount];
+    },
+    async reasons() {
+      const { items } = await clock.until(
+        client.list('events', { fieldSelector: 'involvedObject.kind=Node' }),
+      );
+      return items.map(({ reason }) => reason);
+    },
+  };
+}
+
+const SECOND_BOOT = { identity: { boot: 'second' } };
+
+/** Another machine with the same files, and so with the same machine ID. */
+async function cloneOf(machine: AgentMachine, world: KernelWorld): Promise<AgentMachine> {
+  const clone = new AgentMachine(world, 'bb');
+  const pods = (await machine.files.list('pods')).map((name) => `pods/${name}`);
+  for (const file of ['node.json', ...pods]) await clone.files.write(file, (await machine.files.read(file))!);
+  return clone;
+}
+
+test.each(['at once', 'after its pods have started'])(
+  'a machine that reaches the hosts %s after a power cut is the same node',
+  async (when) => {
+    const { clock, machine, starts, removals, spool, cutPower, setConnected, summary, reasons } =
+      await started();
+    await cutPower();
+    setConnected('a-2', when === 'at once');
+    await machine.start('n1', SECOND_BOOT);
+    await clock.advance(when === 'at once' ? 0 : 12_000);
+    expect(await machine.running()).toEqual(when === 'at once' ? [] : ['web']);
+    setConnected('a-2', true);
+    await clock.until(machine.agent!.ready, 10_000);
+    await clock.advance(60_000);
+    expect([await summary('web'), await summary('once')]).toEqual([
+      ['Running', 1],
+      ['Failed', 0],
+    ]);
+    expect(starts).toHaveBeenCalledTimes(1);
+    expect(removals.mock.calls.filter(([path]) => path.startsWith(spool))).toEqual([]);
+    expect(await reasons()).toContain('Rebooted');
+    expect(await reasons()).not.toContain('NodeNameConflict');
+  },
+);
+
+test('a clone that is refused stops its containers, and starts none after a reboot without a connection', async () => {
+  const { world, clock, machine, setConnected, reasons } = await started();
+  const clone = await cloneOf(machine, world);
+  await clone.files.write('services.json', (await machine.files.read('services.json'))!);
+  setConnected('bb-1', false);
+  await clone.start('n1', SECOND_BOOT);
+  await clock.advance(12_000);
+  expect(await clone.running()).toContain('web');
+  setConnected('bb-1', true);
+  await clock.advance(60_000);
+  expect([await machine.running(), await clone.running()]).toEqual([['once', 'web'], []]);
+  expect(await reasons()).toContain('NodeNameConflict');
+  await clone.agent!.stop({ leavePods: true });
+  setConnected('bb-2', false);
+  await clone.start('n1', { identity: { boot: 'third' } });
+  await clock.advance(30_000);
+  expect(await clone.running()).toEqual([]);
+});
+
+test('a replaced machine keeps the files of a pod until the cluster removes it, or runs it elsewhere', async () => {
+  const { world, clock, client, machine, removals, spool, setConnected } = await started();
+  const other = new AgentMachine(world, 'bb');
+  const sandboxes = jest.spyOn(other.runtime, 'runPodSandbox').mockRejectedValue(new Error('no network'));
+  setConnected(machine.client, false);
+  await other.start('n1');
+  await clock.until(other.agent!.ready);
+  setConnected(machine.client, true);
+  await clock.advance(60_000);
+  const names = () => machine.agent!.pods().map(({ name }) => name);
+  expect([await machine.running(), names()]).toEqual([[], ['web', 'once']]);
+  await clock.until(client.delete('pods', 'once'));
+  await clock.advance(30_000);
+  expect(names()).toEqual(['web']);
+  expect(removals).not.toHaveBeenCalledWith(spool);
+  sandboxes.mockRestore();
+  await clock.advance(90_000);
+  expect([await other.running(), names()]).toEqual([['web'], []]);
+  expect(removals).toHaveBeenCalledWith(spool);
+});
+
+test('a machine that gets its name back restarts the pods that it has stopped, with their files', async () => {
+  const { world, clock, machine, removals, spool, starts, setConnected, summary } = await started();
+  const other = new AgentMachine(world, 'bb');
+  jest.spyOn(other.runtime, 'runPodSandbox').mockRejectedValue(new Error('no network'));
+  setConnected(machine.client, false);
+  await other.start('n1');
+  await clock.until(other.agent!.ready);
+  setConnected(machine.client, true);
+  await clock.advance(60_000);
+  await other.agent!.stop({ leavePods: true });
+  await clock.advance(30_000);
+  expect([await summary('web'), await summary('once')]).toEqual([
+    ['Running', 1],
+    ['Failed', 0],
+  ]);
+  expect(starts).toHaveBeenCalledTimes(1);
+  expect(removals).not.toHaveBeenCalledWith(spool);
+});
+
+test('an agent that is refused its name can be stopped with its pods', async () => {
+  const { clock, machine, cutPower } = await started();
+  await cutPower();
+  await machine.start('n1', SECOND_BOOT);
+  await clock.advance(1_000);
+  await clock.until(machine.agent!.stop({ leavePods: false }), 1_000);
+  expect([await machine.runtime.listPodSandbox(), await machine.files.list('pods')]).toEqual([[], []]);
+});
