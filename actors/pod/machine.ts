@@ -150,6 +150,11 @@ export const podMachine = podSetup.createMachine({
         'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
           {
+            guard: and(['isNewerReport', 'isGone', 'hasHadItsRun']),
+            target: 'ended',
+            actions: ['storeCounter', 'storeContainerLoss'],
+          },
+          {
             guard: and(['isNewerReport', 'isGone']),
             target: 'bound',
             actions: ['storeCounter', 'storeContainerLoss'],
@@ -169,7 +174,7 @@ export const podMachine = podSetup.createMachine({
       on: {
         // A terminal phase is final. Later reports with another phase, or of the cleanup, do not replace the status.
         'node.reported': [
-          { guard: and(['isNewerReport', 'isEnded']), actions: 'storeReport' },
+          { guard: and(['isNewerReport', 'isEnded', 'keepsPhase']), actions: 'storeReport' },
           { guard: 'isNewerReport', actions: 'storeCounter' },
         ],
         'update.due': { guard: 'wasEndedByClient', actions: 'stopContainers' },

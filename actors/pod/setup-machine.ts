@@ -20,6 +20,7 @@ import {
   boundNodeName,
   contextAfterClientPhase,
   contextAfterContainerLoss,
+  contextAfterLostRun,
   contextAfterNodeChange,
   contextAfterRemoval,
   contextAfterReport,
@@ -27,6 +28,7 @@ import {
   evictionDeadline,
   evictionDetails,
   fieldsToStore,
+  hasHadItsRun,
   isDeletionRequested,
   isNodeGone,
   missedStop,
@@ -137,7 +139,10 @@ export const podSetup = setup({
     cancelUpdateTimer: cancel('update.due'),
     storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
     storeContainerLoss: enqueueActions(({ context, event, enqueue }) => {
-      const change = contextAfterContainerLoss(context, event.at);
+      const change = (hasHadItsRun(context) ? contextAfterLostRun : contextAfterContainerLoss)(
+        context,
+        event.at,
+      );
       announceStatusChange(context, change, enqueue);
       enqueue.assign(change);
     }),
@@ -200,6 +205,11 @@ export const podSetup = setup({
     /** A late refusal must not unbind a pod that has sent a newer run request and may already be running. */
     isLatestRunRequest: ({ context, event }) =>
       eventOf(event, 'pod.refused', 'pod.gaveWay').order === runRequestId(context),
+    hasHadItsRun: ({ context }) => hasHadItsRun(context),
+    /** A phase that a client wrote replaces the reported one. */
+    keepsPhase: ({ context, event }) =>
+      context.clientPhase !== undefined ||
+      eventOf(event, 'node.reported').status.phase === context.reported?.phase,
     isGone: ({ event }) => eventOf(event, 'node.reported').gone,
     missedStop: ({ context, event }) => missedStop(context.object, eventOf(event, 'node.reported')),
     isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status),

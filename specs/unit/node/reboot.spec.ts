@@ -153,3 +153,80 @@ test('an agent that is refused its name can be stopped with its pods', async () 
   await clock.until(machine.agent!.stop({ leavePods: false }), 1_000);
   expect([await machine.runtime.listPodSandbox(), await machine.files.list('pods')]).toEqual([[], []]);
 });
+
+/** Removes what the runtime and the log files say about the pods, as a power cut does to unsynced files. */
+async function loseRuns(machine: AgentMachine, what: string): Promise<void> {
+  const { runtime, files } = machine;
+  for (const { id } of await runtime.listContainers()) await runtime.removeContainer(id);
+  if (what === 'sandboxes')
+    for (const { id } of await runtime.listPodSandbox()) await runtime.removePodSandbox(id);
+  await files.remove('logs');
+}
+
+test.each(['containers', 'sandboxes'])(
+  'a pod that never restarts does not run again after a power cut has lost its %s and logs',
+  async (what) => {
+    const { clock, client, machine, starts, cutPower, summary } = await started();
+    await cutPower();
+    await clock.until(loseRuns(machine, what));
+    await machine.start('n1', SECOND_BOOT);
+    await clock.advance(30_000);
+    expect([await summary('web'), await summary('once')]).toEqual([
+      ['Running', 1],
+      ['Failed', 0],
+    ]);
+    expect(starts).toHaveBeenCalledTimes(1);
+    const { status } = await clock.until(client.get('pods', 'once'));
+    expect(status!.containerStatuses![0]!.state).toMatchObject({
+      terminated: { reason: 'ContainerStatusUnknown' },
+    });
+    await clock.until(client.delete('pods', 'once'));
+    await clock.advance(5_000);
+    expect(machine.agent!.pods().map(({ name }) => name)).toEqual(['web']);
+  },
+);
+
+test('a pod that never restarts fails if its node returns with an empty disk', async () => {
+  const { world, clock, cutPower, summary } = await started();
+  await cutPower();
+  const empty = new AgentMachine(world, 'bb');
+  await empty.start('n1');
+  await clock.advance(30_000);
+  expect([await empty.running(), await summary('once')]).toEqual([['web'], ['Failed', 0]]);
+});
+
+test('a pod that has succeeded keeps its phase when a power cut loses its exit code', async () => {
+  const { clock, machine, cutPower, summary } = await started();
+  const [once] = await machine.runtime.listContainers({ labels: { 'io.kubernetes.pod.name': 'once' } });
+  machine.runtime.exitContainer(once!.id, 0);
+  await clock.advance(3_000);
+  await cutPower();
+  const inspect = machine.runtime.containerStatus.bind(machine.runtime);
+  jest
+    .spyOn(machine.runtime, 'containerStatus')
+    .mockImplementation(async (id) => ({ ...(await inspect(id)), exitCode: 255 }));
+  await machine.start('n1', SECOND_BOOT);
+  await clock.advance(30_000);
+  expect(await summary('once')).toEqual(['Succeeded', 0]);
+});
+
+test('while a start cannot be stored, only the containers that may run again are started', async () => {
+  const { clock, client, machine } = await started();
+  const write = machine.files.write.bind(machine.files);
+  const full = jest
+    .spyOn(machine.files, 'write')
+    .mockImplementation((path, content) =>
+      new TextDecoder().decode(content).includes('"started":{')
+        ? Promise.reject(new Error('no space left on device'))
+        : write(path, content),
+    );
+  await clock.until(client.create(podNamed('a-job', { nodeName: 'n1', restartPolicy: 'Never' })));
+  await clock.until(client.create(podNamed('a-server', { nodeName: 'n1' })));
+  await clock.advance(15_000);
+  expect(await machine.running()).toEqual(['a-server', 'once', 'web']);
+  const { status } = await clock.until(client.get('pods', 'a-job'));
+  expect(status!.containerStatuses![0]!.state!.waiting!.message).toContain('no space left on device');
+  full.mockRestore();
+  await clock.advance(15_000);
+  expect(await machine.running()).toEqual(['a-job', 'a-server', 'once', 'web']);
+});

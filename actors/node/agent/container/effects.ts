@@ -16,7 +16,7 @@ import { readTerminationMessage } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';
 import { buildEnvironment, type Environment, environmentReferences } from './environment.ts';
 import type { containerMachine } from './machine.ts';
-import { CONFIG_RETRY_MS, type ContainerEvent, type Observation } from './run.ts';
+import { CONFIG_RETRY_MS, type ContainerEvent, type Observation, type StartedRun } from './run.ts';
 import type { ContainerScope } from './scope.ts';
 import { checkSeccompProfile } from './seccomp.ts';
 import { ConfigProblem, checkNotRoot, needsImageUser } from './security.ts';
@@ -209,9 +209,20 @@ function createdObservation(scope: ContainerScope, id: string, { attempt, imageR
  */
 async function startContainer(
   scope: ContainerScope,
-  { id, isAdopted }: StartParams,
-): Promise<ContainerEvent> {
-  const { node, container, recordEvent } = scope;
+  { id, attempt, isAdopted }: StartParams,
+): Promise<ContainerEvent | undefined> {
+  const { node, pod, container, recordEvent } = scope;
+  try {
+    if (!(await scope.saveStart({ id, attempt }))) return undefined;
+  } catch (error) {
+    const message = `failed to store the start of the container: ${asTroupeError(error).message}`;
+    // Without the record, a power cut can make the container run twice. For other pods it only costs a restart count.
+    if (pod.spec?.restartPolicy === 'Never') {
+      recordEvent('Warning', 'Failed', `Error: ${message}`);
+      return { type: 'container.refused', reason: 'CreateContainerError', message, permanent: false };
+    }
+    node.trace.log('warn', message, { pod: pod.metadata.uid, container: container.name });
+  }
   let calls = 0;
   let failure: string | undefined;
   try {
@@ -223,6 +234,8 @@ async function startContainer(
   // The previous agent may have sent a start for an adopted container.
   const wasInterrupted = calls > 1 || (isAdopted && observation.state === 'exited');
   if (wasInterrupted && hasNeverRun(observation)) {
+    // A record that stays only makes a restarted agent count the run as lost.
+    await scope.saveStart(undefined).catch(() => {});
     await node.runtime.call((runtime) => runtime.removeContainer(id));
     scope.forgetId(id);
     recordEvent(
@@ -297,7 +310,7 @@ export async function inspectContainer(
     return { observation: await observeStatus(node, status), at: node.clock.now() };
   } catch (error) {
     if (runtimeErrorKind(error) !== 'notFound') throw error;
-    return { observation: { ...VANISHED, id, finishedAt: node.clock.now() }, at: node.clock.now() };
+    return { observation: lostRun({ id, attempt: 0 }, node.clock.now()), at: node.clock.now() };
   }
 }
 
@@ -313,13 +326,19 @@ const BLANK: Omit<Observation, 'id' | 'state'> = {
   logPath: '',
 };
 
-const VANISHED: Omit<Observation, 'id'> = {
-  ...BLANK,
-  state: 'exited',
-  exitCode: 137,
-  reason: 'ContainerStatusUnknown',
-  message: 'The container could not be located when the pod was terminated',
-};
+/** A run that the runtime no longer knows. */
+export function lostRun(run: StartedRun, finishedAt: number): Observation {
+  const message = 'The container could not be located when the pod was terminated';
+  return {
+    ...BLANK,
+    ...run,
+    state: 'exited',
+    finishedAt,
+    exitCode: 137,
+    reason: 'ContainerStatusUnknown',
+    message,
+  };
+}
 
 /** Converts the runtime's status to an observation, including the termination message. */
 export async function observeStatus(node: NodeScope, status: ContainerStatus): Promise<Observation> {

@@ -128,7 +128,11 @@ export const containerMachine = containerSetup.createMachine({
     starting: {
       entry: {
         type: 'startContainer',
-        params: ({ context }) => ({ id: context.current!.id, isAdopted: context.isAdopted }),
+        params: ({ context }) => ({
+          id: context.current!.id,
+          attempt: context.restarts,
+          isAdopted: context.isAdopted,
+        }),
       },
       on: {
         'container.started': [
@@ -142,6 +146,10 @@ export const containerMachine = containerSetup.createMachine({
         'container.discarded': [
           { guard: 'isStopRequested', target: 'terminated', actions: 'discardRun' },
           { target: 'pulling', actions: 'discardRun' },
+        ],
+        'container.refused': [
+          { guard: 'isStopRequested', target: 'terminated' },
+          { target: 'configBackOff', actions: 'setRefusal' },
         ],
         'container.exited': { actions: 'setExitEvent' },
         'container.stop': { actions: 'setStop' },

@@ -34,6 +34,8 @@ export interface Observation {
   readonly logPath: string;
 }
 
+export type StartedRun = Pick<Observation, 'id' | 'attempt'>;
+
 export interface Waiting {
   readonly reason: string;
   readonly message?: string;

@@ -6,6 +6,7 @@ import type { DownwardContext } from '../pod/downward.ts';
 import type { ProbedRun } from '../probes/probes.ts';
 import type { CachedReferences } from '../references/cache.ts';
 import type { NodeScope } from '../scope.ts';
+import type { StartedRun } from './run.ts';
 
 export type HookName = 'postStart' | 'preStop';
 
@@ -30,6 +31,8 @@ export interface ContainerScope {
   /** The ID of another container of the pod, while it runs. */
   runningId(name: string): string | undefined;
   onTerminated(ok: boolean): void;
+  /** Syncs the record of a start to disk, or removes it. Resolves to false if the pod was suspended meanwhile. */
+  saveStart(run: StartedRun | undefined): Promise<boolean>;
   /** Resolves when the pod's NetworkPolicies are enforced. */
   awaitNetworkPolicies(): Promise<void> | undefined;
   ensureFolder(): Promise<void>;

@@ -44,6 +44,7 @@ export interface CreateContainerParams {
 
 export interface StartParams {
   readonly id: string;
+  readonly attempt: number;
   readonly isAdopted: boolean;
 }
 

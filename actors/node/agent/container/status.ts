@@ -31,7 +31,7 @@ export function containerStatusOf(
     restartCount: restarts,
     state: shown,
     lastState: before ? { terminated: terminated(before) } : {},
-    ...(seen ? { containerID: containerId(seen.id) } : {}),
+    ...(seen?.id ? { containerID: containerId(seen.id) } : {}),
   };
 }
 
@@ -100,7 +100,7 @@ function terminated(run: Observation): NonNullable<ContainerState['terminated']>
     ...(run.message ? { message: run.message } : {}),
     ...(run.startedAt ? { startedAt: timestamp(run.startedAt) } : {}),
     ...(run.finishedAt ? { finishedAt: timestamp(run.finishedAt) } : {}),
-    containerID: containerId(run.id),
+    ...(run.id ? { containerID: containerId(run.id) } : {}),
   };
 }
 

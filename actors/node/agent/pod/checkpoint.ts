@@ -7,7 +7,7 @@ import { sameJson } from '../../../../schemas/json.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodResources } from '../../../../schemas/pod/resize.ts';
 import type { Files } from '../../ports/computer.ts';
-import type { Observation, ProbeResults } from '../container/run.ts';
+import type { Observation, ProbeResults, StartedRun } from '../container/run.ts';
 import type { PodFailure } from './events.ts';
 
 export interface PodCheckpoint {
@@ -29,6 +29,8 @@ export interface PodCheckpoint {
   readonly stopBy?: number;
   /** The last probe and hook results by container name, so that a restarted agent need not wait for new ones. */
   readonly health?: Readonly<Record<string, ProbeResults>>;
+  /** The last run of each container that may have started. It is stored before the start. */
+  readonly started?: Readonly<Record<string, StartedRun | undefined>>;
   /** Set when all containers have terminated permanently. */
   readonly ended?: { readonly failure?: PodFailure };
   /** The last runs of each container, oldest first. Set when the containers are removed before the pod is deleted. */
@@ -74,6 +76,13 @@ export class PodCheckpointFile {
       await this.files.remove(fileOf(this.current.pod.metadata.uid!));
       this.isRemoved = true;
     });
+  }
+
+  /** Stores the run that a container is about to start, or with undefined that it has never run. */
+  saveStart(name: string, run: StartedRun | undefined): Promise<void> {
+    return this.change(({ started }) =>
+      sameJson(started?.[name], run) ? undefined : { started: { ...started, [name]: run } },
+    );
   }
 
   /** Stores a container's probe results if they have changed. */

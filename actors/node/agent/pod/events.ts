@@ -49,7 +49,7 @@ export type PodEvent =
   | { type: 'pod.run' }
   | {
       type: 'pod.adopted';
-      sandbox: SandboxInfo;
+      sandbox?: SandboxInfo;
       ready: boolean;
       mustReplace: boolean;
       isInitialized: boolean;

@@ -34,7 +34,7 @@ export const podMachine = setup({
     remove: () => {},
     setSandbox: assign(({ event }) => {
       const { sandbox } = eventOf(event, 'sandbox.ready', 'pod.adopted');
-      return { sandbox, attempt: sandbox.attempt, failedAttempts: 0 };
+      return { sandbox, attempt: sandbox?.attempt ?? 0, failedAttempts: 0 };
     }),
     /** Once a regular container exists, the init containers count as done. */
     setAdopted: assign(({ context: { settings }, event }) => {

@@ -15,7 +15,7 @@ import type { NodeScope } from '../scope.ts';
 import { type PodCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type ShutdownGroup, shutdownGroupOf } from './node-shutdown.ts';
 import { PodReporter } from './reports.ts';
-import type { RunCounts, RuntimePodState } from './runtime-state.ts';
+import { type LostRuns, NO_SANDBOX, type RuntimePodState } from './runtime-state.ts';
 import { shutdownStatusOf } from './status.ts';
 import { PodWorker } from './worker.ts';
 
@@ -139,7 +139,7 @@ export class PodWorkers {
   }
 
   /** Resumes a pod from its checkpoint and its state in the runtime. */
-  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined, loggedRuns?: RunCounts): void {
+  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined, lost: LostRuns): void {
     const uid = checkpoint.pod.metadata.uid!;
     const known = this.entries.get(uid);
     if (known && (this.isPaused || !known.isPaused)) return;
@@ -156,9 +156,10 @@ export class PodWorkers {
       this.pauseEntry(entry);
       return;
     }
-    if (found) worker.adopt(found, loggedRuns);
+    if (found) worker.adopt(found, lost);
     else if (isRemnant) worker.stop(0);
-    else worker.run(loggedRuns);
+    else if (lost.size > 0 && checkpoint.pod.spec?.restartPolicy === 'Never') worker.adopt(NO_SANDBOX, lost);
+    else worker.run(lost);
     if (found?.ready && !checkpoint.ended) void saveStartReferences(worker);
     reporter.changed(false);
   }
@@ -167,10 +168,10 @@ export class PodWorkers {
   async adoptWithoutCheckpoint(
     checkpoint: PodCheckpoint,
     found: RuntimePodState | undefined,
-    loggedRuns?: RunCounts,
+    lost: LostRuns,
   ): Promise<void> {
     await writeCheckpoint(this.node.files, checkpoint);
-    this.adopt(checkpoint, found, loggedRuns);
+    this.adopt(checkpoint, found, lost);
   }
 
   /** Retries pending reports immediately, after a reconnect. */

@@ -11,7 +11,8 @@ export interface RuntimeContainerState {
 }
 
 export interface RuntimePodState {
-  readonly sandbox: SandboxInfo;
+  /** Undefined if the runtime has lost it. */
+  readonly sandbox?: SandboxInfo;
   readonly ready: boolean;
   /** All sandboxes of the pod, including the current one. */
   readonly sandboxes: readonly string[];
@@ -20,5 +21,12 @@ export interface RuntimePodState {
   readonly earlier: ReadonlyMap<string, Observation>;
 }
 
-/** How often each container has been started, by name. */
-export type RunCounts = ReadonlyMap<string, number>;
+/** The last run of each container, by name, if it was started and the runtime no longer knows it. */
+export type LostRuns = ReadonlyMap<string, Observation>;
+
+export const NO_SANDBOX: RuntimePodState = {
+  ready: false,
+  sandboxes: [],
+  containers: new Map(),
+  earlier: new Map(),
+};

@@ -10,7 +10,7 @@ import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container
 import type { NodeScope } from '../scope.ts';
 import type { PodCheckpoint } from './checkpoint.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
-import type { RunCounts, RuntimeContainerState } from './runtime-state.ts';
+import type { LostRuns, RuntimeContainerState } from './runtime-state.ts';
 
 /** The parts of the pod worker that its containers use. */
 export interface ContainerOwner {
@@ -97,11 +97,9 @@ export class PodUnits {
     this.adoptable = new Map();
   }
 
-  /** Raises the restart counts by the runs that the runtime has lost. Their outcome is unknown. */
-  countRuns(runs: RunCounts | undefined): void {
-    for (const [name, restarts] of runs ?? [])
-      if (restarts > (this.history.get(name)?.restarts ?? 0))
-        this.history.set(name, { restarts, last: undefined });
+  /** Raises the restart counts by the runs that the runtime has lost. */
+  countRuns(lost: LostRuns | undefined): void {
+    for (const [name, last] of lost ?? []) this.recordLastRun(name, last);
   }
 
   /** Starts a container, or adopts it if it was found in the runtime. */

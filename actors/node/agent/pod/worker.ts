@@ -21,7 +21,7 @@ import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
 import { PodResizer, type Reserve, withNewerSpec } from './resizer.ts';
-import type { RunCounts, RuntimePodState } from './runtime-state.ts';
+import type { LostRuns, RuntimePodState } from './runtime-state.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
@@ -53,6 +53,7 @@ export class PodWorker implements ContainerOwner, PodScope {
   private abortController: AbortController | undefined;
   isFinished: boolean;
   isDetached = false;
+  private isSuspended = false;
   /** The pod has terminated, and its containers and logs are removed. */
   hasRemovedContainers = false;
   /** The pod has terminated, and its sandbox and volumes are released. */
@@ -122,8 +123,8 @@ export class PodWorker implements ContainerOwner, PodScope {
     return !this.isGone && !this.isDetached;
   }
 
-  run(loggedRuns?: RunCounts): void {
-    this.units.countRuns(loggedRuns);
+  run(lost?: LostRuns): void {
+    this.units.countRuns(lost);
     this.cell.send({ type: 'pod.run' });
     this.resize();
   }
@@ -150,8 +151,10 @@ export class PodWorker implements ContainerOwner, PodScope {
   }
 
   /** Resumes the pod from its state in the runtime. */
-  adopt(found: RuntimePodState, loggedRuns?: RunCounts): void {
+  adopt(found: RuntimePodState, lost: LostRuns): void {
     const containers = new Map(found.containers);
+    const runsOnce = this.pod.spec?.restartPolicy === 'Never';
+    if (runsOnce) for (const [name, run] of lost) containers.set(name, { runs: [run], crashCount: 0 });
     for (const [name, runs] of Object.entries(this.checkpoint.removedRuns ?? {})) {
       containers.set(name, { runs, crashCount: 0 });
     }
@@ -159,16 +162,17 @@ export class PodWorker implements ContainerOwner, PodScope {
     for (const id of found.sandboxes) this.addSandbox(id);
     const ready = found.ready || this.checkpoint.ended !== undefined;
     // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
-    const mustReplace = !ready && (this.pod.spec?.restartPolicy !== 'Never' || found.containers.size === 0);
+    const mustReplace = !ready && (!runsOnce || containers.size === 0);
     this.isFinished = this.checkpoint.ended !== undefined || (!ready && !mustReplace);
     if (mustReplace) {
       this.units.discardAdoptable();
-      this.units.countRuns(loggedRuns);
+      this.units.countRuns(lost);
     } else if (!this.isFinished) void this.volumes.resume();
     // The machine of a failed pod starts no containers, so it would not adopt their statuses.
     if (this.checkpoint.ended?.failure) for (const name of containers.keys()) this.units.start(name);
     const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));
     this.cell.send({ type: 'pod.adopted', sandbox: found.sandbox, ready, mustReplace, isInitialized });
+    if (!found.sandbox) this.cell.send({ type: 'sandbox.lost', at: this.node.clock.now() });
     if (this.checkpoint.graceSeconds !== undefined)
       this.stop(this.checkpoint.graceSeconds, this.checkpoint.stopBy);
     this.resize();
@@ -195,6 +199,7 @@ export class PodWorker implements ContainerOwner, PodScope {
 
   /** Stops the machines, so that no container is probed or restarted. Volumes and credentials are still updated. */
   suspend(): void {
+    this.isSuspended = true;
     this.cell.stop();
     this.units.detach();
   }
@@ -341,6 +346,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       recordEvent: (type: 'Normal' | 'Warning', reason: string, message: string) =>
         this.recordEvent(type, reason, message, name),
       onTerminated: (ok: boolean) => this.onContainerTerminated(name, ok),
+      saveStart: (run) => this.file.saveStart(name, run).then(() => !this.isSuspended),
       awaitNetworkPolicies: () => node.enforcePolicies?.(this),
       ensureFolder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
       natsVariables: () => this.volumes.natsIdentity.variables(),

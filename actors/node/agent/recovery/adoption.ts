@@ -4,15 +4,17 @@
 
 import { inParallel } from '../../../../messaging/parallel.ts';
 import { groupBy } from '../../../../schemas/group-by.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
-import { observeStatus } from '../container/effects.ts';
-import type { Observation } from '../container/run.ts';
+import { lostRun, observeStatus } from '../container/effects.ts';
+import type { Observation, StartedRun } from '../container/run.ts';
 import { attemptOfLogFile } from '../logs/log-parts.ts';
 import { isUid, type PodCheckpoint, readCheckpoints } from '../pod/checkpoint.ts';
 import { inspectSandbox } from '../pod/effects.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
-import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
+import type { LostRuns, RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import { pruneLastKnown } from '../references/last-known.ts';
 import { retryTimeouts } from '../runtime/retry-timeouts.ts';
@@ -74,23 +76,40 @@ export async function adoptPods(
     const found = await retryTimeouts(node, `inspect pod ${namespace}/${name}`, () =>
       inspectPod(node, all, uid!),
     );
-    podWorkers.adopt(one, found, found?.ready ? undefined : await loggedRuns(node, one.pod));
+    podWorkers.adopt(one, found, await lostRuns(node, one, found));
   });
 }
 
-/**
- * The number of runs of each container, from the names of its log files, as kubelet counts them. The runtime may have
- * lost its containers in a power cut.
- */
-export async function loggedRuns(node: NodeScope, pod: Pod): Promise<Map<string, number>> {
-  const runs = new Map<string, number>();
-  for (const { name } of [...(pod.spec!.initContainers ?? []), ...pod.spec!.containers]) {
-    // Unreadable logs must not keep the pod from starting.
-    const files = await node.files.list(`${logFolderOf(pod)}/${name}`).catch(() => []);
-    const attempts = files.flatMap((file) => attemptOfLogFile(file) ?? []);
-    if (attempts.length > 0) runs.set(name, Math.max(...attempts) + 1);
+/** The runs that were started, but that the runtime has lost, as it can in a power cut. Their outcome is unknown. */
+export async function lostRuns(
+  node: NodeScope,
+  { pod, started, ended }: PodCheckpoint,
+  found: RuntimePodState | undefined,
+): Promise<LostRuns> {
+  const lost = new Map<string, Observation>();
+  if (ended) return lost;
+  for (const { name } of allContainersOf(pod.spec)) {
+    const stored = started?.[name];
+    const logged = found?.ready ? undefined : await lastLoggedRun(node, pod, name);
+    const run = logged && logged.attempt > (stored?.attempt ?? -1) ? logged : stored;
+    const known = found?.containers.get(name)?.runs.at(-1) ?? found?.earlier.get(name);
+    if (run && run.attempt > (known?.attempt ?? -1)) lost.set(name, lostRun(run, node.clock.now()));
   }
-  return runs;
+  // An init container has succeeded if a regular one has started.
+  if (pod.spec!.containers.some(({ name }) => lost.has(name) || found?.containers.has(name)))
+    for (const init of pod.spec!.initContainers ?? []) {
+      const run = lost.get(init.name);
+      if (run && !isSidecar(init)) lost.set(init.name, { ...run, exitCode: 0, reason: '', message: '' });
+    }
+  return lost;
+}
+
+/** Covers a start that was not stored, by the names of the log files, as kubelet does. They do not show the ID. */
+async function lastLoggedRun(node: NodeScope, pod: Pod, name: string): Promise<StartedRun | undefined> {
+  // Unreadable logs must not keep the pod from starting.
+  const files = await node.files.list(`${logFolderOf(pod)}/${name}`).catch(() => []);
+  const attempts = files.flatMap((file) => attemptOfLogFile(file) ?? []);
+  return attempts.length > 0 ? { id: '', attempt: Math.max(...attempts) } : undefined;
 }
 
 /** The runtime state of one pod, or undefined if the pod has no sandbox. */

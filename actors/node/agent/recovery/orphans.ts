@@ -1,7 +1,7 @@
 // Removes this node's containers, sandboxes and volumes that have no pod file, because the pod was deleted while the
 // agent was down or the file was lost. Nothing is removed until the API has listed the pods bound to this node. A bound
 // pod whose file was lost is adopted from its API object. A bound pod with no local state at all (after a lost disk or
-// a replaced computer) is reported as gone, so that its actor requests it again.
+// a replaced computer) is reported as gone, so that its actor requests it again, or fails it if it never restarts.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
@@ -13,7 +13,7 @@ import { isUid } from '../pod/checkpoint.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
-import { inspectPod, loggedRuns, type RuntimeInventory } from './adoption.ts';
+import { inspectPod, lostRuns, type RuntimeInventory } from './adoption.ts';
 
 interface PodList {
   readonly metadata?: { readonly continue?: string };
@@ -133,9 +133,13 @@ export class OrphanCollector {
     if (!isUid(uid) || this.podWorkers.worker(uid)) return;
     const fence = Number(pod.metadata.resourceVersion ?? 0);
     const found = await inspectPod(this.node, inventory, uid);
-    const startedAt = found?.sandbox.createdAt || this.node.clock.now();
-    const runs = found?.ready ? undefined : await loggedRuns(this.node, pod);
-    await this.podWorkers.adoptWithoutCheckpoint({ pod, fence, startedAt }, found, runs);
+    const startedAt = found?.sandbox?.createdAt || this.node.clock.now();
+    const checkpoint = { pod, fence, startedAt };
+    await this.podWorkers.adoptWithoutCheckpoint(
+      checkpoint,
+      found,
+      await lostRuns(this.node, checkpoint, found),
+    );
   }
 
   private async remove(uid: string, inventory: RuntimeInventory): Promise<void> {

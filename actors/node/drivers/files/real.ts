@@ -1,9 +1,10 @@
 // The real Files adapter, rooted in a directory. Files get mode 0600 and directories 0700, regardless of the umask. A
-// write goes to a temporary file that is then renamed over the target. Paths cannot escape the root, even through
-// symbolic links.
+// write goes to a temporary file that is then renamed over the target, and resolves when it would survive a power cut.
+// Paths cannot escape the root, even through symbolic links.
 import { constants, watch } from 'node:fs';
 import { chmod, lstat, mkdir, open, readdir, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { syncPath } from '../../../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/computer.ts';
 import { ChangeSignal } from './change-signal.ts';
@@ -18,7 +19,7 @@ let tempFileCount = 0;
 
 /** Opens the root directory and creates it if it is missing. */
 export async function openFiles(root: string): Promise<Files> {
-  await mkdir(root, { recursive: true, mode: DIRECTORY_MODE });
+  if (await mkdir(root, { recursive: true, mode: DIRECTORY_MODE })) await syncPath(dirname(root));
   await chmod(root, DIRECTORY_MODE);
   await removeStaleTempFiles(root);
   return new RealFiles(await realpath(root));
@@ -35,6 +36,7 @@ async function removeStaleTempFiles(root: string): Promise<void> {
 
 class RealFiles implements Files {
   private readonly root: string;
+  private readonly durableDirectories = new Set<string>();
 
   constructor(root: string) {
     this.root = root;
@@ -89,6 +91,18 @@ class RealFiles implements Files {
       await rm(tempFile, { force: true }).catch(() => {});
       throw error;
     }
+    await syncPath(dirname(target));
+    await this.syncParentsOnce(parent);
+  }
+
+  /** A file in a new directory is durable only once the directory's own entry is. */
+  private async syncParentsOnce(directory: string): Promise<void> {
+    if (this.durableDirectories.has(directory)) return;
+    const names = directory.split('/').filter(Boolean);
+    for (let depth = names.length - 1; depth >= 0; depth -= 1)
+      await syncPath(join(this.root, ...names.slice(0, depth)));
+    // Deeper directories belong to pods, and come and go with them.
+    if (names.length <= 1) this.durableDirectories.add(directory);
   }
 
   async list(path: string): Promise<string[]> {
@@ -99,6 +113,7 @@ class RealFiles implements Files {
 
   async remove(path: string): Promise<void> {
     await this.checkParents(path);
+    this.durableDirectories.delete(path);
     await rm(this.absolute(path), { recursive: true, force: true });
   }
 
