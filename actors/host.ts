@@ -110,6 +110,7 @@ export const DEFINITIONS: readonly ActorDefinition[] = definitionsFor(SERVICE_RA
 function definitionsFor(
   ranges: ServiceRanges,
   liveness: LivenessLimits = LIVENESS,
+  defaultPool?: string,
 ): readonly ActorDefinition[] {
   return [
     Pod,
@@ -120,7 +121,7 @@ function definitionsFor(
     ServiceAccount,
     PodDisruptionBudget,
     PriorityClass,
-    serviceActor(ranges),
+    serviceActor(ranges, defaultPool),
     Endpoints,
     EndpointSlice,
     Ingress,
@@ -198,6 +199,8 @@ export interface StartHostOptions
    * Default: no pool.
    */
   readonly loadBalancerPool?: string;
+  /** @internal The pool while the cluster has none. Unlike `loadBalancerPool`, it is not stored. */
+  readonly defaultPool?: string;
   /** If true, a new cluster gets a default local-path StorageClass. Default: false. */
   readonly defaultStorageClass?: boolean;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
@@ -230,11 +233,9 @@ const WITH_LOCAL_ADMISSION: readonly ActorDefinition[] = [
 
 const isHosted = (definition: ActorDefinition) => definition.isHosted;
 
-function builtInDefinitions(
-  ranges: ServiceRanges,
-  { liveness, disabledControllers, extraPlugin, builtInKinds, apiOnly: isApiOnly }: StartHostOptions,
-): ActorDefinition[] {
-  const all = definitionsFor(ranges, { ...LIVENESS, ...liveness });
+function builtInDefinitions(ranges: ServiceRanges, options: StartHostOptions): ActorDefinition[] {
+  const { liveness, disabledControllers, extraPlugin, builtInKinds, apiOnly: isApiOnly } = options;
+  const all = definitionsFor(ranges, { ...LIVENESS, ...liveness }, options.defaultPool);
   const started = builtInKinds ? all.filter(({ kind }) => builtInKinds.includes(kind.plural)) : all;
   return started.map((definition) => {
     // A plugin names the kinds that it admits, so any definition can carry it.

@@ -4,6 +4,7 @@
 import type { AuditLog } from '../actors/access/audit/log.ts';
 import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { startHost } from '../actors/host.ts';
+import { inDocker } from '../actors/node/agent/real/in-docker.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { HostOptions } from '../actors/resources/index.ts';
 import type { Retention } from '../actors/runtime/index.ts';
@@ -76,6 +77,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       cluster: context.cluster,
       name,
       defaultStorageClass: true,
+      defaultPool: inDocker()?.defaultPool,
       ...hostStoreOptions(options),
       ...{ ...given, apiOnly: options.apiOnly },
     });

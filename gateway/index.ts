@@ -23,6 +23,8 @@ export interface GatewayOptions {
   /** Owned by the caller. The gateway does not close it. */
   readonly client: Client;
   readonly address: string;
+  /** @internal The gateway listens on this address, and its URL still has `address`. */
+  readonly bindAddress?: string;
   /** 0 picks a free port. */
   readonly port: number;
   readonly tls: Tls;
@@ -72,7 +74,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   );
   const world = { client, routes, clock, trace, limits, flowControl, shutdown: shutdown.signal };
   const server = await listen({
-    address,
+    address: options.bindAddress ?? address,
     port,
     tls,
     clock,

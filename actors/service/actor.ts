@@ -18,14 +18,14 @@ import { needsReconcile, observeService, WATCHES } from './observe.ts';
 import { addressPool, portPool } from './ranges.ts';
 
 /** Returns the definition of Services that allocate cluster IPs and node ports from these ranges. Throws INVALID. */
-export function serviceActor(ranges: ServiceRanges): ActorDefinition {
+export function serviceActor(ranges: ServiceRanges, defaultPool?: string): ActorDefinition {
   return defineKind({
     schema: serviceKind,
     machine: serviceMachine,
     events: ServiceMessage,
     watches: WATCHES,
     needsReconcile,
-    observe: observeService(ranges.network),
+    observe: observeService(ranges.network, defaultPool),
     // COMPAT(0.1.0): converts the state names of stored records.
     upgrades: [
       formerStates<ServiceContext>({ present: (context) => (isPending(context) ? 'pending' : 'active') }),

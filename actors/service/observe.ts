@@ -36,12 +36,15 @@ export function needsReconcile({ key, record: { object } }: ViewEntry, view: Vie
   );
 }
 
-export function observeService(network: string): Observe<ServiceContext> {
+export function observeService(network: string, defaultPool?: string): Observe<ServiceContext> {
   return (scope) => {
     const { self, context, view } = scope;
     const leaked = keyOf(self) === KUBERNETES_SERVICE_KEY ? leaks.of(view).due() : [];
     if (leaked.length > 0) return { type: 'service.leaked', leaked };
-    return observeBalancer(scope, network) ?? outdated(endpointWrites(keyOf(self), context.object, view));
+    return (
+      observeBalancer(scope, network, defaultPool) ??
+      outdated(endpointWrites(keyOf(self), context.object, view))
+    );
   };
 }
 

@@ -8,7 +8,7 @@ import type { DnsStatus } from '../../actors/node/agent/network/dns/supervised-s
 import { Zone } from '../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../actors/node/agent/network/dns/zone-responses.ts';
 import { ReceivedNames } from '../../actors/node/agent/network/dns/zone-updates.ts';
-import { computerNameServers } from '../../actors/node/agent/real/real-resolver.ts';
+import { computerNameServers, dockerHostAddresses } from '../../actors/node/agent/real/real-resolver.ts';
 import { DNS_LIMITS as limits } from '../../actors/node/drivers/dns/limits.ts';
 import { linesOf } from '../../actors/node/drivers/dns/real-framing.ts';
 import { RealDnsSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
@@ -43,6 +43,7 @@ const handler = new DnsQueryHandler({
     servers: computerNameServers(clock),
     own: () => [address],
   }),
+  hostsAddresses: dockerHostAddresses,
   trace,
 });
 let listening: Promise<string | undefined> | undefined;

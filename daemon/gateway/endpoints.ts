@@ -64,7 +64,8 @@ export function publishGatewayEndpoint(options: GatewayEndpointOptions): () => P
 async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, trace, address, port, checkIntervalMs = RECONCILE_MS } = options;
   const { isReachable = (other) => acceptsConnection(clock, other) } = options;
-  const { address: ip } = await lookup(address);
+  // A name may have an IPv6 address too, and Services route only IPv4.
+  const { address: ip } = await lookup(address, { verbatim: false });
   const localAddress = { ip, port };
   /** Consecutive failed probes, by address. */
   const failedProbes = new Map<string, number>();

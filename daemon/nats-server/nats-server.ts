@@ -1,8 +1,10 @@
 // Runs a private nats-server with JetStream, for users who have no NATS of their own. It has its own directory and
 // credentials, and listens on loopback, or with TLS on an address that other computers can reach. A server that is
 // already running from the same directory is adopted instead of started again.
+
 import { closeSync, existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { bindAddress } from '../../actors/node/agent/real/in-docker.ts';
 import { findServer, natsServerVersion } from '../../messaging/nats-server/binary.ts';
 import {
   type ClusterSettings,
@@ -311,6 +313,7 @@ class PrivateServer implements NatsServer {
       maintenance: this.#options.maintenance,
       name: this.#options.name ?? 'troupe',
       host: this.#host,
+      bindAddress: isLoopback(this.#host) ? undefined : bindAddress(),
       port: this.port,
       syncAlways: this.syncAlways,
       version: this.version,

@@ -57,6 +57,8 @@ export interface ClusterSettings {
 export interface ConfigurationInput extends SavedServerSettings {
   readonly name: string;
   readonly host: string;
+  /** @internal The server listens on this address, and its clients still connect to `host`. */
+  readonly bindAddress?: string;
   readonly syncAlways: boolean;
   /** An older server rejects settings that it does not know. Default: a version that has all of them. */
   readonly version?: string;
@@ -191,7 +193,7 @@ export function configurationText(paths: ServerPaths, input: ConfigurationInput)
   const sync = input.syncAlways ? `\n  ${SYNC_ALWAYS_SETTING}` : '';
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
-listen: ${quote(hostPort(input.host, input.port))}
+listen: ${quote(hostPort(input.bindAddress ?? input.host, input.port))}
 max_payload: ${OWN_MAX_PAYLOAD_BYTES}
 max_control_line: ${MAX_CONTROL_LINE_BYTES}
 pid_file: ${quote(paths.pid)}

@@ -17,6 +17,13 @@ export function poolConfig(text: string): KubeObject {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: NAME, namespace: NAMESPACE }, data };
 }
 
+/** Stands for a missing ConfigMap, except for a Service with an address of the user's pool, which may come back. */
+export function defaultConfig(pool: string | undefined, address: string | undefined): KubeObject | undefined {
+  if (pool === undefined) return undefined;
+  const isUsers = address !== undefined && balancerPool(pool).indexOf(address) === undefined;
+  return isUsers ? undefined : poolConfig(pool);
+}
+
 export function poolTextIn(config: ConfigMap | undefined): string | undefined {
   const { data } = config ?? {};
   const text = data?.[FIELD];

@@ -15,7 +15,7 @@ import { slicesOf } from '../endpoints/observe.ts';
 import type { ServiceEvent } from '../events.ts';
 import type { ServiceContext } from '../machine.ts';
 import { type BalancerAssignment, usesBuiltInBalancer } from './assignment.ts';
-import { POOL_KEY, readPoolConfig } from './config.ts';
+import { defaultConfig, POOL_KEY, readPoolConfig } from './config.ts';
 import type { MoveReason } from './moves.ts';
 import { mayAnnounce } from './nodes.ts';
 import { planAddress, planAnnouncer } from './plan.ts';
@@ -53,6 +53,7 @@ export const BALANCER_WATCHES: readonly Watch[] = [
 export function observeBalancer(
   scope: ObserveScope<ServiceContext>,
   network: string,
+  defaultPool?: string,
 ): ServiceEvent | undefined {
   const { self, context, view } = scope;
   if (!usesBuiltInBalancer(context.object.spec)) return undefined;
@@ -61,12 +62,8 @@ export function observeBalancer(
     const entry = view.get(allocationKey('balancer', address));
     return !entry || isSameService(allocationSpecOf(entry.record), { ...self, service: self.name, uid: '' });
   };
-  const plan = planAddress(
-    context.object,
-    current.address,
-    readPoolConfig(view.get(POOL_KEY)?.record.object, network),
-    isFree,
-  );
+  const config = view.get(POOL_KEY)?.record.object ?? defaultConfig(defaultPool, current.address);
+  const plan = planAddress(context.object, current.address, readPoolConfig(config, network), isFree);
   const announcerOf = (addresses: readonly string[], node?: string) =>
     planAnnouncer(keyOf(self), { addresses, node }, eligibleNodes(scope), lateNodesOf(view));
   if ('allocate' in plan) {

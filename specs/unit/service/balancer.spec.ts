@@ -317,3 +317,16 @@ test('without a pool, a Service waits with a condition until one is configured',
   await settle();
   expect([addressOf(await get('web')), await holderOf('192.0.2.8')]).toEqual(['192.0.2.9', undefined]);
 });
+
+test("a default pool applies until the user configures one, and never takes an address of the user's", async () => {
+  world = new KernelWorld().withKinds(POD_KINDS);
+  await world.host('h1', { defaultPool: '198.19.0.1' });
+  client = world.client();
+  expect(addressOf(await create('web'))).toBe('198.19.0.1');
+  await until(client.create(config('192.0.2.8')));
+  await settle();
+  expect(addressOf(await get('web'))).toBe('192.0.2.8');
+  await until(client.delete('configmaps', 'kube-system/load-balancer'));
+  await settle();
+  expect(addressOf(await get('web'))).toBe('192.0.2.8');
+});

@@ -7,6 +7,8 @@ import { isOnLoopback, type PodDns, parseResolvConf } from '../pod/dns.ts';
 const RESOLV_CONF = '/etc/resolv.conf';
 /** The file in which systemd-resolved lists its upstream servers. */
 const UPSTREAM_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
+const HOSTS = '/etc/hosts';
+const DOCKER_HOST_NAME = 'host.docker.internal';
 const REREAD_MS = 1_000;
 
 /**
@@ -26,6 +28,19 @@ export function computerNameServers(clock: Clock): () => readonly string[] {
   };
 }
 
+/**
+ * The addresses of `host.docker.internal` in /etc/hosts, where a container engine on Linux puts that name. Other names,
+ * and addresses on loopback, would mean something else in a pod.
+ */
+export function dockerHostAddresses(name: string, path = HOSTS): string[] {
+  if (name !== DOCKER_HOST_NAME) return [];
+  return textOf(path)
+    .split('\n')
+    .map((line) => line.replace(/#.*/, '').trim().split(/\s+/))
+    .flatMap(([address = '', ...names]) => (names.includes(name) ? address : []))
+    .filter((address) => isIP(address) !== 0 && !/^(127\.|::1$)/.test(address));
+}
+
 /** The settings for a pod's resolv.conf. Pods cannot reach a resolver on loopback, so they get its upstream servers. */
 export function computerDns(): PodDns {
   const own = read(RESOLV_CONF);
@@ -33,11 +48,13 @@ export function computerDns(): PodDns {
   return upstream.servers.length > 0 ? upstream : own;
 }
 
-function read(path: string): PodDns {
+const read = (path: string): PodDns => parseResolvConf(textOf(path));
+
+function textOf(path: string): string {
   try {
-    return parseResolvConf(readFileSync(path, 'utf8'));
+    return readFileSync(path, 'utf8');
   } catch {
     // libc treats a missing file as an empty one.
-    return parseResolvConf('');
+    return '';
   }
 }

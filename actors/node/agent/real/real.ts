@@ -19,6 +19,7 @@ import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
+import { withPublishedPorts } from '../../drivers/network/published-ports.ts';
 import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
 import { realPendingConnections } from '../../drivers/network/real-pending-connections.ts';
@@ -51,6 +52,7 @@ import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
 import { connectDnsProcess } from './dns-process.ts';
+import { inDocker } from './in-docker.ts';
 import type { NodeConfig } from './node-config.ts';
 import {
   addsForwardChain,
@@ -306,7 +308,7 @@ async function openNetworkDrivers(
   );
   const parts = {
     podRoutes: network,
-    packetRules: new NodeRules(rules, network.masquerade),
+    packetRules: new NodeRules(withPublishedPorts(rules, inDocker()?.balancedPorts), network.masquerade),
     hasCostlyRules: true,
     firewall: new RealFirewall(bridge),
     pendingConnections: realPendingConnections(),

@@ -1,6 +1,8 @@
 // DNS queries in wire format: size limits, flags and malformed input, and the forwarding and caching of upstream
 // responses.
 
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import fc from 'fast-check';
 import { Forwarder } from '../../../../actors/node/agent/network/dns/forwarder.ts';
@@ -8,6 +10,7 @@ import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query
 import { namesViewOf } from '../../../../actors/node/agent/network/dns/service-names.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { ZoneResponses } from '../../../../actors/node/agent/network/dns/zone-responses.ts';
+import { dockerHostAddresses } from '../../../../actors/node/agent/real/real-resolver.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { DnsTransport } from '../../../../actors/node/ports/dns-sockets.ts';
@@ -20,7 +23,7 @@ const at = (name: string) => `${name}.default.svc.cluster.local`;
 const RCODE = ['NOERROR', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED'];
 const truncated = ({ flags = 0 }: Packet) => (flags & 0x0200) !== 0;
 
-function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
+function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2'], hosts = '/dev/null') {
   const clock = new ManualClock();
   const services = new FakeServiceView();
   const sockets = new MemoryDnsSockets(clock);
@@ -37,6 +40,7 @@ function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
     zone,
     responses: new ZoneResponses(zone),
     forwarder,
+    hostsAddresses: (name) => dockerHostAddresses(name, hosts),
     trace: silentTrace,
   });
   const ask = async (packet: Packet, transport: DnsTransport = 'udp') => {
@@ -299,4 +303,23 @@ test("sets TC when an ExternalName's upstream response is truncated, and returns
   const whole = await ask(question(at('outer')), 'tcp');
   expect([truncated(whole), whole.answers!.length]).toEqual([false, 31]);
   expect(queries).toEqual(['udp example.com', 'tcp example.com']);
+});
+
+test("answers host.docker.internal, and no other name, from the computer's hosts file", async () => {
+  const folder = mkdtempSync(`${tmpdir()}/troupe-hosts-`);
+  const lines = ['127.0.0.1 host.docker.internal', '172.17.0.1\tother host.docker.internal # 1.1.1.1'];
+  writeFileSync(`${folder}/hosts`, lines.join('\n'));
+  const { ask, serve, services } = handler(['192.0.2.1'], `${folder}/hosts`);
+  const queries = await serve('192.0.2.1', () => ({}));
+  services.service('db', { type: 'ExternalName', externalName: 'host.docker.internal' });
+  const dataOf = async (name: string, type = 'A') =>
+    (await ask(question(name, type as 'A'))).answers!.map((record) => (record as { data: string }).data);
+  try {
+    expect(await dataOf('Host.Docker.Internal')).toEqual(['172.17.0.1']);
+    expect(await dataOf('host.docker.internal', 'AAAA')).toEqual([]);
+    expect(await dataOf(at('db'))).toEqual(['host.docker.internal', '172.17.0.1']);
+    expect([await dataOf('other'), queries]).toEqual([[], ['udp other']]);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 });

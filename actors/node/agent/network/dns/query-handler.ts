@@ -9,11 +9,11 @@ import {
   withQueryName,
   writeAnswer,
 } from '../../../drivers/dns/message.ts';
-import { type Answer, RCODE } from '../../../drivers/dns/records.ts';
+import { type Answer, type DnsRecord, type Question, RCODE } from '../../../drivers/dns/records.ts';
 import { isTruncated } from '../../../drivers/dns/wire-format.ts';
 import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forwarder.ts';
-import type { Zone } from './zone.ts';
+import type { Zone, ZoneAnswer } from './zone.ts';
 import type { ZoneResponses } from './zone-responses.ts';
 
 /** Zone transfers, which a pod's resolver never needs. */
@@ -24,6 +24,8 @@ export interface DnsQueryHandlerOptions {
   /** Without it, each response is encoded again. */
   readonly responses?: ZoneResponses;
   readonly forwarder: Pick<Forwarder, 'forward'>;
+  /** Returns the addresses of a name that only the computer's /etc/hosts knows. */
+  readonly hostsAddresses?: (name: string) => readonly string[];
   readonly trace: Pick<Trace, 'log'>;
 }
 
@@ -54,7 +56,7 @@ export class DnsQueryHandler {
     const { question } = query;
     if (REFUSED_TYPES.has(question.type)) return writeAnswer(query, { rcode: RCODE.REFUSED }, transport);
     if (question.type === 'ANY') return writeAnswer(query, minimalAnyAnswer(question.name), transport);
-    const zoneAnswer = zone.answer(question);
+    const zoneAnswer = zone.answer(question) ?? this.hostsAnswer(question);
     if (!zoneAnswer) return this.forwardUpstream(query, transport);
     if (zoneAnswer.outside === undefined) {
       const response = writeAnswer(query, zoneAnswer, transport);
@@ -68,6 +70,15 @@ export class DnsQueryHandler {
       await this.resolveExternalCname(query, zoneAnswer.outside, zoneAnswer, transport),
       transport,
     );
+  }
+
+  private hostsAnswer({ name, type }: Question): ZoneAnswer | undefined {
+    const addresses = this.options.hostsAddresses?.(name.toLowerCase()) ?? [];
+    if (addresses.length === 0) return undefined;
+    const records = addresses.map(
+      (data): DnsRecord => ({ name, type: data.includes(':') ? 'AAAA' : 'A', data }),
+    );
+    return { rcode: RCODE.NOERROR, answers: records.filter((record) => record.type === type) };
   }
 
   private async forwardUpstream(query: Query, transport: DnsTransport): Promise<Uint8Array> {
@@ -85,6 +96,8 @@ export class DnsQueryHandler {
     zoneAnswer: Answer,
     transport: DnsTransport,
   ): Promise<Answer> {
+    const local = this.hostsAnswer({ name, type: query.question.type })?.answers;
+    if (local) return { ...zoneAnswer, answers: [...(zoneAnswer.answers ?? []), ...local] };
     const message = await this.options.forwarder.forward(withQueryName(query, name), transport);
     if (!message) return zoneAnswer;
     const answers = [...(zoneAnswer.answers ?? []), ...cnameTargetRecords(message)];

@@ -1,0 +1,44 @@
+// The ports that a node's container publishes lead to load balancers.
+import { withPublishedPorts } from '../../../../actors/node/drivers/network/published-ports.ts';
+import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
+import { route, routesOf } from '../../../support/packet-rules.ts';
+
+const balanced = (name: string, more: Partial<PortRoute> = {}) =>
+  route({ id: `default/${name}/tcp/80`, protocol: 'tcp', port: 80, balancerIPs: ['198.19.0.1'], ...more });
+
+function nodeWith(ports: readonly string[]) {
+  let written: PortRoute[] = [];
+  const rules = withPublishedPorts(
+    {
+      reconcile: async (_cidr, routes) => {
+        written = [...routes.values()];
+        return [];
+      },
+      isIntact: async () => true,
+    },
+    ports,
+  );
+  return async (...routes: PortRoute[]) => {
+    await rules.reconcile('10.244.0.0/24', routesOf(...routes));
+    return written.slice(routes.length);
+  };
+}
+
+test('a published port becomes a node port of the first load balancer that has it', async () => {
+  const added = nodeWith(['80/tcp']);
+  const first = balanced('a');
+  const copies = await added(first, balanced('b'));
+  expect(copies).toMatchObject([{ nodePort: 80, balancerIPs: [], targets: first.targets }]);
+  expect([copies[0]!.id, copies[0]!.clusterIP]).toEqual(['default/a/tcp/80/published', undefined]);
+  expect((await added(first))[0]).toBe(copies[0]);
+});
+
+test.each<[string, PortRoute[]]>([
+  ['another port', [balanced('a', { port: 81 })]],
+  ['another protocol', [balanced('a', { protocol: 'udp' })]],
+  ['no address', [balanced('a', { balancerIPs: [] })]],
+  ['source ranges', [balanced('a', { isRestricted: true })]],
+  ['a port that is a node port', [balanced('a'), balanced('b', { port: 81, nodePort: 80 })]],
+])('a Service with %s gets no published port', async (_case, routes) => {
+  expect(await nodeWith(['80/tcp'])(...routes)).toEqual([]);
+});
