@@ -13,16 +13,21 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* /etc/machine-id
 COPY --from=nats /nats-server /usr/local/bin/nats-server
 WORKDIR /usr/local/lib/node_modules/troupe
-COPY package.json ./
-RUN npm pkg delete devDependencies scripts \
-    && npm install --ignore-scripts --no-audit --no-fund --no-package-lock \
-    && rm -rf /root/.npm \
-    && ln -s "$PWD/dist/bin/main.js" /usr/local/bin/troupe
 
 FROM dependencies
 COPY . ./
 RUN test -f dist/bin/main.js || { echo 'Troupe is not built: run "npm ci" first.' >&2; exit 1; } \
-    && chmod +x dist/bin/main.js
+    && chmod +x dist/bin/main.js \
+    && ln -s "$PWD/dist/bin/main.js" /usr/local/bin/troupe
+# The context of "troupe up --docker" has the installed modules. By default, npm retries a refused certificate for minutes.
+RUN test -d node_modules || { \
+        cp package.json /tmp \
+        && npm pkg delete devDependencies scripts \
+        && npm install --ignore-scripts --no-audit --no-fund --no-package-lock \
+            --fetch-retries=1 --fetch-retry-mintimeout=1000 --fetch-timeout=60000 \
+        && mv /tmp/package.json . \
+        && rm -rf /root/.npm; \
+    }
 WORKDIR /
 # containerd cannot mount overlays on the container's own overlay.
 VOLUME /var/lib/troupe

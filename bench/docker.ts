@@ -10,6 +10,7 @@ import { ensureImage } from '../cli/docker/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { pullHandler } from '../lab/registry/memory-registry.ts';
 import { connect } from '../library/connect.ts';
+import { systemClock } from '../messaging/system/index.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { LIMIT_MS, timed, troupe } from './command.ts';
 import { type Figure, quantile, scaled } from './figures.ts';
@@ -26,7 +27,7 @@ export async function dockerFirstPod(): Promise<Figure[]> {
   );
   if (!engine) return [];
   const progress = { log: console.error, step: () => ({ update() {}, done() {} }) };
-  await ensureImage(engine, progress, new AbortController().signal);
+  await ensureImage(engine, { clock: systemClock(), progress, signal: new AbortController().signal });
   const work = await mkdtemp('/tmp/troupe-bench-');
   const { address } = await readComputerInfo();
   const images = [

@@ -6,6 +6,7 @@ import { logWarnings, type Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
+import { adviceForDocker } from './advice.ts';
 import { type Engine, findEngine, PROGRAMS } from './engine.ts';
 import { ensureImage } from './image.ts';
 import { VOLUME_PATH } from './locations.ts';
@@ -58,11 +59,11 @@ export class DockerCluster {
     cluster: string,
     alternative = WITHOUT_DOCKER,
   ): Promise<DockerCluster> {
-    const { directory, env, progress, signal } = options;
+    const { directory, env, progress } = options;
     checkIsUnused(directory);
     const engine = await findEngine(env, PROGRAMS, alternative);
     logWarnings(progress, await earlierClusterWarnings(engine, directory));
-    const image = await ensureImage(engine, progress, signal);
+    const image = await ensureImage(engine, options);
     // Another command may have taken the directory during the build.
     checkIsUnused(directory);
     const name = `troupe-${cluster}-${randomBytes(4).toString('hex')}`;
@@ -121,10 +122,10 @@ export class DockerCluster {
     return ['env', 'XDG_STATE_HOME=/run', 'troupe', command, `--directory=${this.innerDirectory}`, ...words];
   }
 
-  /** Makes the commands that were printed in the container select this cluster on this computer. */
+  /** Makes the commands that were printed in the container work on this computer, and select this cluster. */
   translate(text: string): string {
     const { directory, env } = this.options;
-    return text
+    return adviceForDocker(text, this.#record, this.location)
       .replaceAll(` --directory ${this.innerDirectory}`, () => this.location)
       .replaceAll(` --context-file ${this.innerDirectory}/context.json`, () => contextFlag(directory, env));
   }

@@ -64,7 +64,7 @@ export function restore(session: Session, line: DockerInvocation): Promise<numbe
   if (!isInVolume(file)) checkIsReadable(file);
   return withCluster(session, line, async (cluster) => {
     // The backup may be of a later version than the one that last ran on the volume.
-    const image = await ensureImage(cluster.engine, cluster.options.progress, io.signal);
+    const image = await ensureImage(cluster.engine, cluster.options);
     await using task = await Task.open(cluster, image);
     task.show('and restore again', 'and restore again with --docker');
     const path = isInVolume(file) ? file : await task.upload(file);

@@ -12,6 +12,7 @@ export type Program = (typeof PROGRAMS)[number];
 const PROBE_TIMEOUT_MS = 30_000;
 const CALL_TIMEOUT_MS = 180_000;
 const MAX_TEXT_LENGTH = 1_048_576;
+const PLAIN_OUTPUT = { DOCKER_CLI_HINTS: 'false', BUILDKIT_PROGRESS: 'plain' };
 
 type Reader = (output: Readable) => Promise<void>;
 
@@ -38,7 +39,7 @@ export class Engine {
     const isOnTerminal = input === 'terminal';
     const child = spawn(this.program, args, {
       // The node must have the engine's architecture, because an emulator lacks system calls that containerd needs.
-      env: { ...this.#env, DOCKER_CLI_HINTS: 'false', DOCKER_DEFAULT_PLATFORM: undefined },
+      env: { ...this.#env, ...PLAIN_OUTPUT, DOCKER_DEFAULT_PLATFORM: undefined },
       stdio: [isOnTerminal ? 'inherit' : 'pipe', 'pipe', 'pipe'],
       // In its own process group, a step of a cleanup outlasts Ctrl-C.
       detached: !isOnTerminal,

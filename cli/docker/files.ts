@@ -32,3 +32,15 @@ export async function copyInto(
     engine.call(['cp', '-', `${container}:/`], { input: archive, signal: options.signal }),
   ]);
 }
+
+/** Writes small files into the cluster's container, by absolute path. Only root can read them. Errors: `SETUP`. */
+export async function writeInto(
+  { engine, name, options }: DockerCluster,
+  contents: ReadonlyMap<string, Buffer | string>,
+): Promise<void> {
+  if (contents.size === 0) return;
+  const archive = pack();
+  for (const [path, content] of contents) archive.entry({ name: path.slice(1), mode: 0o600 }, content);
+  archive.finalize();
+  await engine.call(['cp', '-', `${name}:/`], { input: archive, signal: options.signal });
+}

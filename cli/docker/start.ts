@@ -2,14 +2,14 @@
 import { logWarnings } from '../../daemon/reporting.ts';
 import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { flagName } from '../up/remembered-flags.ts';
 import { FOREGROUND_HINT } from '../up/summary.ts';
 import { choosePorts, copyCredentials, INNER_PORTS, LOOPBACK, natsResponds, type Ports } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
-import { copyInto } from './files.ts';
+import { writeInto } from './files.ts';
 import { innerFlags } from './flags.ts';
 import type { DockerRecord } from './record.ts';
+import { innerFile, settingsFiles, withOriginalPaths } from './settings-files.ts';
 
 const REACHABLE = { delayMs: 100, withinMs: 15_000 };
 
@@ -17,8 +17,6 @@ export interface ContainerSettings extends Pick<DockerRecord, 'image' | 'publish
   /** The parsed flags of `troupe up`. */
   readonly flags: Readonly<Record<string, unknown>>;
 }
-
-const innerFile = (flag: string): string => `/etc/troupe/${flagName(flag).slice(2)}`;
 
 /** The flags of `troupe up` in the container. */
 export function upFlags({ hostname }: DockerCluster, { flags, files = {} }: ContainerSettings): string[] {
@@ -68,6 +66,7 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
     `${LOOPBACK}:${ports.nats}:${INNER_PORTS.nats}`,
     `${LOOPBACK}:${ports.api}:${INNER_PORTS.api}`,
   ];
+  const { contents, variables } = settingsFiles(files, options.env, options.progress);
   options.progress.log(
     `starting the container ${name}. It is privileged: it has full access to the machine that runs it`,
   );
@@ -76,13 +75,12 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
     ...cluster.containerFlags(name),
     ...['--log-driver=json-file', '--log-opt=max-size=10m'],
     ...[...own, ...publish].map((port) => `--publish=${port}`),
-    // Without a value, since the headers of an exporter can hold a secret.
-    ...Object.keys(options.env).flatMap((variable) => (/^OTEL_/.test(variable) ? `--env=${variable}` : [])),
+    ...variables,
     image,
     ...run.command,
   ]);
   try {
-    for (const [flag, file] of Object.entries(files)) await copyInto(cluster, name, file, innerFile(flag));
+    await writeInto(cluster, contents);
     await engine.call(['start', name]).catch((error: Error) => {
       throw takenPortError(error, publish) ?? error;
     });
@@ -131,8 +129,7 @@ async function followStart(cluster: DockerCluster, run: ContainerRun): Promise<v
     void Promise.allSettled([ready]).then(() => followed.abort());
   });
   const stderr = eachLine((inner) => {
-    let line = cluster.translate(inner);
-    for (const [flag, file] of Object.entries(files)) line = line.replaceAll(innerFile(flag), () => file);
+    const line = withOriginalPaths(cluster.translate(inner), files);
     const waiting = /^(.*) … \d+ s$/.exec(line)?.[1];
     if (failure.length > 0 || /^(error:|Error from)/.test(line)) failure.push(line.replace(/^error: /, ''));
     else if (waiting) step.update(waiting);

@@ -12,6 +12,7 @@ import { type DockerInvocation, VOLUME_PATH } from './locations.ts';
 import { withCluster } from './open.ts';
 import { removeCredentials } from './record.ts';
 import { Task } from './task.ts';
+import { copyKeptFiles } from './without-image.ts';
 
 export function stop(session: Session, line: DockerInvocation): Promise<number> {
   const maxSeconds = parseGracePeriod(line.options.gracePeriod as string | undefined, line.command);
@@ -47,7 +48,8 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
     const hasVolume = await cluster.hasVolume();
     if (maxSeconds !== undefined) await stopGracefully(cluster, maxSeconds);
     await cluster.removeContainer();
-    if (hasVolume && !(await erase(session, cluster, options.volumes))) {
+    const hasImage = (await cluster.engine.inspect('image', record.image)) !== undefined;
+    if (hasVolume && !(await (hasImage ? erase : eraseWithoutImage)(session, cluster, options.volumes))) {
       await removeCredentials(directory);
       cluster.update({ ports: undefined, publish: undefined, files: undefined });
       progress.log(
@@ -55,8 +57,8 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
       );
     } else {
       await cluster.remove();
-      if (hasVolume)
-        progress.log(`removed the container and the volume ${name}; kept the image ${record.image}`);
+      const kept = hasImage ? `; kept the image ${record.image}` : '';
+      if (hasVolume) progress.log(`removed the container and the volume ${name}${kept}`);
       else if (record.ports) logWarnings(progress, [`${record.program} has no volume ${name} to erase`]);
     }
     for (const path of await staleNatsContexts(directory, io.env).catch(() => []))
@@ -77,4 +79,21 @@ async function erase({ io }: Session, cluster: DockerCluster, volumes: unknown):
   const output = { stdout: { write: () => {} }, stderr: io.stderr };
   if ((await task.run('down', innerFlags({ volumes }), output)) !== 0) throw new AlreadyReportedError();
   return (await task.shell('find "$0" ! -type d -print -quit', VOLUME_PATH)) === '';
+}
+
+async function eraseWithoutImage(
+  session: Session,
+  cluster: DockerCluster,
+  volumes: unknown,
+): Promise<boolean> {
+  const { progress } = cluster.options;
+  if (!volumes) {
+    progress.log(
+      `keeping persistent volumes needs an image, whereas "troupe down --volumes${cluster.location}" needs none`,
+    );
+    return erase(session, cluster, volumes);
+  }
+  const folder = await copyKeptFiles(cluster);
+  if (folder) progress.log(`kept the volume's backups, and files that Troupe did not create, in ${folder}`);
+  return true;
 }

@@ -36,9 +36,7 @@ export class Task implements AsyncDisposable {
     const { engine, options } = cluster;
     if ((await cluster.status()) === 'running') return new Task(cluster);
     await cluster.ensureVolume();
-    const image = (await engine.inspect('image', preferred))
-      ? preferred
-      : await ensureImage(engine, options.progress, options.signal);
+    const image = (await engine.inspect('image', preferred)) ? preferred : await ensureImage(engine, options);
     // The container ends with its input, so it is removed even if this process is killed.
     const input = new PassThrough();
     const flags = ['--rm', '--interactive', ...cluster.containerFlags(cluster.taskName)];

@@ -23,6 +23,7 @@ import { ensureImage } from './image.ts';
 import type { DockerInvocation } from './locations.ts';
 import { withCluster } from './open.ts';
 import { readRecord } from './record.ts';
+import { extraAuthorities } from './settings-files.ts';
 import {
   type ContainerSettings,
   isSummaryLine,
@@ -44,7 +45,7 @@ export async function up(session: Session, line: DockerInvocation): Promise<numb
   const { inherited, ...outer } = outerSettings(line);
   if (inherited.length > 0) session.warn(inheritedLine(inherited));
   const { cluster, wasUp, summary } = await withCluster(session, line, async (cluster) => {
-    const image = await ensureImage(cluster.engine, cluster.options.progress, session.io.signal);
+    const image = await ensureImage(cluster.engine, cluster.options);
     const wasUp = await isUp(cluster, withinMs);
     const summary = await (wasUp ? describeRunning : start)(cluster, { ...outer, image, flags });
     await restartWithDocker(cluster);
@@ -119,10 +120,13 @@ async function start(cluster: DockerCluster, settings: ContainerSettings): Promi
 /** Changes nothing in the container, and warns about each setting that would. */
 async function describeRunning(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
   const { record, options } = cluster;
+  const authorities = extraAuthorities(options.env)?.path ?? '';
+  const trusted = await cluster.engine.call(['exec', cluster.name, 'sh', '-c', 'echo $NODE_EXTRA_CA_CERTS']);
   const changed = [
     ...(record.image === settings.image ? [] : ['this version of Troupe']),
     ...(isDeepStrictEqual(record.publish, settings.publish) ? [] : ['--publish']),
     ...COPIED_FLAGS.up!.filter((flag) => record.files?.[flag] !== settings.files?.[flag]).map(flagName),
+    ...(trusted.includes(authorities) ? [] : ['NODE_EXTRA_CA_CERTS']),
   ];
   const flags = Object.fromEntries(
     Object.entries(settings.flags).filter(([flag]) => !COPIED_FLAGS.up!.includes(flag)),

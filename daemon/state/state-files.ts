@@ -6,7 +6,7 @@ import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removeLocalTree } from '../../actors/node/drivers/files/real-remove-tree.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
-import { isLockFile } from '../../messaging/nats-server/pipe-lock.ts';
+import { isLockFile, LOCK_FILE } from '../../messaging/nats-server/pipe-lock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { ID_FILE } from './directory-id.ts';
@@ -42,6 +42,7 @@ const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.js
 const NODE = fileNames('node-context.json', processFiles('node'));
 const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes defaults.json'));
 const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');
+const UNPLANNED = fileNames(REPLACED_STORES, ID_FILE);
 const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
 const STORE = fileNames(
   FIRST_RESTORE,
@@ -67,7 +68,7 @@ function plannedFiles({ joined }: ComputerMembership): RegExp[] {
 /** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
-  const found = [STORAGE, fileNames(REPLACED_STORES, ID_FILE)];
+  const found = [STORAGE, UNPLANNED];
   if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
   if (has('node.ready')) found.push(AGENT);
   if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));
@@ -118,6 +119,14 @@ export function stateFiles(
     managed: entries.filter((path) => matches(path, patterns)),
     unmanaged: entries.filter((path) => !matches(path, patterns)),
   };
+}
+
+/** For a cluster whose directory cannot be listed: true if `troupe down --volumes` erases this relative path. */
+export function isClusterFile(path: string): boolean {
+  const names = path.split('/');
+  const depth = names.findIndex((_, index) => !SHARED_FOLDERS.includes(join(...names.slice(0, index + 1))));
+  const entry = join(...names.slice(0, depth + 1));
+  return matches(entry, [...plannedFiles({}), UNPLANNED]) || LOCK_FILE.test(basename(entry));
 }
 
 /** Errors: `SETUP` if `troupe down` has begun to erase the directory. */

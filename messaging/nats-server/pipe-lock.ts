@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { isFileLocked } from './file-lock.ts';
 import { createPipe, hasReader, isPipe } from './named-pipe.ts';
 
-const LOCK_FILE = /^((?:\.troupe-([\d-]+)\.)?[0-9a-f]{16})\.(lock|new)$/;
+export const LOCK_FILE = /^((?:\.troupe-([\d-]+)\.)?[0-9a-f]{16})\.(lock|new)$/;
 
 export interface PipeLock {
   /** Its path without the extension. */

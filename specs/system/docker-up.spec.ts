@@ -7,6 +7,7 @@ import {
   CHECKOUT,
   DOCKER_TIMEOUT_MS,
   type DockerMachine,
+  MACHINE,
   MIRROR_FLAGS,
   startDockerMachine,
 } from '../support/docker/index.ts';
@@ -91,6 +92,15 @@ describe('with Docker', () => {
     await user.run(`test ! -e ${STATE}`);
   });
 
+  test('the image has the installed modules, and npm has not run', async () => {
+    const image = await user.run("docker image ls --format '{{.Repository}}:{{.Tag}}' localhost/troupe");
+    const modules = '/usr/local/lib/node_modules/troupe/node_modules';
+    const script = `test ! -e ${modules}/.package-lock.json; cat ${modules}/xstate/package.json`;
+    expect(await user.run(`docker run --rm ${image} sh -ec '${script}'`)).toBe(
+      readFileSync(`${CHECKOUT}/node_modules/xstate/package.json`, 'utf8').trim(),
+    );
+  });
+
   test('it starts a privileged container, which the user reaches only through ports on loopback', async () => {
     await user.run(
       'cat >policy.yaml',
@@ -155,6 +165,8 @@ describe('with Docker', () => {
     );
     const { checks } = JSON.parse((await user.attempt('troupe doctor -o json')).stdout);
     expect(checks.filter(({ verdict }: { verdict: string }) => verdict === 'missing')).toEqual([]);
+    const advised = /troupe [^;]+/.exec(checks.findLast(({ name }: any) => name === 'durability').cure)![0];
+    await user.run(advised.replace('FILE', 'advised.backup'));
   });
 
   test('after a restart of Docker, everything works again without a command', async () => {
@@ -255,6 +267,51 @@ describe('with Docker', () => {
   });
 });
 
+describe("behind a company's CA", () => {
+  const user = (script: string) => machine.run('cd /home/user; as-user sh -ec "$(cat)" 2>&1', script);
+  const [named, extra] = [5443, 5444].map((port) => `${MACHINE.name}:${port}`);
+
+  beforeAll(async () => {
+    machine = await startDockerMachine();
+    for (const port of [5443, 5444])
+      await machine.run(`/usr/bin/openssl req -x509 -newkey rsa:2048 -nodes -keyout ${port}.key \
+          -out /home/user/${port}.crt -subj /CN=company-${port} -addext subjectAltName=DNS:${MACHINE.name}
+        REGISTRY_HTTP_ADDR=${MACHINE.address}:${port} REGISTRY_HTTP_TLS_KEY=${port}.key \
+          REGISTRY_HTTP_TLS_CERTIFICATE=/home/user/${port}.crt \
+          setsid docker-registry serve registry/registry.yml >${port}.log 2>&1 &`);
+  });
+  afterAll(() => machine?.remove());
+
+  test('pulls trust the ca_file of registries.yaml, and NODE_EXTRA_CA_CERTS', async () => {
+    // The pause image needs the first, and busybox the second.
+    await user(`echo '{ mirrors: { registry.k8s.io: { endpoint: ["${named}"] }, docker.io: { endpoint: ["${extra}"] } },
+        configs: { "${named}": { tls: { ca_file: 5443.crt } } } }' >registries.yaml
+      NODE_EXTRA_CA_CERTS=5444.crt troupe ${UP} --docker --private-registry registries.yaml --backup-interval 10s`);
+    await machine.run('as-user troupe apply -f -', web('busybox'));
+    await user('troupe rollout status deployment/web --timeout 2m');
+    expect(await user('NODE_EXTRA_CA_CERTS=5444.crt troupe up --detach')).not.toContain('not applied');
+    expect(await user('NODE_EXTRA_CA_CERTS=5443.crt troupe up --detach')).toContain(
+      'not applied to the running container: NODE_EXTRA_CA_CERTS',
+    );
+  });
+
+  test('after all images are pruned, down --volumes builds none, and keeps the backups', async () => {
+    const backups = '/var/lib/docker/volumes/*/_data/dev/backups';
+    await machine.eventually(`ls ${backups} | grep 'backup$'`);
+    const output = await user(
+      'troupe stop --grace-period 0; docker system prune --all --force >/dev/null; troupe down --volumes',
+    );
+    expect(output).not.toContain('building');
+    const folder = /^kept the volume's backups.* in (\S+)$/m.exec(output)![1];
+    expect(await user(`cd ${folder}; find . -type f ! -path './dev/backups/*'; ls ${STATE} | wc -l`)).toBe(
+      '1',
+    );
+    await user(`troupe backup verify "$(ls ${folder}/dev/backups/*backup | head -n 1)"`);
+    expect(await objects()).toBe('');
+    expect(await user('docker image ls --quiet')).toBe('');
+  });
+});
+
 describe('with Podman', () => {
   beforeAll(async () => {
     machine = await startDockerMachine('podman');
@@ -277,7 +334,9 @@ describe('with Podman', () => {
     expect(await machine.run(`troupe down ${location} 2>&1`)).toContain(
       `"troupe down --volumes ${location}"`,
     );
-    await machine.run(`troupe down --volumes ${location}; test ! -e state`);
+    await machine.run(
+      `podman system prune --all --force; troupe down --volumes ${location}; test ! -e state`,
+    );
     expect(await objects('podman')).toBe('');
   });
 });
