@@ -14,7 +14,7 @@ import { VOLUME_PATH } from './locations.ts';
 /** A tar archive without entries. */
 const EMPTY_ARCHIVE = Buffer.alloc(1_024);
 
-/** Copies backups, and files that Troupe did not create. Resolves to their folder, if there are any. Errors: `SETUP`. */
+/** Copies backups, and files that Troupe did not create. Resolves to their folder, if any. Errors: `SETUP`. */
 export async function copyKeptFiles(cluster: DockerCluster): Promise<string | undefined> {
   const { engine, name, taskName, options } = cluster;
   const folder = join(options.directory, name);
