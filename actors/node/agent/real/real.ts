@@ -33,8 +33,10 @@ import { realProber } from '../../drivers/probes/real.ts';
 import { cgroupPids } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
 import { inSlices, slicePath, systemdCgroups } from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-sandboxes.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
+import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
 import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { withLogLinks } from '../../drivers/runtime/log-links.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
@@ -220,11 +222,11 @@ async function openRuntime(
       cgroups: systemdCgroups(),
       pidsOf: (group) => cgroupPids(slicePath(group)),
     };
-  return {
-    runtime: isPrivate ? withLostSandboxRecovery(cri, socket) : cri,
-    cgroups: podCgroups(),
-    pidsOf: cgroupPids,
-  };
+  const direct = { cgroups: podCgroups(), pidsOf: cgroupPids };
+  if (!isPrivate) return { ...direct, runtime: cri };
+  const paths = containerdPaths(realNodePaths(directory).containerd);
+  const runtime = await withSyncedLayers(withLostSandboxRecovery(cri, socket), { paths, clock, trace });
+  return { ...direct, runtime };
 }
 
 function deletedFileMeter(

@@ -276,6 +276,7 @@ interface Services {
     readonly services: {
       readonly events: { readonly v1: { readonly Events: ServiceClientConstructor } };
       readonly tasks: { readonly v1: { readonly Tasks: ServiceClientConstructor } };
+      readonly snapshots: { readonly v1: { readonly Snapshots: ServiceClientConstructor } };
       readonly content: { readonly v1: { readonly Content: ServiceClientConstructor } };
     };
   };
@@ -290,7 +291,7 @@ interface Stubs {
   readonly all: readonly Client[];
 }
 
-const PROTOS = ['cri', 'containerd-events', 'containerd-content', 'containerd-tasks'];
+const PROTOS = ['cri', 'containerd-events', 'containerd-content', 'containerd-tasks', 'containerd-snapshots'];
 let loaded: PackageDefinition | undefined;
 
 /** Loads gRPC and the .proto files on the first call. That is slow, so a waiting process calls it early. */
