@@ -98,7 +98,7 @@ export async function joinedName(
   return name.startsWith(`${role}-`) ? name.slice(role.length + 1) : undefined;
 }
 
-const credsFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.creds`);
+export const credsFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.creds`);
 export const keyFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.nk`);
 
 /** The key is saved before the request, so that a retry after a lost reply has the same identity. */

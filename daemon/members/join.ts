@@ -9,7 +9,7 @@ import { isPortFree } from '../../messaging/nats-server/process.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { keyFile, requestMemberKeys } from '../join/join.ts';
+import { credsFile, keyFile, requestMemberKeys } from '../join/join.ts';
 import type { JoinToken } from '../join/token-text.ts';
 import {
   hostPort,
@@ -29,7 +29,7 @@ import {
   type StateDirectory,
   statePaths,
 } from '../state/state-directory.ts';
-import { checkNamesAreFree, removeStateFiles } from '../state/state-files.ts';
+import { checkNamesAreFree, removeStateFiles, stateFiles } from '../state/state-files.ts';
 import { serverProcesses } from '../supervision/roles.ts';
 import { takeDown } from '../take-down.ts';
 import {
@@ -72,6 +72,7 @@ export async function joinAsMember(
   options: MemberJoinOptions,
 ): Promise<{ self: ClusterMember; list: MemberList }> {
   const { token, directory, name, clock, progress } = options;
+  await removeInterruptedJoin(statePaths(directory));
   checkDirectoryIsEmpty(statePaths(directory));
   await checkCanReplicate();
   const { address, port } = options.listen ?? { address: await addressTowards(token.servers[0]!) };
@@ -153,6 +154,22 @@ export async function undoJoin({ token, directory, clock, progress }: MemberJoin
 /** The key that allows a token to be used again is no longer needed. */
 export function finishJoin(directory: string): void {
   rmSync(keyFile(statePaths(directory), 'host'), { force: true });
+}
+
+/**
+ * A join that was killed or lost power before its first start has left key files. The other members cancel it, because
+ * its server never answers.
+ */
+async function removeInterruptedJoin(paths: StateDirectory): Promise<void> {
+  const hasRun =
+    readPlan(paths) || [serverPaths(paths.nats).store, credsFile(paths, 'host')].some(existsSync);
+  if (hasRun || !existsSync(keyFile(paths, 'host'))) return;
+  const { managed } = stateFiles(paths.directory, {});
+  await removeStateFiles(
+    paths.directory,
+    {},
+    managed.filter((path) => !path.startsWith('nats/')),
+  );
 }
 
 function checkDirectoryIsEmpty(paths: StateDirectory): void {

@@ -32,6 +32,8 @@ const VOLUMES = 'node/persistent';
 const PLAN = 'up.json';
 /** The name of the plan while `troupe down` erases the directory. */
 export const ERASING_PLAN = 'up.json.erasing';
+/** A power cut during the first start can leave it without a plan. */
+const PLAN_DRAFT = /^up\.json\.\d+\.new$/;
 /** Exists while `troupe restore` creates the store. */
 export const FIRST_RESTORE = 'nats/first-restore';
 /** The folder in which a restore saves the store that it replaces. */
@@ -68,7 +70,7 @@ function plannedFiles({ joined }: ComputerMembership): RegExp[] {
 /** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
-  const found = [STORAGE, UNPLANNED];
+  const found = [STORAGE, UNPLANNED, PLAN_DRAFT];
   if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup', FIRST_RESTORE)) found.push(STORE);
   if (has('node.ready')) found.push(AGENT);
   if (has('api.port', FIRST_RESTORE)) found.push(fileNames('kubeconfig api.port api.key'));

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { ownEntry, readMembership, serverUrls } from '../../daemon/members/list.ts';
 import { connectAdmin } from '../../daemon/members/list-store.ts';
+import { readKeyFiles, saveKeyFiles } from '../../daemon/nats-server/key-files.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleProcesses, serverProcesses } from '../../daemon/supervision/roles.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -62,6 +63,8 @@ test('the joining machine reports why the first member cancelled the join, and s
 });
 
 test("the same command then succeeds, and avoids the first member's route port", async () => {
+  // A power cut during a join leaves these.
+  await saveKeyFiles(statePaths(second.directory).nats, readKeyFiles(statePaths(first.directory).nats));
   expect(await second.join(invitation)).toMatchObject({ code: 0 });
   expect(await second.untilHealthy(2)).toMatchObject({ quorum: true });
 });
