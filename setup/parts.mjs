@@ -9,7 +9,7 @@ const PARTS = {
   ports: /^specs\/(conformance|kernel)\//,
   faults: named('exclusive', 'slow-motion fault-scenarios request-outcomes replica-outcomes'),
   exclusive: /^specs\/exclusive\//,
-  chaos: named('system', 'chaos'),
+  chaos: named('system', 'chaos power-cuts'),
   'lab-network': named('system', 'lab-network lab-edge lab-wireguard lab-members'),
   'lab-faults': named('system', 'lab-api lab-disks? lab-faults lab-image lab-run'),
   lab: named('system', 'lab'),

@@ -11,6 +11,7 @@ const { default: Sequencer } = createRequire(import.meta.url)('@jest/test-sequen
  */
 const FIRST = [
   'data-lifecycle',
+  'power-cuts',
   'call-contract',
   'bad-week',
   'node-bad-day',

@@ -16,6 +16,7 @@ import {
 import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import {
   firstHost,
   hostNameOf,
@@ -38,7 +39,7 @@ interface WaitOptions {
 }
 
 const stateDirectoryOn = (plan: LabPlan, name: string) =>
-  createStateDirectory(labPaths(plan.directory).machine(name));
+  createStateDirectory(stateDirectoryOf(labPaths(plan.directory).machine(name)));
 
 const urlsOf = (servers: readonly MachinePlan[]) =>
   servers.map(({ address }) => `tls://${address}:${NATS_PORT}`).join(',');

@@ -13,6 +13,7 @@ import { applicationFaultsOf } from './leased-faults.ts';
 import { removeRelay } from './link-impairment.ts';
 import { hasLog, INIT_LOG, keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
+import { expose } from './machine-state.ts';
 import { removeManualFaults } from './manual-faults.ts';
 import { formCluster } from './members.ts';
 import { writeNatsSettings } from './nats-unit.ts';
@@ -41,6 +42,17 @@ export interface LabTools {
   readonly clock: Clock;
   readonly progress: Progress;
   readonly signal: AbortSignal;
+}
+
+/** How Troupe's own specs start a lab of exposed members, which machine-state.ts describes. */
+export interface ExposedMembers {
+  readonly count: number;
+  /** Creates the cluster on the first member. The other machines are on, and the spec lets them join later. */
+  startFirst(plan: LabPlan): Promise<void>;
+}
+
+interface StartTools extends LabTools {
+  readonly exposed?: ExposedMembers;
 }
 
 /** Operations on existing machines need only a clock. */
@@ -98,7 +110,7 @@ export function readLab(directory: string): LabPlan | undefined {
  * Starts the switch and all machines, and resolves when all nodes are Ready. Errors: `SETUP`, `TIMEOUT`. Callers remove
  * a lab that failed to start, so the error names a directory with copies of its logs.
  */
-export async function startLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
+export async function startLab(plan: LabPlan, images: readonly LabImage[], tools: StartTools): Promise<void> {
   const step = tools.progress.step('starting machines');
   const failed = new AbortController();
   const stageTools = { ...tools, signal: AbortSignal.any([tools.signal, failed.signal]) };
@@ -111,7 +123,7 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
       ),
     );
     failed.signal.throwIfAborted();
-    await waitForLabNodes(plan, tools, step);
+    await waitForLabNodes(tools.exposed ? { ...plan, machines: [firstHost(plan)] } : plan, tools, step);
     markLabComplete(plan);
   } catch (error) {
     const kept = tools.signal.aborted ? undefined : keepLogs(plan);
@@ -139,10 +151,11 @@ async function startRegistry(
   await serveImages(plan, images, (line) => step.update(line));
 }
 
-async function startWithMembers(plan: LabPlan, tools: LabTools, step: Step): Promise<void> {
-  for (const { name } of membersOf(plan)) await createNatsDisk(labPaths(plan.directory).machine(name));
+async function startWithMembers(plan: LabPlan, tools: StartTools, step: Step): Promise<void> {
+  const prepare = tools.exposed ? expose : createNatsDisk;
+  for (const { name } of membersOf(plan)) await prepare(labPaths(plan.directory).machine(name));
   await configureAndStart(plan, plan.machines, tools);
-  await formCluster(plan, tools, step);
+  await (tools.exposed ? tools.exposed.startFirst(plan) : formCluster(plan, tools, step));
   await issueLabAdministrator(plan);
   await writeJoinTokens(plan, tools);
 }

@@ -6,6 +6,7 @@ import { basename, join } from 'node:path';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { machineNames } from './lab-files.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import { type LabPlan, labPaths } from './plan.ts';
 
 export const INIT_LOG = 'machine';
@@ -46,7 +47,7 @@ export function keepLogs(plan: LabPlan): string | undefined {
     const kept = mkdtempSync(join(tmpdir(), `troupe-lab-${plan.name}-logs-`));
     for (const name of started) {
       cpSync(paths.logs(name), join(kept, name), { recursive: true });
-      const state = statePaths(paths.machine(name));
+      const state = statePaths(stateDirectoryOf(paths.machine(name)));
       const ofMember = ['up', 'host', 'node'].map(state.log);
       for (const log of [containerdPaths(join(state.node, 'containerd')).log, ...ofMember])
         if (existsSync(log)) cpSync(log, join(kept, name, basename(log)));

@@ -1,5 +1,5 @@
 // The members of a lab. They are created with the commands that a user runs: `troupe up`, `troupe member invite` and
-// `troupe up --join`. A member's state directory is its machine's directory.
+// `troupe up --join`.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
@@ -11,6 +11,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { installClock } from './clock.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import { type LabPlan, labPaths, type MachinePlan, membersOf, NATS_PORT, registryUrl } from './plan.ts';
 import { enterMachineCommand } from './power.ts';
 
@@ -42,7 +43,7 @@ export function memberEnvironment(plan: LabPlan, name: string): Record<string, s
 }
 
 export function memberUnit(plan: LabPlan, name: string): string[] {
-  const paths = statePaths(labPaths(plan.directory).machine(name));
+  const paths = statePaths(stateDirectoryOf(labPaths(plan.directory).machine(name)));
   const variables = Object.entries(memberEnvironment(plan, name)).map((pair) => pair.join('='));
   const supervisor = [process.execPath, ...roleArguments('up', paths.directory, [SUPERVISE])];
   return [...variables, 'sh', '-c', BOOT, 'sh', paths.plan, paths.log('up'), ...supervisor];
@@ -67,7 +68,7 @@ export async function formCluster(plan: LabPlan, { clock, signal }: WaitOptions,
   );
 }
 
-function upArguments(plan: LabPlan, { address }: MachinePlan): string[] {
+export function upArguments(plan: LabPlan, { address }: MachinePlan): string[] {
   const addresses = ['--listen', `${address}:${NATS_PORT}`, '--api-listen', address];
   return [
     'up',
@@ -81,7 +82,7 @@ function upArguments(plan: LabPlan, { address }: MachinePlan): string[] {
 }
 
 /** Resolves to the command's standard output. */
-async function runTroupe(
+export async function runTroupe(
   plan: LabPlan,
   { name }: MachinePlan,
   args: readonly string[],
@@ -92,7 +93,14 @@ async function runTroupe(
   const [program, ...enter] = enterMachineCommand(directory) ?? [];
   if (!program) throw new TroupeError('SETUP', `machine ${name} is off`);
   const env = { PATH: systemPath(), HOME: '/root', TROUPE_TOKEN: token, ...memberEnvironment(plan, name) };
-  const command = [...enter, process.execPath, programPath(), ...args, '--directory', directory];
+  const command = [
+    ...enter,
+    process.execPath,
+    programPath(),
+    ...args,
+    '--directory',
+    stateDirectoryOf(directory),
+  ];
   const child = spawn(program, command, { env, signal, stdio: ['ignore', 'pipe', 'pipe'] });
   const ended = Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')]);
   const [output, errors] = await ended.catch((error: unknown) => {

@@ -7,6 +7,8 @@
 // a container that exits, and syncing any file commits the renames and deletions of all others.
 //
 // The machine's keys, logs and NATS store are on neither image, so no fault of this disk reaches the control plane.
+// An exposed member differs: its data image is its whole state directory, except for containerd's root on the system
+// image, and a power cut syncs neither.
 // A node has a plain folder instead if the computer cannot mount images, or if its lab predates them.
 import {
   existsSync,
@@ -18,12 +20,13 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { controlDisk, type Disk, type DiskAction, isDiskMounted } from './disk-control.ts';
 import { createImage, hasMount, remountImage, shutDownImage, syncImage, unmountImage } from './disk-image.ts';
+import { isExposed, stateDirectoryOf } from './machine-state.ts';
 import { runChecked } from './tools.ts';
 
 /** The data image's path in its machine's directory. */
@@ -52,7 +55,10 @@ const isMarked = (directory: string, marker: Marker) => existsSync(fileOf(direct
 export function imagesOf(directory: string): [data: Disk, system: Disk] {
   const real = realpathSync(directory);
   return [
-    { image: join(real, DISK_IMAGE), mountPoint: statePaths(real).node },
+    {
+      image: join(real, DISK_IMAGE),
+      mountPoint: isExposed(real) ? stateDirectoryOf(real) : statePaths(real).node,
+    },
     { image: fileOf(real, 'system.img'), mountPoint: join(real, SYSTEM_MOUNT_POINT) },
   ];
 }
@@ -70,24 +76,27 @@ export async function createNodeDisk(directory: string): Promise<void> {
     await createImage(data);
     await createImage(system);
   } catch (error) {
+    if (isExposed(directory)) throw error;
     if (hasMount(data)) await unmountImage(data);
     for (const { image } of [system, data]) rmSync(image, { force: true });
     writeFileSync(fileOf(directory, 'error'), (error as Error).message);
     return;
   }
   await mountSystemFolders(directory);
-  for (const folder of LINKED_FOLDERS) {
-    mkdirSync(join(system.mountPoint, folder), { mode: 0o711 });
-    symlinkSync(join(system.mountPoint, folder), join(data.mountPoint, folder));
+  const { node, ready } = statePaths(stateDirectoryOf(directory));
+  for (const folder of isExposed(directory) ? [CONTAINERS] : LINKED_FOLDERS) {
+    mkdirSync(join(system.mountPoint, folder), { recursive: true, mode: 0o711 });
+    mkdirSync(dirname(join(node, folder)), { recursive: true, mode: 0o700 });
+    symlinkSync(join(system.mountPoint, folder), join(node, folder));
   }
   // Without the agent's marker, `troupe up` would take the links for a user's files.
-  writeFileSync(statePaths(directory).ready, '', { mode: 0o600 });
-  await syncImage(data);
+  writeFileSync(ready, '', { mode: 0o600 });
+  for (const disk of [data, system]) await syncImage(disk);
 }
 
 async function mountSystemFolders(directory: string): Promise<void> {
   const [data, system] = imagesOf(directory);
-  for (const folder of MOUNTED_FOLDERS) {
+  for (const folder of isExposed(directory) ? [] : MOUNTED_FOLDERS) {
     const paths = [system, data].map(({ mountPoint }) => join(mountPoint, folder));
     for (const path of paths) mkdirSync(path, { recursive: true, mode: 0o700 });
     await runChecked('mount', ['--bind', ...paths]);
@@ -170,11 +179,12 @@ async function controlImages(directory: string, action: DiskAction): Promise<voi
 }
 
 /**
- * Like {@link shutDownDisk}, but only the volumes lose data. containerd 1.6 does not sync the layers that it unpacks,
- * and a report needs the pods' last logs. The machine's processes must be stopped.
+ * Like {@link shutDownDisk}, but only the volumes lose data, because a report needs the pods' last logs. An exposed
+ * member loses data on both images. The machine's processes must be stopped.
  */
 export async function cutDiskPower(directory: string): Promise<void> {
   if (!hasNodeDisk(directory)) return;
+  if (isExposed(directory)) return shutDownDisk(directory);
   const [data, system] = imagesOf(directory);
   if (hasLostLinks(directory)) await syncImage(data);
   await shutDownImage(data);

@@ -10,6 +10,7 @@ import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { nodeResourceNames } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import { type LabPlan, labPaths } from './plan.ts';
 
 const FREEZE_WITHIN_MS = 2_000;
@@ -23,13 +24,13 @@ export interface PodPause {
 }
 
 export function freezerOf(plan: LabPlan, { machine, uid }: PodPause): CgroupFreezer {
-  const { cgroupRoot } = nodeResourceNames(labPaths(plan.directory).machine(machine));
+  const { cgroupRoot } = nodeResourceNames(stateDirectoryOf(labPaths(plan.directory).machine(machine)));
   return new CgroupFreezer(`${cgroupRoot}/pod${uid}`);
 }
 
 /** Thaws all pods of the machine with this directory. On cgroup v1, a killed process exits only once it is thawed. */
 export function thawMachine(directory: string): void {
-  new CgroupFreezer(nodeResourceNames(directory).cgroupRoot).thaw();
+  new CgroupFreezer(nodeResourceNames(stateDirectoryOf(directory)).cgroupRoot).thaw();
 }
 
 /** The agent can remove a pod's cgroup at any time. A missing cgroup is neither thawed nor holds processes. */

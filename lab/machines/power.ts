@@ -18,6 +18,7 @@ import { isOtherDirectoryFor } from '../../messaging/system/process-paths.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
+import { EXPOSED_MOUNT_POINT } from './machine-state.ts';
 import { DISK_IMAGE, SYSTEM_MOUNT_POINT } from './node-disk.ts';
 import { thawMachine } from './pod-pause.ts';
 import { namespacePath } from './tools.ts';
@@ -42,6 +43,7 @@ directory=$1
 if mountpoint -q /run/netns; then umount -l /run/netns; fi
 findmnt -lno TARGET -t ext4 | while read -r point; do
   owner=\${point%/node}
+  owner=\${owner%/${EXPOSED_MOUNT_POINT}}
   owner=\${owner%/${SYSTEM_MOUNT_POINT}}
   if [ "$owner" = "$point" ]; then continue; fi
   if [ -f "$owner/${DISK_IMAGE}" ] && ! [ "$owner" -ef "$directory" ]; then umount -cl "$point" || true; fi

@@ -6,6 +6,7 @@ import { statePaths } from '../../daemon/state/state-directory.ts';
 import { roleOfCommandLine } from '../../daemon/supervision/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import type { MachinePlan, MachineRole } from './plan.ts';
 import { isStopped, processesOf, untilStopped } from './power.ts';
 
@@ -27,7 +28,7 @@ export function processNames({ roles }: Pick<MachinePlan, 'roles'>): ProcessName
 
 /** Identifies the process of this machine that has a command line. Undefined for any other program. */
 export function processName(args: readonly string[], directory: string): ProcessName | undefined {
-  const { nats, node } = statePaths(directory);
+  const { nats, node } = statePaths(stateDirectoryOf(directory));
   const program = basename(args[0] ?? '');
   if (program === 'nats-server') return args.includes(join(nats, 'nats-server.conf')) ? 'nats' : undefined;
   if (program === 'containerd') {

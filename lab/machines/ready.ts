@@ -15,6 +15,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import { machineNames } from './lab-files.ts';
 import { exitsInARow, hasLog, INIT_LOG, logTail, readLog } from './logs.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import {
   firstHost,
   type LabPlan,
@@ -88,7 +89,7 @@ export function waitForLabNodes(plan: LabPlan, waitOptions: WaitOptions, step: S
 }
 
 function hasRegistered(directory: string): boolean {
-  return Boolean(statSync(statePaths(directory).ready, { throwIfNoEntry: false })?.size);
+  return Boolean(statSync(statePaths(stateDirectoryOf(directory)).ready, { throwIfNoEntry: false })?.size);
 }
 
 async function asClient<T>(

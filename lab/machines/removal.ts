@@ -18,6 +18,7 @@ import { withAllocationLock } from './allocation-lock.ts';
 import { markLabIncomplete } from './completeness.ts';
 import { readLab } from './lab.ts';
 import { labFiles, machineNames } from './lab-files.ts';
+import { stateDirectoryOf } from './machine-state.ts';
 import { shutDownDisk, unmountDisk } from './node-disk.ts';
 import { isNamespaceOf, type LabPlan, labPaths } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
@@ -58,6 +59,8 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
   const plan = readLab(directory);
   if (plan) markLabIncomplete(directory);
   const machines = plan ? machineNames(plan).map(labPaths(directory).machine) : [];
+  // The names can depend on a file of the machine's disk.
+  const names = new Map(machines.map((machine) => [machine, nodeResourceNames(stateDirectoryOf(machine))]));
   const running = new Set<string>();
   let found = plan !== undefined;
   // A killed `lab up` may have left a child process that is still creating a resource.
@@ -72,7 +75,7 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
     if (!running.has(machine)) await shutDownDisk(machine);
     await unmountDisk(machine);
     await unmountAll(realPath(machine));
-    await removeExternalState(machine, clock);
+    await removeExternalState(names.get(machine) ?? nodeResourceNames(machine), clock);
   }
   // Includes the loop devices of hostPath block volumes beside the machines' folders.
   if (plan || running.size > 0) await detachLoopDevicesBelow(directory);
@@ -122,8 +125,10 @@ async function removeNamespace(namespace: string, clock: Clock): Promise<void> {
 }
 
 /** Removes the machine's cgroups and libcni cache, which are outside its directory. */
-async function removeExternalState(machine: string, clock: Clock): Promise<void> {
-  const { bridge, cgroupRoot } = nodeResourceNames(machine);
+async function removeExternalState(
+  { bridge, cgroupRoot }: ReturnType<typeof nodeResourceNames>,
+  clock: Clock,
+): Promise<void> {
   await removeCniCache(bridge);
   const isGone = await poll(processPolling(clock, REMOVAL_TIMEOUT_MS), undefined, async () => {
     await removeCgroup(cgroupRoot);

@@ -11,6 +11,7 @@ import type { Container } from '../../../actors/node/ports/runtime-types.ts';
 import { statePaths } from '../../../daemon/state/state-directory.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { packageFile } from '../../../messaging/system/package-files.ts';
+import { stateDirectoryOf } from '../machine-state.ts';
 import { manualFaults } from '../manual-faults.ts';
 import { enterMachineCommand } from '../power.ts';
 import type { ServiceProbe } from './service-probes.ts';
@@ -19,7 +20,7 @@ const INTERVAL_MS = 250;
 
 /** Connects to the containerd of the machine with this directory. */
 export function connectRuntime(directory: string, clock: Clock): Runtime {
-  const { socket } = containerdPaths(join(statePaths(directory).node, 'containerd'));
+  const { socket } = containerdPaths(join(statePaths(stateDirectoryOf(directory)).node, 'containerd'));
   return connectCri({ socket, clock });
 }
 

@@ -17,7 +17,8 @@ import { runAtEnd } from '../../programs/real/watchdog.ts';
 import { parseScenario } from '../../scenarios/parse.ts';
 import type { Scenario } from '../../scenarios/scenario.ts';
 import { createLab } from '../creation.ts';
-import { startLab as startMachines } from '../lab.ts';
+import { type ExposedMembers, startLab as startMachines } from '../lab.ts';
+import type { LabPlanOptions } from '../plan.ts';
 import { EvidenceCollector } from '../scenario/evidence.ts';
 import { LeaseClient } from '../scenario/lease-client.ts';
 import { labelNodes, onFailedPull } from '../scenario/machine-run.ts';
@@ -31,7 +32,8 @@ const SETUP_MS = 180_000;
 /** The longest that a scenario allows. A test ends its own faults. */
 const DURATION = '168h';
 
-export async function setUpLab(options: LabOptions): Promise<Lab> {
+/** `exposed` is for Troupe's own specs. */
+export async function setUpLab(options: LabOptions, exposed?: ExposedMembers): Promise<Lab> {
   const { nodes = 3, hosts = 1, signal = new AbortController().signal } = options;
   const inputs = await readLabInputs(options);
   if (options.report) await prepareDirectory(options.report);
@@ -42,7 +44,7 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
     { cluster: { nodes, hosts }, duration: DURATION, invariants: [] },
     'startLab',
   );
-  const { plan, leases } = await createTemporaryLab(nodes, hosts, clock);
+  const { plan, leases } = await createTemporaryLab({ nodes, hosts, members: exposed?.count }, clock);
   let world: MachineWorld | undefined;
   let evidence: EvidenceCollector | undefined;
   const remove = async (): Promise<void> => {
@@ -51,10 +53,10 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
     evidence?.stop();
   };
   try {
-    await startMachines(plan, inputs.images, { clock, progress, signal });
+    await startMachines(plan, inputs.images, { clock, progress, signal, exposed });
     world = await MachineWorld.open(plan, leases, clock, signal);
     evidence = new EvidenceCollector(world);
-    await labelNodes(world, scenario.cluster);
+    if (!exposed) await labelNodes(world, scenario.cluster);
     const jobs = new JobWatch(world.objects, inputs.objects);
     const warnings = [...inputs.warnings, ...(await apply(world, scenario, inputs))];
     const failure =
@@ -72,12 +74,12 @@ export async function setUpLab(options: LabOptions): Promise<Lab> {
 }
 
 /** The lease server removes the lab if this process dies. Until that server is started, a watchdog does. */
-async function createTemporaryLab(nodes: number, hosts: number, clock: Clock) {
+async function createTemporaryLab(size: Pick<LabPlanOptions, 'nodes' | 'hosts' | 'members'>, clock: Clock) {
   const { env, execPath } = process;
   const name = `test-${randomBytes(4).toString('hex')}`;
   const directory = defaultStateDirectory(name, env);
   const natsServer = env.NATS_SERVER && findServer(env);
-  const topology = { nodes, hosts, nats: 1, segments: 1, isShared: false };
+  const topology = { ...size, nats: 1, segments: 1, isShared: false };
   const cancelWatchdog = runAtEnd(
     execPath,
     programPath(),

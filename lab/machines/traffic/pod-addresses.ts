@@ -5,6 +5,7 @@ import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
 import { nodeResourceNames } from '../../../daemon/state/state-directory.ts';
 import { namesIn } from '../../../daemon/state/state-files.ts';
+import { stateDirectoryOf } from '../machine-state.ts';
 import { type LabPlan, labPaths, namespaceOf } from '../plan.ts';
 import { linksIn } from '../tools.ts';
 import type { PodAddress } from './rules.ts';
@@ -20,7 +21,7 @@ interface CachedResult {
 }
 
 export function bridgeOf(plan: LabPlan, machine: string): string {
-  return nodeResourceNames(labPaths(plan.directory).machine(machine)).bridge;
+  return nodeResourceNames(stateDirectoryOf(labPaths(plan.directory).machine(machine))).bridge;
 }
 
 /** The sandboxes of a connected machine. Errors: `SETUP`. */

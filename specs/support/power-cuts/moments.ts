@@ -1,0 +1,157 @@
+// The moments at which a running cluster loses power. Each starts some work, cuts the power during it, and checks its
+// result afterwards. Work that was not acknowledged is repeated, as a user would.
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Lab } from '../../../lab/index.ts';
+import { registryUrl } from '../../../lab/machines/plan.ts';
+import { openArchives, pushArchive } from '../../../lab/registry/archives.ts';
+import type { Image } from '../../../lab/registry/image.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { until } from '../real-cluster.ts';
+import { checkLayers, LAYERS, writeLayeredImage } from './images.ts';
+import { type Interruptible, type Members, startUntilChanges, type Work } from './members.ts';
+import { claim, RECOVERY_MS, type Workload } from './workload.ts';
+
+const SNAPSHOTS = 'node/containerd/root/io.containerd.snapshotter.v1.overlayfs/snapshots';
+const MAX_DELAY_MS = 2_000;
+const DISK_FAULT_MS = 5_000;
+
+export interface Scene {
+  readonly lab: Lab;
+  readonly members: Members;
+  readonly workload: Workload;
+  readonly random: Random;
+  readonly busybox: Image;
+  /** The folder that Jobs have at /outside. */
+  readonly work: string;
+  /** A name for the objects and files of this cut. */
+  readonly id: string;
+  /** The member that does the work. It is among those that lose power. */
+  readonly node: string;
+  /** Cuts the power, runs `whileOff`, and resolves when the cluster has recovered. */
+  cut(point: string, whileOff?: () => Promise<void>): Promise<void>;
+}
+
+/** Resolves to whether the work was acknowledged. */
+async function cutDuring({ cut }: Scene, { reached, outcome }: Interruptible): Promise<boolean> {
+  await cut(await reached);
+  return outcome;
+}
+
+/** A Job is created first, so that the cut also hits the stages of a pod's start and end. */
+async function anyMoment({ workload, random, id, node, cut }: Scene): Promise<void> {
+  await workload.startJob(`${id}-short`, node, 'true');
+  if (random.below(2) === 0) {
+    await workload.untilStarted(`${id}-short`);
+    return cut('when a Job has started');
+  }
+  const delayMs = random.below(MAX_DELAY_MS);
+  await systemClock().sleep(delayMs);
+  await cut(`${delayMs} ms after a Job was created`);
+}
+
+async function newImage({ busybox, work, id, members, node, random }: Scene) {
+  const [image, file] = [`${id}:1`, join(work, `${id}.tar`)];
+  const script = checkLayers(await writeLayeredImage(busybox, image, file));
+  const count = 2 + random.below(LAYERS + 2);
+  const start = (work: Work) => startUntilChanges([members.path(node, SNAPSHOTS)], count, work);
+  return { image, file, script, start, [Symbol.dispose]: () => rmSync(file) };
+}
+
+async function imageImport(scene: Scene): Promise<void> {
+  const { members, workload, id, node } = scene;
+  using built = await newImage(scene);
+  const run = () => members.run(node, ['image', 'import', built.file, '--node', node]);
+  if (!(await cutDuring(scene, built.start(run)))) await run();
+  await workload.runJob(`${id}-check`, node, built.script, { image: built.image, imagePullPolicy: 'Never' });
+}
+
+async function imagePull(scene: Scene): Promise<void> {
+  const { members, workload, id, node } = scene;
+  using built = await newImage(scene);
+  const { image, file, script } = built;
+  await pushArchive(registryUrl(members.plan), (await openArchives([file]))[0]!);
+  const { reached } = built.start(async (isReached) => {
+    await workload.startJob(`${id}-pull`, node, 'true', { image });
+    await until(
+      'the Job starts',
+      () => isReached() || workload.hasStarted(`${id}-pull`) || undefined,
+      RECOVERY_MS,
+    );
+  });
+  await scene.cut(await reached);
+  await workload.runJob(`${id}-check`, node, script, { image });
+}
+
+async function newVolume({ workload, members, random, work, id, node, cut }: Scene): Promise<void> {
+  const isSynced = () => existsSync(join(work, `${id}.synced`));
+  const script = `echo kept >/data/file; sync /data/file /data; touch /outside/${id}.synced; sleep 1`;
+  const { reached } = startUntilChanges(
+    [members.path(node, 'node/persistent')],
+    1 + random.below(3),
+    async (isReached) => {
+      await workload.create(claim(id));
+      await workload.startJob(`${id}-write`, node, script, { claimName: id });
+      await until('the Job has synced its file', () => isReached() || isSynced() || undefined, RECOVERY_MS);
+    },
+  );
+  await cut(await reached);
+  const check = `[ ! -e /outside/${id}.synced ] || grep kept /data/file; touch /data/other`;
+  await workload.runJob(`${id}-check`, node, check, { claimName: id });
+}
+
+/** A backup is whole or absent, and it is there if the command has succeeded. */
+async function backup(scene: Scene): Promise<void> {
+  const { members, random, id, node } = scene;
+  const file = members.path(node, `${id}.backup`);
+  const run = () => members.run(node, ['backup', file, '--keys']);
+  const isAcknowledged = await cutDuring(
+    scene,
+    startUntilChanges([members.path(node)], 1 + random.below(3), run),
+  );
+  if (!isAcknowledged && !existsSync(file)) await run();
+  await members.run(node, ['backup', 'verify', file]);
+  rmSync(file);
+}
+
+/** The lab's own credentials depend on the first keys of NATS, so those are rotated once and never retired. */
+const rotatedLabs = new WeakSet<Lab>();
+
+async function keyRotation(scene: Scene): Promise<void> {
+  const { lab, members } = scene;
+  const keys = rotatedLabs.has(lab) ? ['service-account', 'api-ca'] : ['all'];
+  if (rotatedLabs.has(lab)) await members.run(scene.node, ['keys', 'retire', ...keys, '--force']);
+  rotatedLabs.add(lab);
+  await rotate(scene, keys);
+}
+
+async function rotate(scene: Scene, args: readonly string[]): Promise<void> {
+  const { members, random, node } = scene;
+  const run = () => members.run(node, ['keys', 'rotate', ...args]);
+  const folders = [members.path(node), members.path(node, 'nats')];
+  if (!(await cutDuring(scene, startUntilChanges(folders, 1 + random.below(10), run)))) await run();
+}
+
+/** The fault ends while the machine is off, or the cluster must recover from it before the cut. */
+async function diskFault({ lab, workload, random, id, node, cut }: Scene, type: 'disk-full' | 'disk-stall') {
+  await workload.startJob(`${id}-short`, node, 'true');
+  const fault = await lab.inject({ type, target: node });
+  await systemClock().sleep(DISK_FAULT_MS + random.below(DISK_FAULT_MS));
+  if (random.below(2) === 0) return cut('during the fault', () => fault.heal());
+  await fault.heal();
+  await workload.untilWritten();
+  await cut('after the fault');
+}
+
+export const MOMENTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
+  random: anyMoment,
+  import: imageImport,
+  pull: imagePull,
+  volume: newVolume,
+  backup,
+  keys: keyRotation,
+  encryption: (scene) => rotate(scene, ['encryption', ...scene.members.newStoreKey()]),
+  full: (scene) => diskFault(scene, 'disk-full'),
+  stall: (scene) => diskFault(scene, 'disk-stall'),
+};
