@@ -2,6 +2,7 @@
 // result afterwards. Work that was not acknowledged is repeated, as a user would.
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { namesIn } from '../../../daemon/state/state-files.ts';
 import type { Lab } from '../../../lab/index.ts';
 import { registryUrl } from '../../../lab/machines/plan.ts';
 import { openArchives, pushArchive } from '../../../lab/registry/archives.ts';
@@ -85,11 +86,12 @@ async function imagePull(scene: Scene): Promise<void> {
 }
 
 async function newVolume({ workload, members, random, work, id, node, cut }: Scene): Promise<void> {
+  const volumes = members.path(node, 'node/persistent');
   const isSynced = () => existsSync(join(work, `${id}.synced`));
   const script = `echo kept >/data/file; sync /data/file /data; touch /outside/${id}.synced; sleep 1`;
   const { reached } = startUntilChanges(
-    [members.path(node, 'node/persistent')],
-    1 + random.below(3),
+    [volumes, ...namesIn(volumes).map((name) => join(volumes, name))],
+    1 + random.below(2),
     async (isReached) => {
       await workload.create(claim(id));
       await workload.startJob(`${id}-write`, node, script, { claimName: id });

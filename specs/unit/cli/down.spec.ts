@@ -5,6 +5,7 @@ import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { saveNatsContext } from '../../../daemon/nats-context.ts';
 import { createStateDirectory } from '../../../daemon/state/state-directory.ts';
+import { checkNamesAreFree } from '../../../daemon/state/state-files.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 let directory: string;
@@ -171,6 +172,11 @@ test.each([
   expect(await troupe(`${line} --runtime simulated`)).toContain('has files that Troupe would overwrite');
   await troupe('down --volumes');
   expect(files()).toEqual([name]);
+});
+
+test('the draft of a first plan, which a power cut can leave, is not taken for a file of the user', () => {
+  write('up.json.12.new');
+  expect(() => checkNamesAreFree(directory, {})).not.toThrow();
 });
 
 test('a directory with other files keeps its mode, and is rejected if it is world-writable', () => {
