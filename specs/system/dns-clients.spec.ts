@@ -21,8 +21,13 @@ int main(int argc, char **argv) {
 const NODE_CLIENT = `for (let left = process.argv[3]; left > 0; left--)
   new (require('dns').Resolver)({ timeout: 5000, tries: 1 }).resolve4(process.argv[2], (error, all) =>
     console.log(error ? 'failed' : all.length + ' ' + all[0]));`;
-/** 127.0.0.53 gives `nN.*.test` N addresses, and is slow for `*.slow.test`. 127.0.0.3 denies all, and 127.0.0.4 is dead. */
+/** 127.0.0.53 gives `nN.*.test` N addresses, and is slow for `*.slow.test`. 127.0.0.3 denies all, 127.0.0.4 is dead,
+ * and 127.0.0.5 answers at once with one address of its own. */
 const UPSTREAMS = `const packet = require(${JSON.stringify(require.resolve('dns-packet'))});
+function respondPublicly({ id, questions }, send) {
+  const answers = questions.filter(({ type }) => type === 'A').map((one) => ({ ...one, ttl: 60, data: '198.51.100.99' }));
+  send({ type: 'response', id, flags: packet.RECURSION_AVAILABLE, questions, answers });
+}
 function respond({ id, questions, questions: [{ name, type }] }, knows, isUdp, send) {
   const count = knows && Number(/^n(\\d+)\\..*test$/.exec(name)?.[1]);
   const isCut = isUdp && count > 20;
@@ -30,9 +35,12 @@ function respond({ id, questions, questions: [{ name, type }] }, knows, isUdp, s
   const flags = packet.RECURSION_AVAILABLE | (isCut ? packet.TRUNCATED_RESPONSE : 0) | (count ? 0 : 3);
   setTimeout(send, knows ? (name.includes('slow') ? 1700 : 200) : 0, { type: 'response', id, flags, questions, answers });
 }
-for (const host of [53, 3, 4]) {
-  const socket = require('dgram').createSocket('udp4', (bytes, { port, address }) =>
-    host === 4 || respond(packet.decode(bytes), host === 53, true, (one) => socket.send(packet.encode(one), port, address)));
+for (const host of [53, 3, 4, 5]) {
+  const socket = require('dgram').createSocket('udp4', (bytes, { port, address }) => {
+    const send = (one) => socket.send(packet.encode(one), port, address);
+    if (host === 5) respondPublicly(packet.decode(bytes), send);
+    else if (host !== 4) respond(packet.decode(bytes), host === 53, true, send);
+  });
   socket.bind(53, '127.0.0.' + host);
 }
 require('net').createServer((socket) => socket.on('error', () => {}).on('data', (bytes) =>
@@ -120,6 +128,11 @@ test('clients spread over the pods of a headless Service', async () => {
 test("a slow server's answer counts, although the next server denies the name at once", async () => {
   await useServers('127.0.0.53', '127.0.0.3');
   expect(await lookUp('n1.@.slow.test')).toEqual(forAll('1 203.0.113.1'));
+});
+
+test("a slow server's address counts, although the next server has another at once", async () => {
+  await useServers('127.0.0.53', '127.0.0.5');
+  expect(await lookUp('n1.vpn.slow.test.', 1, ['glibc'])).toEqual(['1 203.0.113.1']);
 });
 
 test('names resolve although the first server is dead', async () => {

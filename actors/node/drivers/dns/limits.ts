@@ -6,8 +6,8 @@ export const DNS_LIMITS = {
   nextServerMs: 1_000,
   /** After this time without a response, a datagram is sent once more. */
   resendMs: 2_000,
-  /** An upstream server that does not answer a probe within this time is down. */
-  probeMs: 2_000,
+  /** A slow upstream server that answers nothing for this much longer is down. The next one can still be in time. */
+  probeMs: 3_000,
   /** Timeout for all upstream servers together. Resolvers in pods wait 5 s. */
   forwardMs: 4_500,
   /** Maximum upstream requests in flight. Further queries get SERVFAIL. */

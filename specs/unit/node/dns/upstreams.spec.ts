@@ -51,38 +51,45 @@ async function network(...behaviours: Server[]) {
   return { clock, servers, behaviours, lookUp };
 }
 
-test('with any three servers, a name resolves if it does for libc, which asks them in order', async () => {
+test('with any three servers, a name resolves as it does for libc, which asks them in order', async () => {
   const all = [knows, denies, dead, fails, slow, withoutEdns];
   const wrong: string[] = [];
   for (const three of all.flatMap((a) => all.flatMap((b) => all.map((c) => [a, b, c])))) {
-    const deciding = three.find((server) => server !== dead && server !== fails);
-    const resolves = deciding !== undefined && deciding !== denies;
+    const deciding = three.findIndex((server) => server !== dead && server !== fails);
+    const expected = deciding < 0 || three[deciding] === denies ? undefined : `192.0.2.${deciding}`;
     const { lookUp } = await network(...three);
     for (const name of ['a', 'b', 'c']) {
       const { address, ms } = await lookUp(name);
-      if (resolves !== (address !== undefined) || ms > limits.forwardMs)
+      if (address !== expected || ms > limits.forwardMs)
         wrong.push(`${name}: ${three.map((one) => one.name)}`);
     }
   }
   expect(wrong).toEqual([]);
 });
 
-test.each([
-  [knows, 1_000],
-  [denies, 3_000],
-])(
+test.each([knows, denies])(
   'a dead first server delays one lookup, and is first again when it is back: %p',
-  async (second, firstMs) => {
+  async (second) => {
     const { clock, behaviours, lookUp } = await network(dead, second);
-    expect([(await lookUp('a')).ms, (await lookUp('b')).ms]).toEqual([firstMs, 0]);
+    expect([(await lookUp('a')).ms, (await lookUp('b')).ms]).toEqual([4_000, 0]);
     await clock.advance(60_000);
     expect((await lookUp('c')).ms).toBe(0);
-    await clock.advance(60_000);
+    await clock.advance(5_000);
     behaviours[0] = knows;
     await lookUp('d');
-    expect(await lookUp('e')).toEqual({ address: '192.0.2.0', ms: 0 });
+    // The second server's answers are no longer taken from the cache.
+    for (const name of ['e', 'd', 'c']) expect(await lookUp(name)).toEqual({ address: '192.0.2.0', ms: 0 });
   },
 );
+
+test.each<[string, Server]>([
+  ['takes 2.5 s', () => [RCODE.NOERROR, 2_500]],
+  ['takes 3.9 s', () => [RCODE.NOERROR, 3_900]],
+  ['is slow, and ignores probes', (query) => (query.questions![0]!.type === 'NS' ? undefined : slow(query))],
+])('a first server that %s gives every answer', async (_title, first) => {
+  const { lookUp } = await network(first, knows);
+  for (const name of 'abcde') expect([name, (await lookUp(name)).address]).toEqual([name, '192.0.2.0']);
+});
 
 test('a server that cannot answer one name stays first', async () => {
   const { lookUp } = await network(

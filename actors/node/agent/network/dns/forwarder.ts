@@ -32,8 +32,9 @@ export class Forwarder {
   async forward(query: Query, transport: DnsTransport): Promise<Uint8Array | undefined> {
     const own = this.options.own();
     const servers = this.options.servers().filter((address) => !own.includes(address));
-    const key = cacheKeyOf(query, servers);
-    const requestKey = `${transport} ${key}`;
+    const currentKey = () => cacheKeyOf(query, this.upstreams.up(servers));
+    const key = currentKey();
+    const requestKey = `${transport} ${cacheKeyOf(query, servers)}`;
     const known = this.cache.get(key) ?? this.inFlight.get(requestKey);
     if (known) return known;
     if (this.inFlight.size >= this.options.limits.forwards) return undefined;
@@ -42,7 +43,7 @@ export class Forwarder {
     this.inFlight.set(requestKey, request);
     try {
       const message = await request;
-      if (message && !isTruncated(message)) this.cacheResponse(key, message);
+      if (message && !isTruncated(message) && key === currentKey()) this.cacheResponse(key, message);
       return message;
     } finally {
       this.inFlight.delete(requestKey);
@@ -58,7 +59,7 @@ export class Forwarder {
   }
 }
 
-/** Includes the servers, because those of another network may answer differently. */
+/** Includes the servers, because those of another network, or one that was down, may answer differently. */
 function cacheKeyOf({ rawQuestion, flags, edns }: Query, servers: readonly string[]): string {
   return [servers, edns?.isDnssec === true, flags & FLAG.checkingDisabled, questionKey(rawQuestion)].join(
     ' ',

@@ -1,7 +1,7 @@
 // Asks the computer's name servers for one name. Their order matters, as it does to libc: the first may know private
-// names that the others deny. When a server is slow, the next one is asked too, but a denial from it counts only once
-// the slow server has failed or is down. A server is down if it does not answer a probe either, and it is then asked
-// last until it answers again.
+// names that the others deny, or resolve to public addresses. When a server is slow, the next one is asked too, but its
+// response counts only once the slow server has failed or is down. A server is down if it answers nothing while it is
+// probed, and it is then asked last until it answers again.
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
 import { encodeUpstreamQuery, type Query } from '../../../drivers/dns/message.ts';
@@ -40,6 +40,8 @@ export class Upstreams {
   private readonly options: UpstreamOptions;
   private readonly down = new Set<string>();
   private readonly probes = new Map<string, Promise<void>>();
+  /** The servers that have answered nothing since their last probe began. */
+  private readonly silent = new Set<string>();
   private openExchanges = 0;
 
   constructor(options: UpstreamOptions) {
@@ -50,11 +52,16 @@ export class Upstreams {
   ask(servers: readonly string[], query: Query, transport: DnsTransport): Promise<Response> {
     const { clock, limits } = this.options;
     for (const address of this.down) {
-      if (servers.includes(address)) void this.probe(address, query);
+      if (servers.includes(address)) void this.probe(address, query, limits.forwardMs);
       else this.down.delete(address);
     }
-    const order = [...servers.filter((address) => !this.down.has(address)), ...this.down];
-    return this.askInOrder(order, { query, transport, deadline: clock.monotonic() + limits.forwardMs });
+    const deadline = clock.monotonic() + limits.forwardMs;
+    return this.askInOrder([...this.up(servers), ...this.down], { query, transport, deadline });
+  }
+
+  /** The servers that are not down. */
+  up(servers: readonly string[]): string[] {
+    return servers.filter((address) => !this.down.has(address));
   }
 
   private async askInOrder([address, ...rest]: readonly string[], request: Request): Promise<Response> {
@@ -67,12 +74,11 @@ export class Upstreams {
     if (!skipsWait && (await this.endsWithin(own, limits.nextServerMs))) {
       return withFallback(own, () => this.askInOrder(rest, request));
     }
-    const probed = this.probe(address, ROOT_QUERY);
+    const probed = this.probe(address, ROOT_QUERY, limits.probeMs);
     const others = this.askInOrder(rest, request);
     const inOrder = withFallback(own, () => others);
     const outOfOrder = others.then(async (response) => {
       if (!isConclusive(response)) return inOrder;
-      if (hasRecords(response)) return response;
       await probed;
       return this.down.has(address) ? response : inOrder;
     });
@@ -87,14 +93,15 @@ export class Upstreams {
     return Promise.race([first, withFallback(this.exchange(address, request), () => first)]);
   }
 
-  /** Marks the server as down unless it responds. A server has one probe at a time. */
-  private probe(address: string, query: Request['query']): Promise<void> {
+  /** Marks the server as down unless it responds to any query meanwhile. A server has one probe at a time. */
+  private probe(address: string, query: Request['query'], withinMs: number): Promise<void> {
     const running = this.probes.get(address);
     if (running) return running;
-    const deadline = this.options.clock.monotonic() + this.options.limits.probeMs;
-    const probe = this.exchange(address, { query, transport: 'udp', deadline }).then((response) => {
+    const deadline = this.options.clock.monotonic() + withinMs;
+    this.silent.add(address);
+    const probe = this.exchange(address, { query, transport: 'udp', deadline }).then(() => {
       this.probes.delete(address);
-      if (!response) this.down.add(address);
+      if (this.silent.delete(address)) this.down.add(address);
     });
     this.probes.set(address, probe);
     return probe;
@@ -116,6 +123,7 @@ export class Upstreams {
         isAnswer: (bytes) => isAnswerTo(query.rawQuestion, id, bytes),
       });
       this.down.delete(address);
+      this.silent.delete(address);
       if (rcodeOf(response) !== RCODE.FORMERR) return response;
       // A server without EDNS responds with FORMERR (RFC 6891, section 7).
       return usesEdns ? await this.exchange(address, request, false) : undefined;
@@ -154,12 +162,6 @@ function rcodeOf(message: Uint8Array): number {
 function isConclusive(response: Response): boolean {
   const rcode = response && rcodeOf(response);
   return rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN;
-}
-
-function hasRecords(response: Response): boolean {
-  return (
-    response !== undefined && rcodeOf(response) === RCODE.NOERROR && dataViewOf(response).getUint16(6) > 0
-  );
 }
 
 /** Whether the message is a response with the same ID and the same question. FORMERR may come without the question. */
