@@ -38,6 +38,8 @@ export interface ImageManager {
   markRequested(imageRef: string): void;
   /** Pins and reports an image that was imported under this name. */
   markImported(name: string, imageId: string): Promise<void>;
+  /** Resolves after the next import or listing of the images, or when `signal` is aborted. */
+  nextChange(signal: AbortSignal): Promise<void>;
   /** Removes imported images, and resolves to the names that this node had. Errors: `CONFLICT` if one is in use. */
   removeImported(names: readonly string[]): Promise<string[]>;
 }

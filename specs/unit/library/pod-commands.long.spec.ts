@@ -168,7 +168,13 @@ describe.each(['real', 'virtual'] as const)('in %s time', (time) => {
 
   test('a pod runs an imported image that no registry has', async () => {
     const image = await dockerArchive(await buildPause(local), ['nosuch:v1']);
+    const early = await create('before-import', 'nosuch:v1');
+    await early.until(({ status }) =>
+      /^ErrImage/.test(status?.containerStatuses?.[0]?.state?.waiting?.reason ?? ''),
+    );
     expect(await cluster.importImage(image)).toEqual(['docker.io/library/nosuch:v1']);
+    // The first back-off is 10 s.
+    await early.until(({ status }) => status?.phase === 'Running', { withinMs: 5_000 });
     await (await create('own', 'nosuch:v1')).until(({ status }) => status?.phase === 'Running');
     await expect(cluster.importImage(image.subarray(0, 700))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     await expect(cluster.importImage(createReadStream(`${local}/nosuch`))).rejects.toMatchObject({

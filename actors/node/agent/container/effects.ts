@@ -9,7 +9,7 @@ import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
 import { failedBeforeRunning } from '../../drivers/runtime/cri/cri-errors.ts';
 import { type ContainerStatus, runtimeErrorKind } from '../../ports/runtime.ts';
-import { ensureImage, inspectImage } from '../images/ensure.ts';
+import { awaitImage, ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
 import type { NodeScope } from '../scope.ts';
 import { readTerminationMessage } from '../volumes/termination.ts';
@@ -32,6 +32,8 @@ export async function performContainer(
   switch (type) {
     case 'ensureImage':
       return refuseUnsupported(scope) ?? ensureImage(scope);
+    case 'awaitImage':
+      return awaitImage(scope);
     case 'createContainer':
       return createContainer(scope, params);
     case 'startContainer':

@@ -56,6 +56,7 @@ export const containerMachine = containerSetup.createMachine({
       after: { slowPull: { actions: 'endReplacement' } },
       on: {
         'image.changed': { target: 'pulling', reenter: true, actions: 'setImageName' },
+        'image.appeared': { target: 'pulling', reenter: true },
         'image.ready': { target: 'creating', actions: 'setImageRef' },
         'image.failed': { target: 'pullBackOff', actions: 'setPullFailure' },
         'container.refused': [
@@ -66,6 +67,7 @@ export const containerMachine = containerSetup.createMachine({
       },
     },
     pullBackOff: {
+      entry: 'awaitImage',
       after: {
         errorDisplay: {
           guard: 'isPullFailure',
@@ -85,6 +87,7 @@ export const containerMachine = containerSetup.createMachine({
         pullRetry: 'pulling',
       },
       on: {
+        'image.appeared': 'pulling',
         'container.outdated': 'pulling',
         'container.stop': { target: 'terminated', actions: 'setStop' },
       },

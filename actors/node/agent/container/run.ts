@@ -121,6 +121,7 @@ export type ContainerEvent =
   | { type: 'image.changed'; image: string }
   | { type: 'container.outdated'; at: number }
   | { type: 'image.ready'; imageRef: string }
+  | { type: 'image.appeared' }
   | { type: 'image.failed'; reason: string; message: string }
   | { type: 'container.created'; observation: Observation }
   | { type: 'container.refused'; reason: string; message: string; permanent: boolean }

@@ -63,6 +63,7 @@ export const containerSetup = setup({
   actions: {
     ensureImage: effect() as (arg: unknown, params: { attempt: number }) => void,
     createContainer: effect() as (arg: unknown, params: CreateContainerParams) => void,
+    awaitImage: effect(),
     awaitChange: effect(),
     startContainer: effect() as (arg: unknown, params: StartParams) => void,
     inspect: effect() as (arg: unknown, params: { id: string }) => void,

@@ -106,7 +106,7 @@ export class ContainerUnit {
         return this.perform(effect, Object.assign(options.scope(), own));
       },
       onChange: ({ value }) => {
-        if (value !== 'pulling') this.endPull();
+        if (value !== 'pulling' && value !== 'pullBackOff') this.endPull();
         options.onChange();
         this.checkOutdated();
       },

@@ -38,7 +38,29 @@ export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent
     return ready(scope, present.id);
   }
   if (policy === 'Never') return neverPulled(scope, image);
-  return pull(scope, image, name, signal);
+  const pulling = pull(scope, image, name, signal);
+  return policy === 'Always' ? pulling : Promise.race([pulling, imageAppears(scope, signal)]);
+}
+
+/** Ends a back-off when the image is present, unless the pull policy demands a pull. */
+export async function awaitImage(scope: ContainerScope): Promise<ContainerEvent | undefined> {
+  const signal = scope.beginPull();
+  const { image = '', imagePullPolicy } = scope.container;
+  const name = parseImageName(image);
+  if ('problem' in name || pullPolicyOf(name, imagePullPolicy) === 'Always') return undefined;
+  return imageAppears(scope, signal);
+}
+
+/** An import, another pod's pull or another program can bring the image. Resolves to undefined after an abort. */
+async function imageAppears(scope: ContainerScope, signal: AbortSignal): Promise<ContainerEvent | undefined> {
+  // Not retry(): it waits for changes, for as long as the container waits for the image.
+  while (!signal.aborted) {
+    await scope.node.images.nextChange(signal);
+    // The next attempt to pull reports a failure to inspect.
+    const isPresent = !signal.aborted && (await inspectImage(scope).catch(() => undefined));
+    if (isPresent && !signal.aborted) return { type: 'image.appeared' };
+  }
+  return undefined;
 }
 
 /** Returns undefined if the image is not present. */

@@ -17,6 +17,7 @@ export class NodeImages implements ImageManager {
   private readonly usageTracker: ImageUsageTracker;
   private readonly collector: ImageCollector | undefined;
   private readonly reporter: ImageReporter;
+  private readonly waiting = new Set<() => void>();
 
   /** Without `disk`, images are never removed. `onChange` is called with the node's images whenever they change. */
   constructor(
@@ -32,7 +33,7 @@ export class NodeImages implements ImageManager {
     const onDiskFull = () => this.collector?.reclaimSpace() ?? Promise.resolve(false);
     this.puller = new ImagePuller({ runtime, clock, limits, onDiskFull });
     const pulling = () => this.puller.pulling;
-    this.reporter = new ImageReporter(node, onChange);
+    this.reporter = new ImageReporter(node, onChange, () => this.wakeWaiting());
     const onRemoved = () => this.reporter.scheduleRefresh();
     this.collector =
       disk &&
@@ -67,7 +68,25 @@ export class NodeImages implements ImageManager {
   async markImported(name: string, imageId: string): Promise<void> {
     this.markRequested(imageId);
     await this.pins.change((pins) => pins.set(name, imageId));
+    this.wakeWaiting();
     this.reporter.scheduleRefresh();
+  }
+
+  nextChange(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.waiting.delete(wake);
+        signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      this.waiting.add(wake);
+      signal.addEventListener('abort', wake);
+      if (signal.aborted) wake();
+    });
+  }
+
+  private wakeWaiting(): void {
+    for (const wake of this.waiting) wake();
   }
 
   /** CRI removes an image with all of its names, so the image stays until its last pinned name is removed. */

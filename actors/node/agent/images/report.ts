@@ -27,14 +27,21 @@ export function imagesToReport(images: readonly Image[]): ReportedImages {
 export class ImageReporter {
   private readonly node: Omit<NodeScope, 'images'>;
   private readonly onChange: (images: ReportedImages) => void;
+  private readonly onListed: () => void;
   private reported: ReportedImages = [];
   /** Aborts the wait before the next refresh. */
   private wake: AbortController | undefined;
   private isDue = false;
 
-  constructor(node: Omit<NodeScope, 'images'>, onChange: (images: ReportedImages) => void) {
+  /** `onListed` follows every listing, since a report leaves out the smaller images. */
+  constructor(
+    node: Omit<NodeScope, 'images'>,
+    onChange: (images: ReportedImages) => void,
+    onListed: () => void,
+  ) {
     this.node = node;
     this.onChange = onChange;
+    this.onListed = onListed;
   }
 
   /** Refreshes periodically until the agent stops. */
@@ -71,6 +78,7 @@ export class ImageReporter {
 
   private async refresh(): Promise<void> {
     const images = imagesToReport(await this.node.runtime.call((runtime) => runtime.listImages()));
+    this.onListed();
     if (sameJson(images, this.reported)) return;
     this.reported = images;
     this.onChange(images);

@@ -201,3 +201,38 @@ test('deletes a pod without waiting for its image pull', async () => {
   expect(await fixture.runtime.listContainers()).toEqual([]);
   await fixture.end();
 });
+
+describe('a container whose image appears', () => {
+  const addImage = ({ runtime }: Awaited<ReturnType<typeof running>>) =>
+    runtime.importImages({
+      archive: (async function* () {})(),
+      images: ['late:1'],
+      signal: new AbortController().signal,
+    });
+
+  test.each([
+    ['ImagePullBackOff', 'IfNotPresent', { exists: false }],
+    ['ErrImageNeverPull', 'Never', { exists: false }],
+    ['ContainerCreating', 'IfNotPresent', { pullMs: 3_000_000 }],
+  ])('leaves %s when the node next lists its images', async (reason, imagePullPolicy, image) => {
+    const fixture = await running({ 'late:1': image });
+    await fixture.clock.until(fixture.host.run(aPod('web', { image: 'late:1', imagePullPolicy })));
+    await fixture.clock.advance(320_000);
+    expect(waitingOf(fixture)?.reason).toBe(reason);
+    await addImage(fixture);
+    await fixture.clock.advance(65_000);
+    expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
+    await fixture.end();
+  });
+
+  test('keeps its back-off with the pull policy Always', async () => {
+    const fixture = await running({ 'late:1': { exists: false } });
+    await fixture.clock.until(fixture.host.run(aPod('web', { image: 'late:1', imagePullPolicy: 'Always' })));
+    await fixture.clock.advance(320_000);
+    const events = fixture.eventLines();
+    await addImage(fixture);
+    await fixture.clock.advance(200_000);
+    expect(fixture.eventLines()).toEqual(events);
+    await fixture.end();
+  });
+});
