@@ -1,12 +1,13 @@
 // `troupe why`: names the root cause of an object's problem. For a user's actor it also names what that waits for, and
 // for a pod it explains the placement, with each node's filter result and score. For a Service it lists the moves of
-// its load balancer IP.
+// its load balancer IP. Current Warnings that the cause does not cover are shown too.
 
 import { type ActorFinding, diagnoseActor } from '../../client/diagnosis.ts';
 import type { Client } from '../../client/index.ts';
 import { qualifiedKindName } from '../../client/target.ts';
 import { findCondition } from '../../schemas/conditions.ts';
 import { type Cause, diagnoseLive, formatCause } from '../../schemas/diagnosis/diagnose.ts';
+import { currentWarnings } from '../../schemas/diagnosis/warnings.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -67,8 +68,14 @@ export const command: CommandDefinition<WhyOptions> = {
     causes.push(...(actor?.causes.filter(({ reason }) => !known.includes(reason)) ?? []));
     const waits = actor?.waits ?? [];
     const report = kind.plural === 'pods' ? await placementOf(client, path) : undefined;
-    const moves = await movesOf(client, object);
-    const text = [formatCauses(causes), report && formatPlacementReport(report)].filter(Boolean).join('\n');
+    const events = await eventsAbout(client, object);
+    const moves = movesOf(object, events);
+    const warnings = currentWarnings(object, events, client.clock.now()).filter(
+      (warning) => !causes.some(({ message }) => warning.message.includes(message)),
+    );
+    if (causes.length === 0) causes.push(...warnings.splice(0, 1));
+    const problems = formatCauses(causes) + warnings.map((warning) => formatCauses([warning])).join('');
+    const text = [problems, report && formatPlacementReport(report)].filter(Boolean).join('\n');
     const isHealthy = !text && waits.every(({ reason }) => reason === 'Timer');
     session.io.stdout.write(
       output
@@ -100,16 +107,20 @@ function placementOf(client: Client, path: string): Promise<PlacementReport | un
   return client.why(path).catch((error) => (hasCode(error, 'FORBIDDEN') ? undefined : Promise.reject(error)));
 }
 
+/** Empty if Events are not served, or if the user may not list them. */
+function eventsAbout(client: Client, { kind, metadata }: KubeObject): Promise<readonly Event[]> {
+  const fieldSelector = `involvedObject.kind=${kind}`;
+  return client.list('events', { namespace: metadata.namespace || 'default', fieldSelector }).then(
+    ({ items }) => items as Event[],
+    (error) => (hasCode(error, 'FORBIDDEN', 'UNSUPPORTED') ? [] : Promise.reject(error)),
+  );
+}
+
 /** Undefined unless the object is a Service whose address has moved. */
-async function movesOf(client: Client, object: KubeObject): Promise<ShownMove[] | undefined> {
+function movesOf(object: KubeObject, events: readonly Event[]): ShownMove[] | undefined {
   if (object.kind !== 'Service' || object.apiVersion !== 'v1') return undefined;
   const service = object as Service;
-  if (!findCondition(service.status?.conditions, ADDRESS_MOVED)) return undefined;
-  const events = await client.list('events', { namespace: service.metadata.namespace }).then(
-    ({ items }) => items,
-    (error) => (hasCode(error, 'FORBIDDEN') ? [] : Promise.reject(error)),
-  );
-  return addressMovesOf(service, events as Event[]);
+  return findCondition(service.status?.conditions, ADDRESS_MOVED) && addressMovesOf(service, events);
 }
 
 function formatMoves(moves: readonly ShownMove[] = []): string {

@@ -7,6 +7,7 @@ import { HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE } from '../node.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { matches, selectorOf } from '../selector.ts';
+import { ASSIGNED } from '../service/address-moves.ts';
 import {
   type ClusterObjects,
   childrenOf,
@@ -148,7 +149,8 @@ function blockedRequests(
   );
 }
 
-const service: Rule<Kinds['services']> = (object, objects) => {
+/** Why requests to the Service reach no pod. */
+const endpoints: Rule<Kinds['services']> = (object, objects) => {
   const [selector, all] = [
     Object.entries(object.spec?.selector ?? {}),
     neighbors<Pod>(object, 'Pod', objects),
@@ -198,6 +200,23 @@ const service: Rule<Kinds['services']> = (object, objects) => {
   return blocked.includes(undefined) ? undefined : blocked[0];
 };
 
+const loadBalancer: Rule<Kinds['services']> = (object) => {
+  const { spec, status } = object;
+  if (spec?.type !== 'LoadBalancer') return undefined;
+  const refused = conditionOf(object, ASSIGNED, 'False');
+  if (refused) return failure('NotAssigned', refused.message);
+  const assigned = conditionOf(object, ASSIGNED);
+  if (assigned?.reason === 'NoNode') return failure('NoNode', assigned.message);
+  if (status?.loadBalancer?.ingress?.length) return undefined;
+  const owner = spec.loadBalancerClass
+    ? `the load balancer "${spec.loadBalancerClass}"`
+    : 'the load balancer';
+  return waiting('NotAssigned', `${owner} has given it no address yet`);
+};
+
+const service: Rule<Kinds['services']> = (object, objects) =>
+  endpoints(object, objects) ?? loadBalancer(object, objects);
+
 const ingress: Rule<Kinds['ingresses']> = (object, objects) => {
   for (const { name, port, path, portPath } of backendsOf(object)) {
     const found = lookUp('Service', object.metadata.namespace ?? '', name, objects);
@@ -206,7 +225,7 @@ const ingress: Rule<Kinds['ingresses']> = (object, objects) => {
     if (!backend || backend.spec?.type === 'ExternalName') continue;
     const servicePort = portOf(backend, port);
     if (!servicePort) return failure('ServicePortNotFound', unknownPortText(backend, port), portPath);
-    if (service(backend, objects))
+    if (endpoints(backend, objects))
       return waiting('BackendUnavailable', `Service "${name}" is unavailable`, [backend]);
     const blocked = blockedRequests(backend, servicePort, controllersFor(object, objects), objects);
     if (blocked)
@@ -243,6 +262,7 @@ const node: Rule<KubeObject> = (object) => {
     'DiskPressure',
     'PIDPressure',
     POD_NETWORK_UNAVAILABLE,
+    'NetworkPolicyUnavailable',
   ].find((one) => conditionOf(object, one));
   return type ? failure(type, conditionOf(object, type)!.message) : undefined;
 };

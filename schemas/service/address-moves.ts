@@ -4,6 +4,8 @@ import { findCondition } from '../conditions.ts';
 import type { Event } from '../event.ts';
 import type { Service } from './kind.ts';
 
+/** The type of the condition that says whether the Service has an address from the built-in load balancer. */
+export const ASSIGNED = 'LoadBalancerAssigned';
 /** The reason of each move's Event, and the type of the condition that keeps the last move. */
 export const ADDRESS_MOVED = 'AddressMoved';
 

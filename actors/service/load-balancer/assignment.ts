@@ -2,7 +2,7 @@
 // load balancer with `loadBalancerClass`; that load balancer then writes the status itself. Pure.
 import * as t from 'io-ts';
 import type { Findings } from '../../../schemas/findings.ts';
-import { ADDRESS_MOVED } from '../../../schemas/service/address-moves.ts';
+import { ADDRESS_MOVED, ASSIGNED } from '../../../schemas/service/address-moves.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../../schemas/service/spec.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -10,7 +10,6 @@ import { type AddressMove, moveCondition } from './moves.ts';
 
 /** The class of the built-in load balancer, which also serves Services without a class. */
 export const BALANCER_CLASS = 'troupe.dev/pool';
-export const ASSIGNED = 'LoadBalancerAssigned';
 
 export const BalancerAssignment = t.intersection(
   [

@@ -2,6 +2,7 @@
 import { formatPlacementReport } from '../../../cli/commands/why.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PlacementReport } from '../../../schemas/placement-report.ts';
+import { timestamp } from '../../../schemas/time.ts';
 import { Rig } from './rig.ts';
 
 const pending: PlacementReport = {
@@ -91,6 +92,67 @@ describe('the command', () => {
     expect(JSON.parse((await rig.run('why pod/web -o json')).out).causes).toMatchObject([
       { reason: 'Unschedulable' },
     ]);
+  });
+
+  test('names the missing pool of a pending LoadBalancer, until there is one', async () => {
+    const spec = { type: 'LoadBalancer', ports: [{ port: 80 }] };
+    const create = (name: string, more: object = {}) =>
+      rig.client.create({
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name },
+        spec: { ...spec, ...more },
+      });
+    const untilPrinted = async (line: string, text: RegExp) => {
+      for (let left = 100; left > 0 && !text.test((await rig.run(line)).out); left--)
+        await rig.clock.sleep(20);
+      expect((await rig.run(line)).out).toMatch(text);
+    };
+    await create('edge');
+    await create('empty', { selector: { app: 'none' } });
+    await create('foreign', { loadBalancerClass: 'example.com/lb' });
+    await untilPrinted(
+      'why service/edge',
+      /^Service default.edge: NotAssigned: no address pool is configured.*\n$/,
+    );
+    await untilPrinted('why service/empty', /SelectorMatchesNoPod.*no address pool is configured/s);
+    await untilPrinted('why service/foreign', /NotAssigned: .*"example.com\/lb"/);
+    await rig.run('create configmap load-balancer -n kube-system --from-literal=pool=192.0.2.0/28');
+    await untilPrinted('why service/edge', /^(?!.*pool)/s);
+  });
+
+  test('shows a Warning about any kind, until its source reports a success or it is an hour old', async () => {
+    await rig.run('create configmap settings');
+    const { uid } = (await rig.client.get('configmaps', 'settings')).metadata;
+    let count = 0;
+    const record = (type: string, component: string, agoMs: number, about: object = {}) =>
+      rig.client.create({
+        apiVersion: 'v1',
+        kind: 'Event',
+        metadata: { name: `event-${count++}` },
+        involvedObject: { kind: 'ConfigMap', namespace: 'default', name: 'settings', uid, ...about },
+        type,
+        reason: 'Failed',
+        message: 'it is invalid',
+        source: { component },
+        lastTimestamp: timestamp(rig.clock.now() - agoMs),
+      });
+    const why = async (flags = '') => (await rig.run(`why configmap/settings${flags}`)).out;
+    const healthy = 'ConfigMap default/settings has no problem.\n';
+    await record('Warning', 'operator', 3_700_000);
+    await record('Warning', 'operator', 0, { uid: 'of-an-earlier-object' });
+    expect(await why()).toBe(healthy);
+    await record('Warning', 'operator', 1_200_000);
+    await record('Normal', 'another', 0);
+    expect(await why()).toBe('ConfigMap default/settings: Failed: it is invalid (last seen 20m ago)\n');
+    expect(JSON.parse(await why(' -o json')).causes).toMatchObject([{ reason: 'Failed' }]);
+    await record('Normal', 'operator', 0);
+    expect(await why()).toBe(healthy);
+    // An agent does not know the UID of its Node, and its successes concern other matters.
+    const node = { kind: 'Node', namespace: '', name: 'n1', uid: '' };
+    await record('Warning', 'kubelet', 1_000, node);
+    await record('Normal', 'kubelet', 0, node);
+    expect((await rig.run('why node/n1')).out).toMatch(/^Node n1: Failed: it is invalid/);
   });
 
   test('prints a PlacementReport as JSON or YAML', async () => {

@@ -1,0 +1,81 @@
+// Finds the Warning Events about an object that may still hold. Nothing withdraws an Event, and many are recorded only
+// once, so a Warning counts as current unless something shows that it has ended. Pure.
+import { ageOf } from '../columns/age.ts';
+import { byLastSeen, lastSeen } from '../columns/events.ts';
+import type { Event } from '../event.ts';
+import { BUILT_IN } from '../kinds.ts';
+import type { KubeObject } from '../object.ts';
+import { ADDRESS_MOVED } from '../service/address-moves.ts';
+import type { Cause } from './cause.ts';
+
+/** As long as an Event is kept. */
+const CURRENT_MS = 3_600_000;
+const MAX_WARNINGS = 5;
+
+/** By kind, the reasons that report one past moment, or a state that the object itself shows while it lasts. */
+const SETTLED_BY_STATUS: Readonly<Record<string, readonly string[]>> = {
+  Pod: [
+    'BackOff',
+    'ErrImageNeverPull',
+    'Failed',
+    'FailedAttachVolume',
+    'FailedCreatePodSandBox',
+    'FailedMount',
+    'FailedPostStartHook',
+    'FailedScheduling',
+    'InspectFailed',
+    'ServiceAccountNotFound',
+    'StartInterrupted',
+    'Unhealthy',
+  ],
+  Node: ['EvictionThresholdMet', 'NodeLate', 'NodeReplaced', 'PodsUnreachable', 'Rebooted'],
+  Service: [ADDRESS_MOVED],
+  PersistentVolumeClaim: ['ClaimLost', 'FailedBinding', 'ProvisioningFailed', 'VolumeMismatch'],
+  ReplicaSet: ['FailedCreate'],
+  ReplicationController: ['FailedCreate'],
+  StatefulSet: ['FailedCreate'],
+  DaemonSet: ['FailedCreate'],
+  Job: ['FailedCreate'],
+};
+/** One failed message or attempt of an actor. What lasts of it is a condition, a dead letter or a wait. */
+const ACTOR_FAILURES = [
+  'ActionFailed',
+  'AttemptFailed',
+  'EffectFailed',
+  'EventFailed',
+  'Quarantined',
+  'StepFailed',
+];
+/** The Normal Events of an agent concern other matters than its Warnings, so they end none. */
+const REPORTED_BY_AGENT = ['Pod', 'Node'];
+
+/** The newest Warning of each reason, newest first. `events` may include those about other objects. */
+export function currentWarnings(object: KubeObject, events: readonly Event[], nowMs: number): Cause[] {
+  const { kind, metadata } = object;
+  const { namespace, name, uid } = metadata;
+  const builtInKind = BUILT_IN.of(object) ? kind : '';
+  const skipped = new Set([...ACTOR_FAILURES, ...(SETTLED_BY_STATUS[builtInKind] ?? [])]);
+  if (isServiceWithoutBalancer(object)) skipped.add('SyncLoadBalancerFailed');
+  // An agent does not know the UID of its Node.
+  const own = events.filter(({ involvedObject: about }) =>
+    about?.uid ? about.uid === uid : about?.kind === kind && about.name === name,
+  );
+  const recovered = new Set<string | undefined>();
+  const warnings: Cause[] = [];
+  for (const event of own.sort(byLastSeen).reverse()) {
+    const { type, reason = 'Warning', message = reason } = event;
+    const source = event.source?.component ?? event.reportingComponent;
+    if (type === 'Normal' && !REPORTED_BY_AGENT.includes(builtInKind)) recovered.add(source);
+    if (type !== 'Warning' || skipped.has(reason) || recovered.has(source)) continue;
+    const seenAt = lastSeen(event);
+    if (nowMs - Date.parse(seenAt ?? '') > CURRENT_MS) break;
+    skipped.add(reason);
+    const text = `${message} (last seen ${ageOf(seenAt, nowMs)} ago)`;
+    warnings.push({ kind, ...(namespace && { namespace }), name, reason, message: text });
+  }
+  return warnings.slice(0, MAX_WARNINGS);
+}
+
+function isServiceWithoutBalancer({ kind, spec }: KubeObject): boolean {
+  return kind === 'Service' && spec?.type !== 'LoadBalancer';
+}
