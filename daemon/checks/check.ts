@@ -26,6 +26,7 @@ export interface ComputerProbe {
   run(
     program: string,
     args: readonly string[],
+    input?: string,
   ): Promise<{ exitCode: number; stdout: string; stderr: string }>;
   /** Returns a file's mode bits, or undefined if it does not exist. */
   mode(path: string): Promise<number | undefined>;

@@ -1,9 +1,12 @@
-// Checks whether the computer's firewall drops traffic from or to pods. Docker and ufw set a default drop policy.
-// The node opens the FORWARD chain of iptables itself. Any other chain is reported with the command that opens it.
+// Checks whether the computer's firewall drops traffic from or to pods. Docker and ufw set a default drop policy, and
+// firewalld ends its chains with a rule that rejects. The node opens a drop policy of iptables' FORWARD chain itself.
+// Anything else is reported with the command that opens it. No pod exists yet that could send a packet, so the check
+// follows the rules that match all traffic of the pod network.
 
 import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import {
   addsForwardChain,
+  type NodeDefaults,
   newNodeDefaults,
   storedNodeDefaults,
 } from '../../actors/node/agent/real/node-defaults.ts';
@@ -26,8 +29,11 @@ const HOOK_REQUIREMENTS: Readonly<
 
 interface Rule {
   readonly chain: string;
-  /** `accept`, or the chain to jump to. */
+  /** `drop` stands for a rejection too. */
+  readonly verdict?: 'accept' | 'drop' | 'return';
+  /** The chain to jump or go to. */
   readonly target?: string;
+  readonly isGoto?: boolean;
   /**
    * The rule's only condition: the address `field` must be in `range`. Null for any other condition; undefined if
    * the rule matches all packets.
@@ -35,15 +41,28 @@ interface Rule {
   readonly condition?: { readonly field: AddressField; readonly range: string } | null;
 }
 
-/** A chain with a drop policy. */
-interface DropPolicyChain {
+/** A chain at one of the hooks that pods need. */
+interface BaseChain {
   /** A table such as `ip filter`, or `iptables-legacy`. */
   readonly table: string;
   readonly name: string;
   readonly hook: string;
+  readonly hasDropPolicy: boolean;
   /** The rules of the whole table. */
   readonly rules: readonly Rule[];
 }
+
+const LEGACY = 'iptables-legacy';
+const FIREWALLD = 'inet firewalld';
+const NODE_TABLE = /^troupe[0-9a-f]{9}\b/;
+const IPTABLES_RULE = /^-A (\S+)(?: -([sd]) (\S+))?( .+)? -([jg]) (\S+)/;
+const IPTABLES_COMMENT = / -m comment --comment (?:"(?:\\.|[^"\\])*"|\S+)/g;
+const VERDICTS: ReadonlyMap<string, Rule['verdict']> = new Map([
+  ['ACCEPT', 'accept'],
+  ['DROP', 'drop'],
+  ['REJECT', 'drop'],
+  ['RETURN', 'return'],
+]);
 
 interface OwnChain {
   readonly name: string;
@@ -55,13 +74,17 @@ const ENABLE_CHAIN =
   'To let the node accept it, which also opens node ports and host ports, start it with ' +
   '--no-disable-forward-chain or disableForwardChain: false';
 
+/** The defaults that the node has, or would get. */
+export function defaultsOf(directory: string): NodeDefaults {
+  return orElse(undefined, () => storedNodeDefaults(statePaths(directory).node)) ?? newNodeDefaults();
+}
+
 /** Undefined if a setting turns the chain off. */
 export function ownChainOf(directory: string, config: NodeConfig): OwnChain | undefined {
   if (config.disableForwardChain) return undefined;
-  const stored = orElse(undefined, () => storedNodeDefaults(statePaths(directory).node));
   return {
     name: forwardChainName(nodeResourceNames(directory).bridge),
-    isEnabled: addsForwardChain(config, stored ?? newNodeDefaults()),
+    isEnabled: addsForwardChain(config, defaultsOf(directory)),
   };
 }
 
@@ -73,13 +96,12 @@ export async function firewallChecks(
 ): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isListed = exitCode === 0;
-  const dropping = [
-    ...(isListed ? await nftDropChains(probe, stdout) : []),
-    ...(await legacyDropChains(probe)),
-  ];
+  const chains = [...(isListed ? await nftChains(probe, stdout) : []), ...(await legacyChains(probe))];
   const checks: Check[] = [];
-  for (const chain of dropping) {
-    const canOpen = ownChain !== undefined && (await isIptablesForward(probe, chain));
+  for (const chain of chains) {
+    // The node's chain comes after every rule, so it helps only against the policy.
+    const dropsByPolicy = chain.hasDropPolicy && !dropsByRule(chain, podNetwork);
+    const canOpen = ownChain !== undefined && dropsByPolicy && (await isIptablesForward(probe, chain));
     const problem = checkChain(chain, podNetwork);
     if (canOpen && ownChain.isEnabled) checks.push(checkOwnChain(chain, ownChain.name));
     else if (problem)
@@ -90,13 +112,13 @@ export async function firewallChecks(
 }
 
 /** iptables-nft refuses a chain that has rules which only nft can express. */
-async function isIptablesForward(probe: ComputerProbe, { table, name }: DropPolicyChain): Promise<boolean> {
+async function isIptablesForward(probe: ComputerProbe, { table, name }: BaseChain): Promise<boolean> {
   if (name !== 'FORWARD') return false;
   if (table !== 'ip filter') return table === LEGACY;
   return (await probe.run('iptables-nft', ['-S', name])).stdout.includes('-P FORWARD DROP');
 }
 
-function checkOwnChain({ table, name, rules }: DropPolicyChain, ownChain: string): Check {
+function checkOwnChain({ table, name, rules }: BaseChain, ownChain: string): Check {
   const policy = `${table} ${name} has a drop policy`;
   if (rules.some(({ target }) => target === ownChain))
     return ok('firewall', `${policy}, and the chain ${ownChain} accepts the traffic of pods and Services`);
@@ -107,37 +129,68 @@ function checkOwnChain({ table, name, rules }: DropPolicyChain, ownChain: string
   );
 }
 
-function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: string): Check | undefined {
-  const { addressFields, impact } = HOOK_REQUIREMENTS[hook]!;
-  const lacking = addressFields.filter((field) => !accepts(rules, name, field, podNetwork));
+function checkChain(chain: BaseChain, podNetwork: string): Check | undefined {
+  const { table, name, hook, hasDropPolicy, rules } = chain;
+  const lacking = neededFields(chain).filter((field) => {
+    const verdict = verdictOf(rules, name, field, podNetwork);
+    return verdict === undefined ? hasDropPolicy : verdict === 'drop';
+  });
   if (lacking.length === 0) return undefined;
   const isUfw = rules.some(({ chain }) => chain.startsWith('ufw-'));
+  const isByRule = dropsByRule(chain, podNetwork);
   const fixes = lacking.map((field) => {
     const isFrom = field === 'saddr';
     if (isUfw) return `ufw ${hook === 'input' ? '' : 'route '}allow ${isFrom ? 'from' : 'to'} ${podNetwork}`;
+    if (table === FIREWALLD)
+      return `firewall-cmd --permanent --zone=trusted --add-source=${podNetwork} && firewall-cmd --reload`;
     if (table === LEGACY) return `${LEGACY} -I ${name} ${isFrom ? '-s' : '-d'} ${podNetwork} -j ACCEPT`;
     return `nft insert rule ${table} ${name} ip ${field} ${podNetwork} accept`;
   });
   const directions = lacking.map((field) => (field === 'saddr' ? 'from' : 'to')).join(' and ');
   const traffic = `all traffic ${directions} ${podNetwork}`;
-  const found = `${table} ${name} has a drop policy, and no rule accepts ${traffic}: ${impact}`;
+  const problem = isByRule
+    ? `has a rule that drops or rejects what is left, and no earlier rule accepts ${traffic}`
+    : `has a drop policy, and no rule accepts ${traffic}`;
+  const found = `${table} ${name} ${problem}: ${HOOK_REQUIREMENTS[hook]!.impact}`;
   return warning('firewall', found, fixes.join(' && '));
 }
 
-/** Returns true if a rule reachable from chain `first` accepts all packets with a pod address in the `wanted` field. */
-function accepts(rules: readonly Rule[], first: string, wanted: AddressField, podNetwork: string): boolean {
-  const reached = new Set([first]);
-  // The iteration also visits chains that are added to the set during the loop.
-  for (const name of reached) {
-    for (const { chain, target, condition } of rules) {
-      if (chain !== name || target === undefined) continue;
-      const isAll =
-        condition === undefined || (condition?.field === wanted && contains(condition.range, podNetwork));
-      if (target !== 'accept') reached.add(target);
-      else if (isAll) return true;
+/** firewalld itself accepts replies, and the traffic for Services. */
+function neededFields({ table, hook }: BaseChain): readonly AddressField[] {
+  return table === FIREWALLD ? ['saddr'] : HOOK_REQUIREMENTS[hook]!.addressFields;
+}
+
+function dropsByRule(chain: BaseChain, podNetwork: string): boolean {
+  return neededFields(chain).some(
+    (field) => verdictOf(chain.rules, chain.name, field, podNetwork) === 'drop',
+  );
+}
+
+/**
+ * The verdict of the first rule that decides about all packets with a pod address in the `wanted` field. Undefined if
+ * the chain returns. The kernel refuses chains that form a loop.
+ */
+function verdictOf(
+  rules: readonly Rule[],
+  name: string,
+  wanted: AddressField,
+  podNetwork: string,
+): 'accept' | 'drop' | undefined {
+  let mayHaveReturned = false;
+  for (const { chain, verdict, target, isGoto, condition } of rules) {
+    if (chain !== name) continue;
+    const isAll =
+      condition === undefined || (condition?.field === wanted && contains(condition.range, podNetwork));
+    if (!isAll) {
+      mayHaveReturned ||= verdict === 'return';
+      continue;
     }
+    const result = target === undefined ? verdict : verdictOf(rules, target, wanted, podNetwork);
+    if (result === 'drop' && mayHaveReturned) return undefined;
+    if (result === 'accept' || result === 'drop') return result;
+    if (result === 'return' || isGoto) return undefined;
   }
-  return false;
+  return undefined;
 }
 
 interface NftEntry {
@@ -152,7 +205,8 @@ interface NftEntry {
 }
 
 interface Expression {
-  readonly accept?: null;
+  /** A match or target of iptables. Before 1.0.6, nft does not name it. */
+  readonly xt?: { readonly name: string } | null;
   readonly jump?: { readonly target: string };
   readonly goto?: { readonly target: string };
   readonly match?: {
@@ -160,59 +214,80 @@ interface Expression {
     readonly left: { readonly payload?: { readonly protocol?: string; readonly field?: string } };
     readonly right: { readonly prefix?: { readonly addr: string; readonly len: number } };
   };
-  readonly counter?: unknown;
 }
 
 const parseNftJson = (text: string) => (JSON.parse(text) as { nftables: readonly NftEntry[] }).nftables;
 
-/** Finds the chains with a drop policy in nftables, which includes those of iptables-nft. */
-async function nftDropChains(probe: ComputerProbe, chains: string): Promise<DropPolicyChain[]> {
-  const found: DropPolicyChain[] = [];
-  for (const { chain } of parseNftJson(chains)) {
-    const { family = '', table = '', name = '', hook = '', policy } = chain ?? {};
-    if (policy !== 'drop' || !(hook in HOOK_REQUIREMENTS) || !['ip', 'inet'].includes(family)) continue;
-    const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'table', family, table]);
-    if (exitCode !== 0) continue;
-    const rules = parseNftJson(stdout).flatMap(({ rule }) =>
-      rule ? [parseRule(rule.chain, rule.expr)] : [],
-    );
-    found.push({ table: `${family} ${table}`, name, hook, rules });
+/** Finds the chains of nftables, which include those of iptables-nft. */
+async function nftChains(probe: ComputerProbe, listing: string): Promise<BaseChain[]> {
+  const tables = new Map<string, Rule[] | undefined>();
+  const found: BaseChain[] = [];
+  for (const { chain } of parseNftJson(listing)) {
+    const { family = '', table: tableName = '', name = '', hook = '', policy } = chain ?? {};
+    if (!(hook in HOOK_REQUIREMENTS) || !['ip', 'inet'].includes(family) || NODE_TABLE.test(tableName))
+      continue;
+    const table = `${family} ${tableName}`;
+    if (!tables.has(table)) tables.set(table, await nftRules(probe, family, tableName));
+    const rules = tables.get(table);
+    if (rules) found.push({ table, name, hook, hasDropPolicy: policy === 'drop', rules });
   }
   return found;
 }
 
+async function nftRules(probe: ComputerProbe, family: string, table: string): Promise<Rule[] | undefined> {
+  const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'table', family, table]);
+  if (exitCode !== 0) return undefined;
+  const rules = parseNftJson(stdout).flatMap(({ rule }) => rule ?? []);
+  const hasUnnamed = rules.some(({ expr }) => expr.some(({ xt }) => xt === null));
+  if (hasUnnamed && family === 'ip' && table === 'filter') {
+    const listed = await probe.run('iptables-nft', ['-S']);
+    if (listed.exitCode === 0) return parseIptablesRules(listed.stdout);
+  }
+  return rules.map(({ chain, expr }) => parseRule(chain, expr));
+}
+
 function parseRule(chain: string, all: readonly Expression[]): Rule {
   const last = all.at(-1) ?? {};
-  const target = 'accept' in last ? 'accept' : (last.jump ?? last.goto)?.target;
-  const [first, ...more] = all.slice(0, -1).filter((one) => !('counter' in one));
-  if (!first) return { chain, target };
+  const action = {
+    chain,
+    verdict: VERDICTS.get((last.xt?.name ?? Object.keys(last)[0] ?? '').toUpperCase()),
+    target: (last.jump ?? last.goto)?.target,
+    isGoto: 'goto' in last,
+  };
+  const isCondition = (one: Expression) => !('counter' in one || 'log' in one || one.xt?.name === 'comment');
+  const [first, ...more] = all.slice(0, -1).filter(isCondition);
+  if (!first) return action;
   const { op, left, right } = first.match ?? {};
   const { protocol, field } = left?.payload ?? {};
   const isAddressMatch = op === '==' && protocol === 'ip' && (field === 'saddr' || field === 'daddr');
-  if (!isAddressMatch || !right?.prefix || more.length > 0) return { chain, target, condition: null };
-  return { chain, target, condition: { field, range: `${right.prefix.addr}/${right.prefix.len}` } };
+  if (!isAddressMatch || !right?.prefix || more.length > 0) return { ...action, condition: null };
+  return { ...action, condition: { field, range: `${right.prefix.addr}/${right.prefix.len}` } };
 }
 
-const LEGACY = 'iptables-legacy';
-const LEGACY_RULE = /^-A (\S+)(?: -([sd]) (\S+))?( .+)? -[jg] (\S+)/;
-
-async function legacyDropChains(probe: ComputerProbe): Promise<DropPolicyChain[]> {
+async function legacyChains(probe: ComputerProbe): Promise<BaseChain[]> {
   const tables = (await probe.read(LEGACY_TABLES)) ?? '';
   if (!/^filter$/m.test(tables)) return [];
   const { exitCode, stdout } = await probe.run(LEGACY, ['-S']);
   if (exitCode !== 0) return [];
-  const lines = stdout.split('\n');
-  const rules = lines.flatMap((line): Rule[] => {
-    const [, chain, flag, range = '', more, to = ''] = LEGACY_RULE.exec(line) ?? [];
+  const rules = parseIptablesRules(stdout);
+  return [...stdout.matchAll(/^-P (FORWARD|INPUT) (\w+)$/gm)].map(([, name = '', policy]) => ({
+    table: LEGACY,
+    name,
+    hook: name.toLowerCase(),
+    hasDropPolicy: policy === 'DROP',
+    rules,
+  }));
+}
+
+/** A target such as LOG counts as a chain without rules. */
+function parseIptablesRules(listing: string): Rule[] {
+  return listing.split('\n').flatMap((line): Rule[] => {
+    const [, chain, flag, range = '', more, how, to = ''] =
+      IPTABLES_RULE.exec(line.replace(IPTABLES_COMMENT, '')) ?? [];
     if (chain === undefined) return [];
-    const target = to === 'ACCEPT' ? 'accept' : to;
-    if (more !== undefined) return [{ chain, target, condition: null }];
-    return [
-      { chain, target, ...(flag && { condition: { field: flag === 's' ? 'saddr' : 'daddr', range } }) },
-    ];
-  });
-  return lines.flatMap((line) => {
-    const [, name] = /^-P (FORWARD|INPUT) DROP$/.exec(line) ?? [];
-    return name === undefined ? [] : [{ table: LEGACY, name, hook: name.toLowerCase(), rules }];
+    const verdict = VERDICTS.get(to);
+    const action = { chain, verdict, target: verdict ? undefined : to, isGoto: how === 'g' };
+    if (more !== undefined) return [{ ...action, condition: null }];
+    return [{ ...action, ...(flag && { condition: { field: flag === 's' ? 'saddr' : 'daddr', range } }) }];
   });
 }

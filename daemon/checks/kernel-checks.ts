@@ -1,5 +1,5 @@
 // Checks the kernel's support for the pod network and for Services.
-import { type Check, type ComputerProbe, missing, ok } from './check.ts';
+import { type Check, type ComputerProbe, ok } from './check.ts';
 
 export async function bridgeFilterProblem(probe: ComputerProbe): Promise<string | undefined> {
   const setting = await probe.read('/proc/sys/net/bridge/bridge-nf-call-iptables');
@@ -9,15 +9,6 @@ export async function bridgeFilterProblem(probe: ComputerProbe): Promise<string 
 export async function forwardingCheck(probe: ComputerProbe): Promise<Check> {
   const isOn = (await probe.read('/proc/sys/net/ipv4/ip_forward'))?.trim() === '1';
   return ok('ip_forward', isOn ? 'on' : 'off; troupe up enables it and troupe down restores it');
-}
-
-/** Returns no check without nft, which is reported as a missing package. */
-export async function nftablesChecks(probe: ComputerProbe): Promise<Check[]> {
-  const { exitCode, stderr } = await probe.run('nft', ['list', 'tables']);
-  if (exitCode === 0) return [ok('nftables', 'answers')];
-  if (/not permitted|permission denied/i.test(stderr))
-    return [missing('nftables', 'permission denied', 'run as root, with CAP_NET_ADMIN')];
-  return exitCode === 127 ? [] : [missing('nftables', stderr.trim(), 'modprobe nf_tables')];
 }
 
 /** Without IPVS, nftables proxies Services. */

@@ -1,6 +1,7 @@
 // The one table of the computer's checks. `doctor` prints every row. `up`, `join`, the demo and `startCluster` run the
 // rows that have `atStart`. A row tries something, and a failure names its consequence and a remedy. Where these depend
 // on what the trial finds, the trial states them.
+import { proxyOf } from '../../actors/node/agent/real/node-defaults.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
@@ -8,8 +9,9 @@ import { cgroupCheck } from './cgroup-checks.ts';
 import { type Check, type ComputerProbe, ok, type Verdict } from './check.ts';
 import { additionChecks, credentialChecks } from './containerd-setting-checks.ts';
 import { diskCheck, evictionProblem, overlayCheck } from './disk-checks.ts';
-import { firewallChecks, ownChainOf } from './firewall-checks.ts';
-import { bridgeFilterProblem, forwardingCheck, ipvsCheck, nftablesChecks } from './kernel-checks.ts';
+import { defaultsOf, firewallChecks, ownChainOf } from './firewall-checks.ts';
+import { bridgeFilterProblem, forwardingCheck, ipvsCheck } from './kernel-checks.ts';
+import { nftablesChecks } from './nftables-checks.ts';
 import { installedPackagesCheck, packageChecks, requiredPackageChecks } from './package-checks.ts';
 import { nodeCheck, privilegeCheck } from './process-checks.ts';
 import { routeChecks } from './route-checks.ts';
@@ -116,7 +118,11 @@ export const CHECKS: readonly CheckRow[] = [
     }),
   },
   { scope: 'computer', check: ({ probe }) => forwardingCheck(probe) },
-  { scope: 'computer', atStart: 'warn', check: ({ probe }) => nftablesChecks(probe) },
+  {
+    scope: 'computer',
+    atStart: 'warn',
+    check: ({ probe, directory, setup }) => nftablesChecks(probe, proxyOf(setup, defaultsOf(directory)).mode),
+  },
   { scope: 'computer', check: ({ probe }) => ipvsCheck(probe) },
   { scope: 'computer', check: ({ probe, directory }) => diskCheck(probe, directory) },
   {

@@ -153,6 +153,88 @@ test('checks iptables-legacy, which nft does not show, only if its filter table 
   );
 });
 
+describe('with an accept policy', () => {
+  const xt = (type: string, name: string) => `{"xt": {"type": "${type}", "name": "${name}"}}`;
+  const [REJECT, DROP, RETURN] = [xt('target', 'REJECT'), '{"drop": null}', '{"return": null}'];
+  const chain = baseChain('ip filter', 'FORWARD', 'forward', 'accept');
+  const check = (rules: string[], listing = '-P FORWARD ACCEPT\n') =>
+    firewallChecks(
+      machine({
+        'nft -j list chains': json(chain),
+        'nft -j list table ip filter': json(chain, ...rules),
+        'iptables-nft -S': listing,
+      }),
+      PODS,
+      { name: 'own', isEnabled: true },
+    );
+  const accepts = ['saddr', 'daddr'].map((field) => rule('FORWARD', ACCEPT, matchPrefix(field)));
+
+  test.each([
+    ['REJECT', [rule('FORWARD', REJECT)]],
+    ['DROP with a comment', [rule('FORWARD', DROP, xt('match', 'comment'))]],
+    ['log and reject', [rule('FORWARD', '{"reject": null}', '{"log": null}')]],
+    ['DROP in another chain', [rule('FORWARD', jump('last')), rule('last', DROP)]],
+    ['DROP before the accepts', [rule('FORWARD', DROP), ...accepts]],
+    ["DROP, which the node's jump is about to follow", [rule('FORWARD', jump('own')), rule('FORWARD', DROP)]],
+    [
+      'DROP after an accept for another interface',
+      [rule('FORWARD', jump('zone'), CONNTRACK), rule('zone', ACCEPT), rule('FORWARD', DROP)],
+    ],
+  ])('notices a final %s', async (_title, rules) => {
+    expect(await check(rules)).toMatchObject([
+      {
+        verdict: 'warning',
+        found: expect.stringMatching(/^ip filter FORWARD has a rule that drops or rejects /),
+        cure: expect.stringContaining('nft insert rule ip filter FORWARD ip saddr'),
+      },
+    ]);
+    expect(await check([...accepts, ...rules])).toEqual(OK_CHECKS);
+  });
+
+  test.each([
+    ['a DROP with a condition', [rule('FORWARD', DROP, CONNTRACK)]],
+    ['a final LOG', [rule('FORWARD', xt('target', 'LOG'))]],
+    [
+      'a DROP that a RETURN can skip',
+      [rule('FORWARD', jump('sub')), rule('sub', RETURN, CONNTRACK), rule('sub', DROP)],
+    ],
+  ])('passes %s', async (_title, rules) => {
+    expect(await check(rules)).toEqual(OK_CHECKS);
+  });
+
+  test('asks iptables about a rule whose target an older nft does not name', async () => {
+    const listing =
+      '-A FORWARD -m comment --comment "all -j else" -j REJECT --reject-with icmp-host-prohibited';
+    expect(await check([rule('FORWARD', '{"xt": null}')], listing)).toMatchObject([{ verdict: 'warning' }]);
+  });
+
+  test('notices a final REJECT in INPUT of iptables-legacy', async () => {
+    const outputs = {
+      'nft -j list chains': json(),
+      'iptables-legacy -S': '-P INPUT ACCEPT\n-A INPUT -j REJECT\n',
+    };
+    expect(await firewallChecks(machine(outputs, 'filter\n'))).toMatchObject([
+      { cure: `iptables-legacy -I INPUT -s ${PODS} -j ACCEPT` },
+    ]);
+  });
+
+  test("suggests firewall-cmd for firewalld's table", async () => {
+    const own = baseChain('inet firewalld', 'filter_FORWARD', 'forward', 'accept');
+    const firewalld = (...rules: string[]) =>
+      firewallChecks(
+        machine({
+          'nft -j list chains': json(own),
+          'nft -j list table inet firewalld': json(own, ...rules, rule('filter_FORWARD', '{"reject": null}')),
+        }),
+      );
+    expect((await firewalld())[0]!.cure).toBe(
+      `firewall-cmd --permanent --zone=trusted --add-source=${PODS} && firewall-cmd --reload`,
+    );
+    const zone = [rule('filter_FORWARD', jump('trusted'), matchPrefix('saddr')), rule('trusted', ACCEPT)];
+    expect(await firewalld(...zone)).toEqual(OK_CHECKS);
+  });
+});
+
 test('reports nothing without nft, iptables or permissions', async () => {
   expect(await firewallChecks(machine({}))).toEqual([]);
   expect(await firewallChecks(machine({}, 'filter\n'))).toEqual([]);

@@ -17,7 +17,7 @@ interface Faults {
   /** By base name. */
   readonly files?: Record<string, string>;
   readonly absent?: RegExp;
-  /** The command lines that fail, by default as mount(8) does. */
+  /** The command lines, with their input, that fail, by default as mount(8) does. */
   readonly failing?: RegExp;
   readonly exitCode?: number;
   readonly ldd?: string;
@@ -42,8 +42,8 @@ function machine(faults: Faults, setup: NodeSetup = {}): CheckInput {
     list: async () => [],
     program: async (name) => (absent?.test(name) ? undefined : name),
     mode: async (path) => (absent?.test(path) ? undefined : 0o755),
-    run: async (program, args) =>
-      failing?.test([program, ...args].join(' '))
+    run: async (program, args, input = '') =>
+      failing?.test([program, ...args, input].join(' ').trim())
         ? { exitCode, stdout: '', stderr: 'denied\n' }
         : { exitCode: 0, stdout: { nft: '{"nftables":[]}', ldd }[program] ?? '', stderr: '' },
     disk: async () => ({
@@ -84,6 +84,9 @@ test.each<[string, Faults, string, string, string]>([
   ['no CAP_MKNOD', { files: { status: 'CapEff:\tf7ffffff' } }, 'missing root', 'warns', 'simulated'],
   ['port 53 taken', { takenPort: 53 }, 'warning dns', 'warns', 'simulated'],
   ['no br_netfilter', { files: { 'bridge-nf-call-iptables': '0' } }, 'warning bridge-nf', '', 'real'],
+  ['no NFT_FIB_INET', { failing: /table inet(?:(?!table ip ).)* fib /s }, '', '', 'real'],
+  ['no NFT_MASQ', { failing: /masquerade/ }, 'missing nftables', 'warns', 'simulated'],
+  ['no NF_TABLES_INET', { failing: /table inet/ }, 'warning nftables', 'warns', 'real'],
   ['the CNI plugins in /opt', { absent: /^\/usr.*cni/ }, '', '', 'real'],
   ['no CNI plugins', { absent: /cni/ }, 'missing containernetworking-plugins', 'refuses', 'simulated'],
   ['no portmap', { absent: /portmap/ }, 'missing containernetworking-plugins', 'warns', 'simulated'],
@@ -101,6 +104,25 @@ test.each<[string, Faults, string, string, string]>([
   }).toEqual({ doctor, start, demo });
   expect(failed.filter(({ cure }) => !cure)).toEqual([]);
   expect(await startProblems(machine(faults, { runtime: 'simulated' }))).toEqual([]);
+});
+
+test.each<[RegExp, NodeSetup, string, RegExp]>([
+  [/fib /, {}, 'missing', /^the kernel lacks CONFIG_NFT_FIB_IPV4: Services do not work, and pods with a Net/],
+  [/numgen/, {}, 'missing', /^the kernel lacks CONFIG_NFT_NUMGEN: Services do not work$/],
+  [/numgen/, { proxy: { mode: 'ipvs' } }, 'ok', /./],
+  [/numgen/, { proxy: { mode: 'auto' } }, 'warning', /CONFIG_NFT_NUMGEN: Services may not work$/],
+  [/^nft/, {}, 'missing', /^the kernel lacks CONFIG_NF_TABLES_IPV4: /],
+  [
+    /peers-0/,
+    {},
+    'warning',
+    /^nft refuses the node's rules \(denied\): pods with a NetworkPolicy cannot start$/,
+  ],
+])('a kernel that refuses %s is named for what it lacks, with %j', async (failing, setup, verdict, found) => {
+  const checks = await computerChecks(machine({ failing }, setup));
+  expect(checks.filter(({ name }) => name === 'nftables')).toMatchObject([
+    { verdict, found: expect.stringMatching(found) },
+  ]);
 });
 
 test('doctor has the rows of 0.8.0, in their order', async () => {

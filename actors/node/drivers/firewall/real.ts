@@ -1,11 +1,11 @@
-// The Firewall port on nft(8). The node's table exists only while one of its pods is isolated.
+// The Firewall port on nft(8). The node's tables exist only while one of its pods is isolated.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Firewall, FirewallRules } from '../../ports/firewall.ts';
 import { nftErrorMessage } from '../network/nftables/real-rules.ts';
-import { deleteTableScript, removeTable } from '../network/nftables/remove-table.ts';
+import { removeTable } from '../network/nftables/remove-table.ts';
 import type { Run } from '../network/real-routes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { policyTable, tableText } from './table.ts';
+import { policyScript, policyTables } from './table.ts';
 
 const BRIDGE_SETTINGS = ['bridge-nf-call-iptables', 'bridge-nf-call-ip6tables'];
 const BRIDGE_UNFILTERED =
@@ -14,24 +14,22 @@ const BRIDGE_UNFILTERED =
 
 export class RealFirewall implements Firewall {
   private readonly bridge: string;
-  private readonly table: string;
   private readonly run: Run;
   /** The computer's state after the last write; undefined without a table. */
   private written: { readonly listing: string; readonly filtersBridge: boolean } | undefined;
 
   constructor(bridge: string, run: Run = runProgram) {
     this.bridge = bridge;
-    this.table = policyTable(bridge);
     this.run = run;
   }
 
   async apply(rules: FirewallRules): Promise<string | undefined> {
     if (rules.pods.length === 0) {
-      await removeTable(this.table, this.run, 'inet');
+      await removePolicyTables(this.bridge, this.run);
       this.written = undefined;
       return undefined;
     }
-    const text = deleteTableScript(this.table, 'inet') + tableText(this.bridge, rules);
+    const text = policyScript(this.bridge, rules);
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0)
       throw new TroupeError('SETUP', `nftables rejected the rules: ${nftErrorMessage(stderr, exitCode)}`);
@@ -47,13 +45,24 @@ export class RealFirewall implements Firewall {
   }
 
   private async inspect(): Promise<{ listing: string; filtersBridge: boolean }> {
-    const [table, settings] = await Promise.all([
-      this.run('nft', ['list', 'table', 'inet', this.table]),
+    const [settings, ...tables] = await Promise.all([
       this.run(
         'cat',
         BRIDGE_SETTINGS.map((name) => `/proc/sys/net/bridge/${name}`),
       ),
+      ...policyTables(this.bridge).map(({ family, name }) =>
+        this.run('nft', ['list', 'table', family, name]),
+      ),
     ]);
-    return { listing: table.stdout, filtersBridge: settings.stdout === '1\n1\n' };
+    const listings = tables.map(({ stdout }) => stdout);
+    return {
+      listing: listings.includes('') ? '' : listings.join(''),
+      filtersBridge: settings.stdout === '1\n1\n',
+    };
   }
+}
+
+/** Idempotent. Errors: `SETUP`. */
+export async function removePolicyTables(bridge: string, run: Run = runProgram): Promise<void> {
+  for (const { family, name } of policyTables(bridge)) await removeTable(name, run, family);
 }

@@ -1,11 +1,15 @@
-// The nftables table that enforces NetworkPolicies on one node, as text.
+// The nftables tables that enforce NetworkPolicies on one node, as text.
 //
 // Policies apply to the real client and the real backend, so packets are filtered after a Service has been translated
 // and before masquerading. Postrouting is the one hook where that holds for routed, bridged and IPVS traffic alike.
 // Packets for the node itself are filtered in the input hook, after IPVS (priority 99) has taken those for Services.
+//
+// The rules for IPv4 have a table of the family ip, because `fib` in the family inet needs NFT_FIB_INET, which some
+// kernels of Docker Desktop and WSL 2 lack.
 import { formatIpv4 } from '../../../../schemas/ipv4-range.ts';
 import type { Allowance, Span } from '../../../../schemas/protocols/network-policy.ts';
 import type { FirewallRules } from '../../ports/firewall.ts';
+import { deleteTableScript } from '../network/nftables/remove-table.ts';
 
 /** The address fields of the isolated pod and of its peer. */
 const DIRECTIONS = [
@@ -17,7 +21,24 @@ export function policyTable(bridge: string): string {
   return `${bridge}-policy`;
 }
 
-export function tableText(bridge: string, { pods, addressSets }: FirewallRules): string {
+function isolationTable(bridge: string): string {
+  return `${bridge}-isolation`;
+}
+
+export function policyTables(bridge: string): { readonly family: string; readonly name: string }[] {
+  return [
+    { family: 'ip', name: isolationTable(bridge) },
+    { family: 'inet', name: policyTable(bridge) },
+  ];
+}
+
+/** Returns the script that replaces both tables. */
+export function policyScript(bridge: string, rules: FirewallRules): string {
+  const deletions = policyTables(bridge).map(({ family, name }) => deleteTableScript(name, family));
+  return deletions.join('') + ipv4Table(bridge, rules) + ipv6Table(bridge);
+}
+
+function ipv4Table(bridge: string, { pods, addressSets }: FirewallRules): string {
   const sets = addressSets.map((spans, index) => {
     const elements = spans.map((span) => spanText(span, formatIpv4)).join(', ');
     return block(`set peers-${index}`, [
@@ -42,24 +63,32 @@ export function tableText(bridge: string, { pods, addressSets }: FirewallRules):
       ),
     ];
   });
-  const hook = (name: string, priority: number, rules: readonly string[]) =>
-    block(`chain ${name}`, [
-      `type filter hook ${name} priority ${priority}; policy accept;`,
-      'ct state established,related accept',
-      ...rules,
-    ]);
-  return block(`table inet ${policyTable(bridge)}`, [
+  return block(`table ip ${isolationTable(bridge)}`, [
     ...sets,
     ...chains,
-    // The pod network is IPv4, but link-local IPv6 addresses would bypass the rules.
-    hook('input', 110, [`meta nfproto ipv6 iifname "${bridge}" drop`, 'jump egress']),
+    hook('input', 110, ['jump egress']),
     hook('postrouting', 90, [
       // The node itself: probes, hooks and Services on NATS subjects.
       'fib saddr type local accept',
-      `meta nfproto ipv6 oifname "${bridge}" drop`,
       'jump egress',
       'jump ingress',
     ]),
+  ]);
+}
+
+/** The pod network is IPv4, but link-local IPv6 addresses would bypass the rules. */
+function ipv6Table(bridge: string): string {
+  return block(`table inet ${policyTable(bridge)}`, [
+    hook('input', 110, [`meta nfproto ipv6 iifname "${bridge}" drop`]),
+    hook('forward', 90, [`meta nfproto ipv6 oifname "${bridge}" drop`]),
+  ]);
+}
+
+function hook(name: string, priority: number, rules: readonly string[]): string {
+  return block(`chain ${name}`, [
+    `type filter hook ${name} priority ${priority}; policy accept;`,
+    'ct state established,related accept',
+    ...rules,
   ]);
 }
 

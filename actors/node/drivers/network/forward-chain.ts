@@ -1,6 +1,7 @@
 // Accepts the pods' traffic where the FORWARD chain of iptables drops by default, as beside Docker. An accept in one
 // table cannot override a drop in another, so the node adds a chain to the filter table. For the same reason,
-// NetworkPolicies still apply. The jump is the last rule of FORWARD, so every other rule there decides first.
+// NetworkPolicies still apply. The node keeps its jump behind every other rule of FORWARD, so those decide first.
+// The jumps of several nodes only accept, so their order does not matter, and no node moves behind another's.
 
 import { readFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
@@ -15,6 +16,7 @@ import type { PodRoute } from './routes.ts';
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 export const LEGACY_TABLES = '/proc/net/ip_tables_names';
 const CHECK_MS = 10_000;
+const JUMP = '-A FORWARD -m comment --comment "Troupe pod network" -j ';
 
 export const forwardChainName = (bridge: string): string => `${bridge}-forward`;
 
@@ -81,18 +83,26 @@ export class ForwardChain {
       const listed = await list(program, name);
       return listed.length === rules.length + 1 ? [...rules, ...listed].join('\n') : undefined;
     };
-    if (hasJump && (await state()) === (this.applied.get(program) ?? '')) return;
+    const jump = JUMP + name;
+    const later = forward.includes(jump) ? forward.slice(forward.indexOf(jump)) : [];
+    const bypassed = later.filter((rule) => !rule.startsWith(JUMP));
+    if (hasJump && bypassed.length === 0 && (await state()) === (this.applied.get(program) ?? '')) return;
     // A node that has stopped may be removing the chain.
     if (this.options.signal.aborted) return;
     await commit(program, [
       // This creates the chain, or empties it.
       `:${name} - [0:0]`,
       ...rules.map((rule) => `-A ${name} ${rule} -j ACCEPT`),
-      ...(hasJump ? [] : [`-A FORWARD -m comment --comment "Troupe pod network" -j ${name}`]),
+      ...(hasJump ? [] : [jump]),
+      ...(bypassed.length > 0 ? [...later.filter((rule) => rule === jump).map(deletion), jump] : []),
     ]);
     this.applied.set(program, (await state()) ?? '');
     if (!hasJump)
       this.options.trace.log('info', `FORWARD drops by default: added the chain ${name} with ${program}`);
+    if (bypassed.length > 0)
+      this.options.trace.log('info', `new rules of FORWARD now decide before the chain ${name}`, {
+        rules: bypassed,
+      });
   }
 }
 
@@ -125,7 +135,7 @@ export async function removeForwardChain(bridge: string): Promise<void> {
   const name = forwardChainName(bridge);
   for (const program of await programs()) {
     if ((await list(program, name)).length === 0) continue;
-    const deletions = jumpsTo(name, await list(program, 'FORWARD')).map((rule) => rule.replace('-A', '-D'));
+    const deletions = jumpsTo(name, await list(program, 'FORWARD')).map(deletion);
     await commit(program, [...deletions, `-F ${name}`, `-X ${name}`]);
   }
 }
@@ -144,6 +154,10 @@ async function list(program: string, chain: string): Promise<string[]> {
 
 function jumpsTo(chain: string, rules: readonly string[]): string[] {
   return rules.filter((rule) => rule.endsWith(` -j ${chain}`));
+}
+
+function deletion(rule: string): string {
+  return rule.replace('-A', '-D');
 }
 
 async function commit(program: string, lines: readonly string[]): Promise<void> {

@@ -2,7 +2,7 @@
 // lowers the pod MTU when a route uses VXLAN. `reconcile` applies routes or addresses, and a route's `how` is its mode,
 // direct or VXLAN.
 
-import { policyTable } from '../firewall/table.ts';
+import { removePolicyTables } from '../firewall/real.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
@@ -105,7 +105,7 @@ export async function removePodNetwork({ directory, bridge }: NodeNetworkLocatio
   await removeForwardChain(bridge);
   await removeTable(bridge);
   await removeTable(releasedAddressTable(bridge));
-  await removeTable(policyTable(bridge), runProgram, 'inet');
+  await removePolicyTables(bridge);
   // Remove IPVS first, because the Service table records which virtual services belong to this node.
   await new IpvsKernel(bridge).remove();
   await removePacketRules(bridge);

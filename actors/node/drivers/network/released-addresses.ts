@@ -66,7 +66,11 @@ export async function rejectReleasedAddresses(options: ReleasedAddressesOptions)
         if (released.length > 0) writeAfter(Math.max(0, batchEndsAt - clock.monotonic()));
         continue;
       }
-      const { exitCode, stderr } = await run('nft', ['-f', '-'], tableText(bridge, released, now));
+      const { exitCode, stderr } = await run(
+        'nft',
+        ['-f', '-'],
+        releasedAddressScript(bridge, released, now),
+      );
       if (exitCode !== 0) throw new TroupeError('SETUP', stderr.trim());
       for (const ip of released) rejected.add(ip);
       for (const ip of now) rejected.delete(ip);
@@ -103,7 +107,11 @@ export function releasedAddressTable(bridge: string): string {
  * Returns the script that adds released IPs to the reject set and removes allocated ones. It also recreates the table
  * and chains, so it works from any previous state.
  */
-function tableText(bridge: string, released: readonly string[], allocated: readonly string[]): string {
+export function releasedAddressScript(
+  bridge: string,
+  released: readonly string[],
+  allocated: readonly string[],
+): string {
   const table = `ip ${releasedAddressTable(bridge)}`;
   const rejectChain = (chain: string, hook: string) => [
     `add chain ${table} ${chain} { type filter hook ${hook} priority filter; }`,
