@@ -71,7 +71,7 @@ export const command: CommandDefinition<WhyOptions> = {
     const events = await eventsAbout(client, object);
     const moves = movesOf(object, events);
     const warnings = currentWarnings(object, events, client.clock.now()).filter(
-      (warning) => !causes.some(({ message }) => warning.message.includes(message)),
+      (warning) => !causes.some(({ reason }) => reason === warning.reason),
     );
     if (causes.length === 0) causes.push(...warnings.splice(0, 1));
     const problems = formatCauses(causes) + warnings.map((warning) => formatCauses([warning])).join('');

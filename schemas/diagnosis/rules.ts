@@ -204,7 +204,7 @@ const loadBalancer: Rule<Kinds['services']> = (object) => {
   const { spec, status } = object;
   if (spec?.type !== 'LoadBalancer') return undefined;
   const refused = conditionOf(object, ASSIGNED, 'False');
-  if (refused) return failure('NotAssigned', refused.message);
+  if (refused) return failure('SyncLoadBalancerFailed', refused.message);
   const assigned = conditionOf(object, ASSIGNED);
   if (assigned?.reason === 'NoNode') return failure('NoNode', assigned.message);
   if (status?.loadBalancer?.ingress?.length) return undefined;

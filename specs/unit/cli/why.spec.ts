@@ -113,7 +113,7 @@ describe('the command', () => {
     await create('foreign', { loadBalancerClass: 'example.com/lb' });
     await untilPrinted(
       'why service/edge',
-      /^Service default.edge: NotAssigned: no address pool is configured.*\n$/,
+      /^Service default.edge: SyncLoadBalancerFailed: no address pool is configured.*\n$/,
     );
     await untilPrinted('why service/empty', /SelectorMatchesNoPod.*no address pool is configured/s);
     await untilPrinted('why service/foreign', /NotAssigned: .*"example.com\/lb"/);
