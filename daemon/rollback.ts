@@ -1,4 +1,6 @@
 // Rolls back a failed or interrupted `troupe up`. It undoes only the changes of that start, and keeps earlier state.
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
@@ -26,7 +28,7 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
   const context = previous && usesExternalServer(previous) ? await loadContext(paths.context) : undefined;
   const { managed: existing } = stateFiles(paths.directory, previous);
   const wasRunning = roleProcesses(paths.directory).length + serverProcesses(paths.nats).length > 0;
-  const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  const hadPods = previous !== undefined && mayHavePods(paths, previous);
   const hadUnit = hasInstalledUnit(paths.directory);
   return async (supervisor) => {
     if (!hadUnit) await removeUnit(paths.directory);
@@ -34,8 +36,7 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
     // A concurrent `troupe up` now supervises this directory, so there is nothing to roll back.
     if (roleProcesses(paths.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
     const { stopCluster, terminateRoles } = await import('./take-down.ts');
-    if (supervisor !== undefined && !wasRunning)
-      await (hadContainers ? terminateRoles : stopCluster)(options);
+    if (supervisor !== undefined && !wasRunning) await (hadPods ? terminateRoles : stopCluster)(options);
     if (context) await saveContext(paths.context, context);
     if (previous) writePlan(paths, previous);
     else if (!wasRunning) {
@@ -50,10 +51,14 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
   };
 }
 
-/** Returns true if containers may still be running, since they outlive Troupe's own processes. */
-export function mayHaveContainers({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
+/**
+ * Returns true if there may be pods that a failed start must not remove. Containers outlive Troupe's own processes, and
+ * the volumes of pods also outlive a reboot.
+ */
+export function mayHavePods({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
   if (runtime !== 'containerd') return false;
-  return (
-    criSocket !== undefined || shimsOf(containerdPaths(realNodePaths(node).containerd).socket).length > 0
-  );
+  const { containerd, volumes } = realNodePaths(node);
+  const pods = join(volumes, 'pods');
+  const hasVolumes = existsSync(pods) && readdirSync(pods).length > 0;
+  return criSocket !== undefined || hasVolumes || shimsOf(containerdPaths(containerd).socket).length > 0;
 }

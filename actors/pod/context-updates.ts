@@ -104,7 +104,7 @@ export function hasHadItsRun({ object, reported }: PodContext): boolean {
 export function contextAfterLostRun(context: PodContext, at: number): ReportedContext {
   const message = 'The container could not be located when the pod was terminated';
   const state = { terminated: { exitCode: 137, reason: 'ContainerStatusUnknown', message } };
-  const lost = (statuses: readonly ContainerStatus[]) =>
+  const lost = (statuses: readonly ContainerStatus[]): ContainerStatus[] =>
     statuses.map((one) => (one.state?.terminated ? one : { ...one, ready: false, started: false, state }));
   const { initContainerStatuses: init, containerStatuses = [] } = context.reported as PodStatus;
   const status = {

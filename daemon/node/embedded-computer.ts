@@ -13,7 +13,7 @@ import { preflight } from '../checks/preflight.ts';
 import { realProbe } from '../checks/probe.ts';
 import { type ApiSecret, apiAuthoritySecret } from '../gateway/certificates.ts';
 import { serverPaths } from '../nats-server/index.ts';
-import { mayHaveContainers } from '../rollback.ts';
+import { mayHavePods } from '../rollback.ts';
 import {
   type DirectoryLock,
   inUseError,
@@ -100,7 +100,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     unlock();
     throw error;
   }
-  const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  const hadPods = previous !== undefined && mayHavePods(paths, previous);
   let stopRotation: (() => Promise<void>) | undefined;
   let ownsNode = false;
   let keepsContainers = false;
@@ -108,7 +108,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
     natsDirectory: paths.nats,
     apiSecret: () => (options.isEphemeral ? undefined : apiAuthoritySecret(paths, plan)),
     startNode(given) {
-      ownsNode = !hadContainers;
+      ownsNode = !hadPods;
       return startRealNode({
         ...given,
         ...node,

@@ -40,7 +40,7 @@ async function started() {
       machine.runtime.losePower();
     },
     async summary(name: string) {
-      const { status } = await clock.until(client.get('pods', name));
+      const { status } = await clock.until(client.pod(name).get());
       return [status!.phase, status!.containerStatuses![0]!.restartCount];
     },
     async reasons() {
@@ -176,7 +176,7 @@ test.each(['containers', 'sandboxes'])(
       ['Failed', 0],
     ]);
     expect(starts).toHaveBeenCalledTimes(1);
-    const { status } = await clock.until(client.get('pods', 'once'));
+    const { status } = await clock.until(client.pod('once').get());
     expect(status!.containerStatuses![0]!.state).toMatchObject({
       terminated: { reason: 'ContainerStatusUnknown' },
     });
@@ -224,9 +224,43 @@ test('while a start cannot be stored, only the containers that may run again are
   await clock.until(client.create(podNamed('a-server', { nodeName: 'n1' })));
   await clock.advance(15_000);
   expect(await machine.running()).toEqual(['a-server', 'once', 'web']);
-  const { status } = await clock.until(client.get('pods', 'a-job'));
+  const { status } = await clock.until(client.pod('a-job').get());
   expect(status!.containerStatuses![0]!.state!.waiting!.message).toContain('no space left on device');
   full.mockRestore();
   await clock.advance(15_000);
   expect(await machine.running()).toEqual(['a-job', 'a-server', 'once', 'web']);
+});
+
+test('the leftovers of a pod that cannot be removed do not keep missing pods from starting', async () => {
+  const { world, clock, cutPower } = await started();
+  await cutPower();
+  const restored = new AgentMachine(world, 'bb');
+  await restored.volumes.makeDirectory('pods/gone', { mode: 0o700 });
+  jest.spyOn(restored.volumes, 'remove').mockRejectedValue(new Error('directory not empty'));
+  await restored.start('n1');
+  await clock.advance(30_000);
+  expect(await restored.running()).toEqual(['web']);
+});
+
+test('a pod that cannot be removed does not keep a deleted Node from registering again', async () => {
+  const { clock, client, removals } = await started();
+  removals.mockRejectedValue(new Error('directory not empty'));
+  await clock.until(client.delete('nodes', 'n1'));
+  await clock.advance(90_000);
+  expect(await clock.until(client.get('nodes', 'n1'))).toMatchObject({ metadata: { name: 'n1' } });
+});
+
+test('a dead sandbox that cannot be inspected is replaced', async () => {
+  const { clock, machine, cutPower } = await started();
+  await cutPower();
+  const dead = new Set((await machine.runtime.listPodSandbox()).map(({ id }) => id));
+  const inspect = machine.runtime.podSandboxStatus.bind(machine.runtime);
+  jest
+    .spyOn(machine.runtime, 'podSandboxStatus')
+    .mockImplementation((id) =>
+      dead.has(id) ? Promise.reject(new Error('no such container')) : inspect(id),
+    );
+  await machine.start('n1', SECOND_BOOT);
+  await clock.advance(30_000);
+  expect(await machine.running()).toEqual(['web']);
 });

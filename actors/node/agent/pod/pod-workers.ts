@@ -238,7 +238,7 @@ export class PodWorkers {
       .map(({ worker }) => worker.checkpoint);
   }
 
-  /** Terminates and removes a pod without reporting to its actor. The containers of a paused pod get no grace period. */
+  /** Terminates and removes a pod without reporting to its actor. A paused pod gets no grace period. */
   discard(uid: string): void {
     let entry = this.entries.get(uid);
     if (!entry || entry.isDiscarded) return;

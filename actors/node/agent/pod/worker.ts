@@ -119,6 +119,10 @@ export class PodWorker implements ContainerOwner, PodScope {
     return this.state.value === 'gone';
   }
 
+  get hasFailedRemoval(): boolean {
+    return this.state.value === 'removeBackOff';
+  }
+
   get isActive(): boolean {
     return !this.isGone && !this.isDetached;
   }

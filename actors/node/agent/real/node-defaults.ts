@@ -62,7 +62,9 @@ export function storedNodeDefaults(directory: string): NodeDefaults | undefined 
     if (version !== VERSION) throw new Error(`this release reads only version ${VERSION}`);
     return defaults;
   } catch (cause) {
-    throw new TroupeError('SETUP', `${file} cannot be read: ${(cause as Error).message}`, { cause });
+    const remedy =
+      cause instanceof SyntaxError ? '. Restore it, or delete it to get the defaults of 0.8' : '';
+    throw new TroupeError('SETUP', `${file} cannot be read: ${(cause as Error).message}${remedy}`, { cause });
   }
 }
 

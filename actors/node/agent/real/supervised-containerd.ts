@@ -1,15 +1,17 @@
 // Runs a node's private containerd, and restarts it when it exits or hangs. Its containers keep running meanwhile.
 
-import { realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import type { World } from '../../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../../messaging/retry.ts';
-import { cniConfDir } from '../../drivers/network/cni.ts';
+import { cniConfDir, releaseAllAddresses } from '../../drivers/network/cni.ts';
 import { readConfigAdditions } from '../../drivers/runtime/containerd/config-additions.ts';
 import { tryConfigAdditions } from '../../drivers/runtime/containerd/config-trial.ts';
 import { type Containerd, startContainerd } from '../../drivers/runtime/containerd/containerd.ts';
+import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
+import { describeDamage } from '../../drivers/runtime/containerd/damaged-database.ts';
 import { readRegistriesFile } from '../../drivers/runtime/containerd/registries-file.ts';
 import { connectCri } from '../../drivers/runtime/cri/cri.ts';
-import { findProgram } from '../../drivers/runtime/processes.ts';
+import { findProgram, shimsOf } from '../../drivers/runtime/processes.ts';
 import { runProgram } from '../../drivers/runtime/programs.ts';
 import { watchSilence } from '../runtime/runtime-health.ts';
 import type { NodeConfig } from './node-config.ts';
@@ -55,6 +57,9 @@ export async function superviseContainerd(
       clock,
       log,
     });
+  const own = containerdPaths(paths.containerd);
+  // Only the sandbox that has a pod IP releases it, and a containerd without a database knows none.
+  if (!existsSync(own.root) && shimsOf(own.socket).length === 0) await releaseAllAddresses(paths.cni);
   let current: Containerd = await start();
   let hasExited = false;
   const delayMs = exponential(FIRST_RESTART_MS, MAX_RESTART_MS);
@@ -66,7 +71,9 @@ export async function superviseContainerd(
     await killIfHung(current, world, signal);
     hasExited = true;
     if (clock.monotonic() - since > MAX_RESTART_MS) progressed();
-    if (!signal.aborted) trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
+    if (signal.aborted) return;
+    const error = await describeDamage(own, options.defaults.snapshotter);
+    trace.log('error', 'containerd exited unexpectedly', { process: current.pid, ...(error && { error }) });
   });
   return { socket: current.socket, release: () => current.release() };
 }

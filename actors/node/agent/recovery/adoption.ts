@@ -13,6 +13,7 @@ import type { Observation, StartedRun } from '../container/run.ts';
 import { attemptOfLogFile } from '../logs/log-parts.ts';
 import { isUid, type PodCheckpoint, readCheckpoints } from '../pod/checkpoint.ts';
 import { inspectSandbox } from '../pod/effects.ts';
+import type { SandboxInfo } from '../pod/events.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { LostRuns, RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
@@ -140,11 +141,23 @@ export async function inspectPod(
   );
   return {
     earlier: await earlierRuns(node, all, uid, newest.id),
-    sandbox: await inspectSandbox(node, newest.id),
+    sandbox: await inspectListedSandbox(node, newest),
     ready: newest.state === 'ready',
     sandboxes: sandboxes.map(({ id }) => id),
     containers,
   };
+}
+
+/** A dead sandbox is only replaced or removed, so its listing is enough if the runtime has lost a part of it. */
+function inspectListedSandbox(
+  node: NodeScope,
+  { id, attempt, createdAt, state }: Sandbox,
+): Promise<SandboxInfo> {
+  return inspectSandbox(node, id).catch((error: unknown) => {
+    if (state === 'ready' || runtimeErrorKind(error) === 'timeout') throw error;
+    node.trace.log('warn', 'failed to inspect a dead sandbox', { id, error: String(error) });
+    return { id, attempt, createdAt, ips: [] };
+  });
 }
 
 /** The last run of each container in the pod's older sandboxes. */

@@ -69,14 +69,25 @@ export class OrphanCollector {
       if (this.hasReportedMissing && this.orphanedUids(inventory).length === 0) continue;
       const bound = await this.fetchBoundPods();
       if (!bound) return;
-      for (const uid of this.orphanedUids(inventory)) {
-        const pod = bound.get(uid);
-        if (pod) await this.adopt(pod, inventory);
-        else await this.remove(uid, inventory);
-      }
-      if (!this.hasReportedMissing) await this.reportMissing(bound.values());
+      const orphans = this.orphanedUids(inventory);
+      for (const pod of orphans.flatMap((uid) => bound.get(uid) ?? []))
+        await this.adopt(pod, inventory).catch(this.logFailure('adopt', pod.metadata.uid));
+      // A pod that could not be adopted is not missing: its containers may run.
+      const others = [...bound].flatMap(([uid, pod]) => (orphans.includes(uid) ? [] : pod));
+      if (!this.hasReportedMissing) await this.reportMissing(others);
       this.hasReportedMissing = true;
+      for (const uid of orphans.filter((one) => !bound.has(one)))
+        await this.remove(uid, inventory).catch(this.logFailure('remove', uid));
     }
+  }
+
+  /** One pod's failure does not hold up the others. The next listing tries again. */
+  private logFailure(verb: string, uid: string | undefined): (error: unknown) => void {
+    const { signal, trace } = this.node;
+    return (error) => {
+      if (!signal.aborted)
+        trace.log('warn', `failed to ${verb} an orphaned pod`, { uid, error: String(error) });
+    };
   }
 
   private async reportMissing(bound: Iterable<Pod>): Promise<void> {

@@ -4,8 +4,8 @@
 // subscribes to the bus nor runs pods.
 //
 // A computer that is refused the name starts nothing, stops reporting and asks again. The refusal alone does not show a
-// rival: after a power cut, the holder is this computer's former boot until the hosts have missed its heartbeats. So the
-// computer is *displaced*, and stops its containers, only once the holder is known to be another one.
+// rival: after a power cut, the holder is this computer's former boot until the hosts have missed its heartbeats. So
+// the computer is *displaced*, and stops its containers, only once the holder is known to be another one.
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Random } from '../../../../messaging/ports.ts';
@@ -269,7 +269,9 @@ export class Membership {
     this.releaseName();
     await this.save({ epoch: undefined });
     await adopted();
-    while (podWorkers.size > 0 && !signal.aborted && !(await this.nodeExists())) {
+    // A pod whose cleanup fails has no running container, and must not keep the node away.
+    const hasPods = () => [...podWorkers.workers()].some(({ hasFailedRemoval }) => !hasFailedRemoval);
+    while (hasPods() && !signal.aborted && !(await this.nodeExists())) {
       podWorkers.confirm();
       await clock.sleep(REMOVAL_POLL_MS, signal);
     }

@@ -43,6 +43,11 @@ export function ipamDir(directory: string, network: string): string {
 
 const ipamRoot = (directory: string) => path.join(directory, 'ipam');
 
+/** No pod of the node may be running. */
+export function releaseAllAddresses(directory: string): Promise<void> {
+  return rm(ipamRoot(directory), { recursive: true, force: true });
+}
+
 /**
  * Writes the configuration, enables IP forwarding and returns the configuration directory. Idempotent. Fails with
  * `SETUP` if the bridge name is invalid.

@@ -45,6 +45,7 @@ import { DriverSecrets } from './csi/secrets.ts';
 import { removeSnapshot, takeSnapshot } from './csi/snapshots.ts';
 import { CsiVolumes, exists } from './csi/volumes.ts';
 import { fileSystemStats, reallocateDiskSpace } from './disk-space.ts';
+import { moveCopyAside } from './real-copies.ts';
 import { applyFsGroup, supportsFsGroup } from './real-group.ts';
 import { createDiskImage, growImage, releaseImage } from './real-images.ts';
 import { isSupported, nfsKind, pathKind, removeIfEmpty, type VolumeKind } from './real-kinds.ts';
@@ -63,6 +64,7 @@ import { limitDirectory, projectQuotaMount } from './real-quota.ts';
 import { ResticSnapshots } from './real-snapshots/snapshots.ts';
 
 const STAGED = 'staged';
+const COPIES = 'copies';
 /** Writable for any container user. */
 const WORLD_WRITABLE_MODE = 0o777;
 
@@ -99,6 +101,7 @@ class RealStorage implements InternalStorage {
   private readonly directory: string;
   private readonly folder: string | undefined;
   private readonly volumes: Volumes;
+  private readonly trace: Trace;
   private readonly evictionBytes: RealStorageOptions['evictionBytes'];
   private readonly drivers: CsiDrivers;
   private readonly csi: CsiVolumes;
@@ -112,6 +115,7 @@ class RealStorage implements InternalStorage {
     this.directory = directory;
     this.folder = folder;
     this.volumes = volumes;
+    this.trace = trace;
     this.evictionBytes = evictionBytes;
     this.snapshots = new ResticSnapshots(directory, clock, evictionBytes);
     const onChange = () => {
@@ -270,6 +274,7 @@ class RealStorage implements InternalStorage {
     if (isOwnImage && (await userPaths.isPresent(path))) await reallocateDiskSpace(path);
     // `discard` would release the space that is reserved for the image.
     const mountOptions = volume.mountOptions.filter((option) => !isOwnImage || option !== 'discard');
+    if (!volume.source.csi) await this.clearMountPoint(volume, this.stagingPathOf(volume).staged);
     await this.kindOf(volume).stage({ ...volume, mountOptions }, this.stagingPathOf(volume));
   }
 
@@ -280,6 +285,7 @@ class RealStorage implements InternalStorage {
       await mkdir(dirname(source), { recursive: true, mode: PRIVATE_MODE });
       await symlink(target, source);
     }
+    if (!volume.source.csi) await this.clearMountPoint(volume, target);
     await this.kindOf(volume).publish(volume, { ...this.stagingPathOf(volume), target }, use);
     const { csi } = volume.source;
     if (csi && !(await this.isPublished(path))) {
@@ -325,7 +331,9 @@ class RealStorage implements InternalStorage {
     const source = this.volumes.absolute(path);
     const target = this.targetOf(volume, path);
     if (!(await this.isUnused(volume, source)))
-      await this.kindOf(volume).unpublish(volume, { ...this.stagingPathOf(volume), target });
+      await this.tearDown(volume, target, () =>
+        this.kindOf(volume).unpublish(volume, { ...this.stagingPathOf(volume), target }),
+      );
     if (target !== source) {
       await removeIfEmpty(dirname(target));
       if (await exists(source)) await unlink(source);
@@ -337,13 +345,35 @@ class RealStorage implements InternalStorage {
   async unstage(volume: NodeVolume): Promise<void> {
     if (!isSupported(volume)) return;
     const at = this.stagingPathOf(volume);
-    await this.kindOf(volume).unstage(volume, at);
+    await this.tearDown(volume, at.staged, () => this.kindOf(volume).unstage(volume, at));
     if (this.kubeletRootOf(volume) !== undefined) await removeIfEmpty(dirname(at.staged));
   }
 
   close(): void {
     this.drivers.close();
     this.snapshots.close();
+  }
+
+  /** A CSI driver may keep its own files at a mount point, so they move only when it fails to remove them. */
+  private async tearDown(volume: NodeVolume, point: string, unmount: () => Promise<void>): Promise<void> {
+    try {
+      await unmount();
+    } catch (error) {
+      if (!/not empty/i.test(String(error)) || !(await this.clearMountPoint(volume, point))) throw error;
+      await unmount();
+    }
+  }
+
+  /** Resolves to true if the mount point had a copy of the volume. */
+  private async clearMountPoint({ name }: NodeVolume, point: string): Promise<boolean> {
+    const path = await moveCopyAside(point, this.volumes.absolute(COPIES), name);
+    if (path !== undefined)
+      this.trace.log(
+        'warn',
+        'moved the files of an unused mount point aside: delete them if the volume has its data',
+        { volume: name, path },
+      );
+    return path !== undefined;
   }
 
   private async limit(path: string, sizeBytes: number, folder = dirname(path)): Promise<void> {

@@ -111,6 +111,8 @@ class RealVolumes implements Volumes {
     const target = this.absolute(path);
     this.assertMountsVisible();
     if (await isMounted(target)) return false;
+    // A file backup has what was in memory, such as Secrets. Under the new mount, it would stay on disk unseen.
+    await this.remove(path);
     await mkdir(target, { recursive: true, mode: PRIVATE_MODE });
     const { mode, group } = owner;
     const options = [`mode=${directoryMode(mode, group).toString(8)}`];

@@ -6,8 +6,9 @@
 // namespace of its surviving shims, so that containers keep running.
 
 import { spawn } from 'node:child_process';
-import { chmod, mkdir, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
+import { writeDurably } from '../../../../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { poll } from '../../../../../messaging/retry.ts';
 import { isExiting } from '../../../../../messaging/system/process-state.ts';
@@ -35,6 +36,7 @@ import {
   type RuntimeDefaults,
   type UserSettings,
 } from './containerd-config.ts';
+import { describeDamage } from './damaged-database.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
 import { hostsFiles, writeHostsFiles } from './registry-hosts.ts';
@@ -194,6 +196,8 @@ export async function launchContainerd(
   if (!(await waitUntilReady(paths, clock, () => isAlive))) {
     const text = await lastLines(paths.log);
     if (isAlive) await terminateContainerd(paths, pid, clock);
+    const damage = await describeDamage(paths, defaults?.snapshotter);
+    if (damage) throw setupError('containerd cannot start', damage);
     throw setupError(
       `containerd ${isAlive ? 'did not become ready' : 'exited immediately'}`,
       `Last lines of ${paths.log}:\n${text}`,
@@ -297,8 +301,8 @@ async function writeConfig(paths: ContainerdPaths, options: ContainerdOptions): 
     defaults: options.defaults,
     ociRuntimes,
   });
-  await writeFile(paths.config, text, { mode: 0o600 });
-  await chmod(paths.config, 0o600);
+  // `troupe stop` starts containerd with this file, also after a power cut.
+  await writeDurably(paths.config, text);
 }
 
 async function cniBinDir(): Promise<string> {
