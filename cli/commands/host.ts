@@ -10,6 +10,7 @@ import { runHost } from '../../daemon/host-process.ts';
 import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -89,6 +90,7 @@ export const command: CommandDefinition<HostFlags> = {
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     limitHeapGrowth();
     collectStreamBuffers();
+    answerWatchdog();
     await runHost({
       name,
       contextFile,

@@ -9,6 +9,7 @@ import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
 import { runNode } from '../../daemon/node/node-process.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../join/command.ts';
@@ -53,6 +54,7 @@ export const command: CommandDefinition<NodeFlags> = {
     const given = await givenNodeConnection(session, cluster, hasContext);
     await joinIfNeeded({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
     collectStreamBuffers();
+    answerWatchdog();
     await runNode({
       name,
       contextFile,

@@ -103,9 +103,9 @@ export interface TerminateOptions {
 /** Terminates processes with SIGTERM, then SIGKILL after the grace period. Ignores those that have already exited. */
 export async function terminateProcesses(pids: readonly number[], options: TerminateOptions): Promise<void> {
   const { clock, withinMs } = options;
-  for (const pid of pids) signal(pid, 'SIGTERM');
+  for (const pid of pids) signalProcess(pid, 'SIGTERM');
   if (await waitForExit(pids, clock, withinMs)) return;
-  for (const pid of pids) signal(pid, 'SIGKILL');
+  for (const pid of pids) signalProcess(pid, 'SIGKILL');
   await waitForExit(pids, clock, 5_000);
 }
 
@@ -118,7 +118,8 @@ async function waitForExit(pids: readonly number[], clock: Clock, withinMs: numb
   return true;
 }
 
-function signal(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
+/** Ignores a process that has exited. */
+export function signalProcess(pid: number, name: 'SIGTERM' | 'SIGKILL'): void {
   try {
     process.kill(pid, name);
   } catch (error) {

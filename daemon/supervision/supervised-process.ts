@@ -19,13 +19,14 @@ import { ensurePrepared } from '../store/private-store.ts';
 import { CheckpointRecorder } from '../store/recorder.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { type SupervisedProcess, UNEXPECTED_EXIT } from './restart-loop.ts';
-import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
+import { isAlive, type Role, roleArguments, roleProcesses, signalProcess } from './roles.ts';
+import { KEEP_STOPPED, untilHung, WATCHDOG_LIMITS, watchdogEnvironment, watchedProcess } from './watchdog.ts';
 
 const POLL_MS = 200;
 /** How often the server's certificate is checked for renewal. */
 const RENEW_MS = 86_400_000;
 
-/** A Troupe host or agent, in its own process group and with its own log file. */
+/** A Troupe host or agent, in its own process group and with its own log file. It is killed if it hangs. */
 export class SupervisedRole implements SupervisedProcess {
   readonly name: Role;
   pid: number | undefined;
@@ -51,15 +52,34 @@ export class SupervisedRole implements SupervisedProcess {
   }
 
   async waitForExit(signal: AbortSignal): Promise<string> {
+    const exited = new AbortController();
+    const [wasHung] = await Promise.all([
+      this.#killIfHung(exited.signal),
+      this.#untilExit(signal).finally(() => exited.abort()),
+    ]);
+    return wasHung
+      ? `was not responding for ${WATCHDOG_LIMITS.hungMs / 1_000} s, and was killed`
+      : UNEXPECTED_EXIT;
+  }
+
+  async #untilExit(signal: AbortSignal): Promise<void> {
     if (this.#spawned) {
       await unlessAborted(this.#spawned.exit, signal);
-      this.#spawned.unref();
-      return UNEXPECTED_EXIT;
+      return this.#spawned.unref();
     }
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
       await this.#clock.sleep(POLL_MS, signal);
     }
-    return UNEXPECTED_EXIT;
+  }
+
+  /** A hung process would not handle SIGTERM. */
+  async #killIfHung(signal: AbortSignal): Promise<boolean> {
+    const { pid } = this;
+    if (pid === undefined) return false;
+    const options = { clock: this.#clock, signal, keepsStopped: KEEP_STOPPED in process.env };
+    const isHung = await untilHung(watchedProcess(pid, signal), options);
+    if (isHung) signalProcess(pid, 'SIGKILL');
+    return isHung;
   }
 }
 
@@ -77,6 +97,7 @@ const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
 export function spawnRole(role: Role, args: readonly string[], paths: StateDirectory): SpawnedProcess {
   const log = openLog(paths.log(role));
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
+  if (role === 'host' || role === 'node') Object.assign(env, watchdogEnvironment());
   const child = spawnTracked(paths.directory, role, (stdin) =>
     spawn(process.execPath, roleArguments(role, paths.directory, args), {
       detached: true,

@@ -1,6 +1,6 @@
-// Keeps a cluster's processes running: logs each exit and restarts the process with exponential backoff. It makes no
-// decisions about actors or pods. It can be killed at any time, and the next supervisor adopts the processes that are
-// still running.
+// Keeps a cluster's processes running: logs each exit or hang, and restarts the process with exponential backoff. It
+// makes no decisions about actors or pods. It can be killed at any time, and the next supervisor adopts the processes
+// that are still running.
 
 import { join } from 'node:path';
 import { protectFromOomKiller } from '../../actors/node/drivers/runtime/oom-score.ts';

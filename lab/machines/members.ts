@@ -7,6 +7,7 @@ import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Step } from '../../daemon/reporting.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { programPath, roleArguments, SUPERVISE } from '../../daemon/supervision/roles.ts';
+import { KEEP_STOPPED } from '../../daemon/supervision/watchdog.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -33,11 +34,12 @@ interface WaitOptions {
   readonly signal: AbortSignal;
 }
 
-/** The variables from which a member's processes get the machine's clock and the lab's nats-server. */
+/** The variables from which a member's processes get the machine's clock and the lab's nats-server, and stay paused. */
 export function memberEnvironment(plan: LabPlan, name: string): Record<string, string> {
   const flags = installClock(labPaths(plan.directory).machine(name));
   return {
     NODE_OPTIONS: flags.map((flag) => JSON.stringify(flag)).join(' '),
+    [KEEP_STOPPED]: '1',
     ...(plan.natsServer && { NATS_SERVER: plan.natsServer }),
   };
 }

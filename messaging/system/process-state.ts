@@ -28,15 +28,20 @@ export interface ProcessStat {
   readonly parent: number;
   readonly flags: number;
   readonly threads: number;
+  /** Clock ticks of CPU time outside the kernel. */
+  readonly userTicks: number;
   /** Clock ticks since boot. Distinguishes processes that had the same pid. */
   readonly startedAt: string;
 }
 
-/** Reads /proc/PID/stat; undefined if there is no such process. */
-export function statOf(pid: number): ProcessStat | undefined {
+/** Reads /proc/PID/stat, or that of one thread; undefined if there is no such process. */
+export function statOf(pid: number, thread?: number): ProcessStat | undefined {
   let text: string;
   try {
-    text = readFileSync(`/proc/${pid}/stat`, 'utf8');
+    text = readFileSync(
+      thread === undefined ? `/proc/${pid}/stat` : `/proc/${pid}/task/${thread}/stat`,
+      'utf8',
+    );
   } catch {
     return undefined;
   }
@@ -45,5 +50,5 @@ export function statOf(pid: number): ProcessStat | undefined {
   const [state, startedAt] = [fields[0], fields[19]];
   if (!state || startedAt === undefined) return undefined;
   const [parent, flags, threads] = [Number(fields[1]), Number(fields[6]), Number(fields[17])];
-  return { state, parent, flags, threads, startedAt };
+  return { state, parent, flags, threads, userTicks: Number(fields[11]), startedAt };
 }
