@@ -43,6 +43,7 @@ import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { GARBAGE_COLLECTOR, type OptionalController, withoutController } from './disabled-controllers.ts';
 import { nodeActor } from './node/actor.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
+import { nodeFamilies } from './node/metrics.ts';
 import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
 import {
@@ -182,6 +183,8 @@ export interface StartHostOptions
   readonly apiOnly?: boolean;
   /** @internal Runs in addition to the built-in admission plugins. */
   readonly extraPlugin?: AdmissionPlugin;
+  /** @internal The metrics of the host's computer. */
+  readonly computerFamilies?: () => Promise<Family[]>;
   /** @internal The plurals of the built-in kinds to start. Default: all. */
   readonly builtInKinds?: readonly string[];
   /**
@@ -327,7 +330,7 @@ async function start(options: StartHostOptions): Promise<RunningHost> {
     throw error;
   }
   kernel.stopped.addEventListener('abort', kinds.crash);
-  serveHostMetrics([kernel, ...kinds.hosts], kernel.name, () => objectFamilies(kernel));
+  serveHostMetrics([kernel, ...kinds.hosts], kernel.name, () => otherFamilies(kernel, options));
   const stop = () =>
     Promise.all([kinds.stop(), hosting.drain()])
       .then(() => {})
@@ -381,7 +384,8 @@ async function createInitialObjects(
   });
 }
 
-/** The metrics that describe single objects. */
-function objectFamilies(host: Host): Family[] {
-  return [...consumerFamilies(host), ...snapshotFamilies(host)];
+/** The metrics that describe single objects, and those of the computer. */
+async function otherFamilies(host: Host, { computerFamilies }: StartHostOptions): Promise<Family[]> {
+  const computer = (await computerFamilies?.()) ?? [];
+  return [...consumerFamilies(host), ...snapshotFamilies(host), ...nodeFamilies(host), ...computer];
 }

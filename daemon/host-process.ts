@@ -13,6 +13,7 @@ import { jetStreamOf } from '../messaging/jetstream.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { diskGauge } from '../messaging/nats-server/disk-space.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
+import type { Family } from '../messaging/telemetry/metrics.ts';
 import { openAuditLog } from './audit/open.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { ImageDelivery } from './image-delivery.ts';
@@ -79,7 +80,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       defaultStorageClass: true,
       defaultPool: inDocker()?.defaultPool,
       ...hostStoreOptions(options),
-      ...{ ...given, apiOnly: options.apiOnly },
+      ...{ ...given, apiOnly: options.apiOnly, computerFamilies: backupFamilies(options) },
     });
     // After a failure, the host's timers would keep the process alive, and the supervisor would never restart it.
     stopping.signal.addEventListener('abort', () => host.kernel.stopped.aborted || host.crash());
@@ -146,6 +147,20 @@ function hostStoreOptions({
   return paths && plan?.privateServer
     ? { freeDiskBytes: diskGauge(paths.nats, clock) }
     : { isStoreExternal: true };
+}
+
+/** Undefined unless this computer has a backup schedule. Its code loads at the first scrape. */
+function backupFamilies({ directory, clock }: HostProcessOptions): (() => Promise<Family[]>) | undefined {
+  const paths = directory === undefined ? undefined : statePaths(directory);
+  const plan = paths && readPlan(paths);
+  if (!paths || !plan?.backups) return undefined;
+  const startedAt = clock.now();
+  let collect: (() => Promise<Family[]>) | undefined;
+  return async () => {
+    const { backupMetrics } = await import('./store/backup-metrics.ts');
+    collect ??= backupMetrics(paths, plan, clock, startedAt);
+    return collect();
+  };
 }
 
 async function connectHost(options: HostProcessOptions): Promise<ConnectedWorld> {

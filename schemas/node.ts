@@ -3,6 +3,7 @@
 import type * as t from 'io-ts';
 import { isNetwork, NOT_NETWORK } from './addresses.ts';
 import { NODE_COLUMNS } from './columns/core.ts';
+import { findCondition } from './conditions.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -54,6 +55,31 @@ export const LOAD_BALANCERS_UNAVAILABLE = 'LoadBalancersUnavailable';
 export const HEARTBEAT_LATE = 'HeartbeatLate';
 /** The condition of a node that cannot reach the pods of another ready node. */
 export const POD_NETWORK_UNAVAILABLE = 'PodNetworkUnavailable';
+/** The condition of a node whose DNS server does not serve its pods. */
+export const DNS_UNAVAILABLE = 'DNSUnavailable';
+/** The condition of a node on which a network or FUSE file system hangs. */
+export const SHARES_UNAVAILABLE = 'SharesUnavailable';
+
+/** The conditions that are true while a node has a problem. Those that other programs add have no known meaning. */
+const PROBLEMS = [
+  'MemoryPressure',
+  'DiskPressure',
+  'PIDPressure',
+  'NetworkUnavailable',
+  'ServicesUnavailable',
+  'NetworkPolicyUnavailable',
+  POD_NETWORK_UNAVAILABLE,
+  LOAD_BALANCERS_UNAVAILABLE,
+  DNS_UNAVAILABLE,
+  SHARES_UNAVAILABLE,
+];
+
+/** The problems that a node reports besides not being Ready. A silent node has none, since its report is outdated. */
+export function nodeProblems({ status }: Node): NodeCondition[] {
+  const conditions = status?.conditions ?? [];
+  if (findCondition(conditions, 'Ready', 'Unknown')) return [];
+  return conditions.filter((one) => one.status === 'True' && PROBLEMS.includes(one.type));
+}
 
 const systemInfo = struct(
   'NodeSystemInfo',

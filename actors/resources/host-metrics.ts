@@ -40,14 +40,14 @@ const statesByHost = new WeakMap<Host, Map<string, ActorStates>>();
 export function serveHostMetrics(
   hosts: readonly Host[],
   name = hosts[0]!.name,
-  kindFamilies = (): Family[] => [],
+  otherFamilies = async (): Promise<Family[]> => [],
 ): void {
   const { world, subjects, stopped } = hosts[0]!;
   if (stopped.aborted) return;
   let collecting: Promise<Family[]> | undefined;
   const collect = () => {
-    collecting ??= hostFamilies(hosts)
-      .then((own) => [...own, ...kindFamilies()])
+    collecting ??= Promise.all([hostFamilies(hosts), otherFamilies()])
+      .then((families) => families.flat())
       .finally(() => {
         collecting = undefined;
       });

@@ -17,8 +17,9 @@ import { hasCode, orElse } from '../../schemas/errors.ts';
 import { withoutSecrets } from '../errors.ts';
 import { accountChecks } from './account-checks.ts';
 import { expiryChecks } from './expiry-checks.ts';
+import { ownNodeChecks } from './node-checks.ts';
+import { objectChecks } from './object-checks.ts';
 import { lostQuorum, quorumChecks } from './quorum-check.ts';
-import { recoveryChecks } from './recovery-checks.ts';
 import { retentionChecks } from './retention-checks.ts';
 import { streamChecks } from './stream-checks.ts';
 
@@ -118,7 +119,9 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
           return [lostQuorum(`JetStream has no leader: ${error.message}`, natsDirectory)];
         },
       );
-      return [...checks, ...store];
+      const isOwnCredential = plan?.joined?.role === 'node' && !store.some(({ name }) => name === 'nodes');
+      const own = isOwnCredential ? await ownNodeChecks(world, context!.cluster, plan.joined!.name) : [];
+      return [...checks, ...store, ...own];
     } finally {
       await nats.close();
     }
@@ -142,7 +145,7 @@ async function storeChecks(world: World, cluster: string, clientFlags: string): 
       ...(exists ? await expiryChecks(world, cluster) : []),
       ...(await streamChecks(world.bus, cluster)),
       await consumerCheck(world, cluster),
-      ...(exists ? await recoveryChecks(await world.store.bucket(objects), clientFlags) : []),
+      ...(exists ? await objectChecks(world, cluster, clientFlags) : []),
     ];
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error;

@@ -3,8 +3,7 @@ import { DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts'
 import { type Check, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
-import type { Snapshot, StoredRecord } from '../../daemon/store/snapshot.ts';
-import type { Bucket } from '../../messaging/ports.ts';
+import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -13,26 +12,12 @@ import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
 import { pathOf } from '../volumes/objects.ts';
 
 const SNAPSHOTS = 'volume snapshots';
-const PLURALS = ['volumesnapshotclasses', 'volumesnapshots', 'persistentvolumeclaims', 'pods'];
 const PULL_FAILURES = ['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull'];
-const READ_MS = 30_000;
 
 type Records = Pick<Snapshot, 'records'>;
 
-/** Reads the store, so it needs no host. `location` has the flags with which a client reaches the cluster. */
-export async function recoveryChecks(bucket: Bucket, location: string): Promise<Check[]> {
-  const entries = new Map<string, StoredRecord>();
-  const signal = AbortSignal.timeout(READ_MS);
-  for (const plural of PLURALS) {
-    for await (const event of bucket.watch({ filter: `${plural}.>`, signal })) {
-      if (event.type === 'current') break;
-      if (event.entry.operation === 'put') entries.set(event.entry.key, event.entry);
-      else entries.delete(event.entry.key);
-    }
-  }
-  if (signal.aborted)
-    return [warning(SNAPSHOTS, 'not checked, nor images: the store did not respond in time')];
-  const stored = { records: [...entries.values()] };
+/** `location` has the flags with which a client reaches the cluster. */
+export function recoveryChecks(stored: Records, location: string): Check[] {
   return [...snapshotWarnings(stored, location), ...imageWarnings(stored, location)];
 }
 

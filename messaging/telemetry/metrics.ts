@@ -125,5 +125,11 @@ export function processFamilies(): Family[] {
     family('gauge', 'build_info', 'The version of Troupe.', [{ labels: { version: VERSION }, value: 1 }]),
     single('counter', 'process_cpu_seconds_total', 'CPU time of the process.', (user + system) / 1e6),
     single('gauge', 'process_resident_memory_bytes', 'Memory of the process.', process.memoryUsage.rss()),
+    single(
+      'gauge',
+      'process_start_time_seconds',
+      'When the process started.',
+      performance.timeOrigin / 1_000,
+    ),
   ];
 }

@@ -3,7 +3,7 @@
 import { stuckConditionOf } from '../custom/stuck.ts';
 import type { Kinds } from '../kind-types.ts';
 import { BUILT_IN } from '../kinds.ts';
-import { HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE } from '../node.ts';
+import { DNS_UNAVAILABLE, HEARTBEAT_LATE, POD_NETWORK_UNAVAILABLE, SHARES_UNAVAILABLE } from '../node.ts';
 import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { matches, selectorOf } from '../selector.ts';
@@ -263,6 +263,8 @@ const node: Rule<KubeObject> = (object) => {
     'PIDPressure',
     POD_NETWORK_UNAVAILABLE,
     'NetworkPolicyUnavailable',
+    DNS_UNAVAILABLE,
+    SHARES_UNAVAILABLE,
   ].find((one) => conditionOf(object, one));
   return type ? failure(type, conditionOf(object, type)!.message) : undefined;
 };

@@ -1,6 +1,6 @@
 // The real volume adapters on a FUSE share that hangs. Nothing runs beside it, since the whole machine sees the mount.
 import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
-import { checkAnswers, SHARE_LIMITS } from '../../actors/node/drivers/files/real-shares.ts';
+import { checkAnswers, findHungShares, SHARE_LIMITS } from '../../actors/node/drivers/files/real-shares.ts';
 import { mount, mountsBelow, unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { allProcesses, commandLine } from '../../actors/node/drivers/runtime/processes.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
@@ -52,6 +52,20 @@ function requestOf(name: string, provisioner: string): any {
   const modes = { accessModes: ['ReadWriteOnce'], volumeMode: 'Filesystem' };
   return { name, provisioner, parameters: {}, source: {}, sizeBytes: 2 ** 24, ...modes };
 }
+
+test('a hung share is found through a volume or a host path, and until it answers again', async () => {
+  const find = (...paths: string[]) => findHungShares(`${root}/volumes`, paths);
+  const hung = [expect.stringMatching(/exported-.* \(fuse/)];
+  hang();
+  expect(await find('/etc')).toEqual([]);
+  expect(await find(`${share.path}/data`)).toEqual(hung);
+  expect(await find()).toEqual(hung);
+  await resume();
+  expect(await find()).toEqual([]);
+  await storage.publish(volumeOf('local', { local: { path: share.path } }), 'claims/a/data', USE);
+  hang();
+  expect(await find()).toEqual(hung);
+}, 60_000);
 
 test('each call on a hung share fails with the cause, and works when the share returns', async () => {
   const { path } = share;

@@ -1,13 +1,12 @@
 // The alert rules of the package, run by promtool on the series that an app reports.
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { defineKind } from 'troupe/actors';
 import { createMachine } from 'xstate';
 import { metricsOf } from '../../library/actors/tier.ts';
 import { Projections } from '../../library/projection/projections.ts';
 import { meteredService } from '../support/growth/service.ts';
+import { expectRulesPass } from '../support/prometheus.ts';
 
 const RULES = resolve('examples/monitoring/actor-alerts.yaml');
 const ALERTS = {
@@ -71,18 +70,37 @@ test('each alert fires for its sort of failure, and none for a healthy app', asy
     scenario(changed(/fault="missing"/, '0x10 1x70'), 'TroupeIndexRepaired'),
     ...Object.entries(ALERTS).map(([alert, pattern]) => scenario(changed(pattern, '3'), alert)),
   ];
-  const shipped = [...readFileSync(RULES, 'utf8').matchAll(/alert: (\w+)/g)].map(([, name]) => name);
-  expect(tests.map(({ name }) => name).sort()).toEqual([...shipped, 'healthy'].sort());
-  const directory = mkdtempSync(join(tmpdir(), 'troupe-alerts-'));
-  try {
-    const file = join(directory, 'tests.yaml');
-    writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: '30s', tests }));
-    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
-    expect({ status, output: stdout + stderr }).toEqual({
-      status: 0,
-      output: expect.stringContaining('SUCCESS'),
-    });
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  expect(tests.map(({ name }) => name).sort()).toEqual([...alertsIn(RULES), 'healthy'].sort());
+  expectRulesPass(RULES, tests);
 });
+
+test('each alert of a cluster fires for its fault, and none for a passing one', () => {
+  const rules = resolve('examples/monitoring/cluster-alerts.yaml');
+  const problem = (condition: string) => `troupe_node_problem{node="n1",condition="${condition}"}`;
+  const ready = 'troupe_node_ready{node="n1"}';
+  const crashing = 'troupe_container_crash_looping{namespace="shop",pod="web",container="main"}';
+  const started = 'troupe_process_start_time_seconds{instance="n1"}';
+  const overdue = 'troupe_backup_overdue_seconds{instance="h1",location="directory"}';
+  const tests = [
+    scenario([
+      [ready, '1x64 0x5'],
+      [problem('DNSUnavailable'), '_x69 1x1'],
+      [crashing, '_x50 1x4 stale'],
+      [started, '1x60 2x5 3x10'],
+      [overdue, '600'],
+    ]),
+    scenario([[ready, '0']], 'TroupeNodeNotReady'),
+    scenario([[problem('DNSUnavailable'), '1']], 'TroupeNodeDNSFailing'),
+    scenario([[problem('SharesUnavailable'), '1']], 'TroupeNodeShareHung'),
+    scenario([[problem('DiskPressure'), '1']], 'TroupeNodeProblem'),
+    scenario([[crashing, '1x3 stale _x3 '.repeat(10).trim()]], 'TroupePodCrashLooping'),
+    scenario([[started, '0+30x80']], 'TroupeProcessRestarting'),
+    scenario([[overdue, '3601']], 'TroupeBackupOverdue'),
+  ];
+  expect(tests.map(({ name }) => name).sort()).toEqual([...alertsIn(rules), 'healthy'].sort());
+  expectRulesPass(rules, tests);
+});
+
+function alertsIn(rules: string): string[] {
+  return [...readFileSync(rules, 'utf8').matchAll(/alert: (\w+)/g)].map(([, name]) => name!);
+}

@@ -1,22 +1,19 @@
 // The monitoring guide on a detached cluster with containerd, a joined host and a joined node. Prometheus
 // scrapes it, and an OTLP endpoint on loopback receives its traces.
-import { execFile, execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile, execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
-import { parse } from 'yaml';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
 import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
-import { freePort } from '../../messaging/nats-server/process.ts';
 import { startCollector } from '../support/collector.ts';
 import { condaProgram } from '../support/conda-programs.ts';
-import { kubectl } from '../support/kubectl.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
 import { waitLimit } from '../support/load.ts';
+import { followGuide, SHIPPED_RULES, startPrometheus } from '../support/prometheus.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { ancestry, metric, stages, webDeployment } from '../support/telemetry.ts';
 
@@ -211,21 +208,11 @@ describe("with the guide's commands and configuration", () => {
   let podJob: string;
 
   beforeAll(async () => {
-    const { kubeconfig } = statePaths(cluster.directory);
-    const { host } = new URL(parse(await readFile(kubeconfig, 'utf8')).clusters[0].cluster.server);
-    const guide = (await readFile('docs/operations/monitoring.md', 'utf8')).split(
-      '### Scrape with Prometheus',
-    )[1]!;
-    const blocks = [...guide.matchAll(/```\w+\n([^`]+)```/g)].map(([, text]) =>
-      text!.replaceAll('/etc/prometheus', work).replaceAll('127.0.0.1:6443', host),
-    );
-    [ownJobs, podJob] = [blocks[1]!, blocks[2]!];
-    const env = { PATH: process.env.PATH, HOME: work, KUBECONFIG: kubeconfig };
-    await run('sh', ['-ec', blocks[0]!.replace(/^kubectl/gm, kubectl)], { env });
+    ({ ownJobs, podJob } = await followGuide(cluster.directory, work));
   });
 
   test("Debian's Prometheus scrapes the gateway, the hosts and the agents", async () => {
-    await using prometheus = await startPrometheus('prometheus', ownJobs);
+    await using prometheus = await startPrometheus('prometheus', SHIPPED_RULES + ownJobs, work);
     const { query, becomes } = prometheus;
     await becomes('count(up == 1) == 7');
     await becomes(
@@ -239,11 +226,13 @@ describe("with the guide's commands and configuration", () => {
     await becomes('troupe_pod_start_duration_seconds_sum{instance="n1"} > 0');
     await becomes('troupe_gateway_requests_total{verb="create",resource="deployments",code="201"} == 1');
     await becomes('min(troupe_store_size_bytes) > 10000');
+    await becomes('count(troupe_node_ready) == 2 and sum(troupe_node_ready) == 2');
+    await becomes('absent(ALERTS)');
     expect(prometheus.log()).not.toMatch(/level=(warn|error)/);
   }, 120_000);
 
   test('kubernetes_sd discovers a pod, and one that is created later', async () => {
-    await using prometheus = await startPrometheus(UPSTREAM_PROMETHEUS, ownJobs + podJob);
+    await using prometheus = await startPrometheus(UPSTREAM_PROMETHEUS, ownJobs + podJob, work);
     expect(await prometheus.becomes('shop_orders == 42')).toMatchObject({
       metric: { pod: expect.stringMatching(/^shop-/) },
     });
@@ -253,38 +242,6 @@ describe("with the guide's commands and configuration", () => {
   }, 120_000);
 });
 
-async function startPrometheus(program: string, config: string) {
-  const cwd = await mkdtemp(join(work, 'prometheus-'));
-  await writeFile(join(cwd, 'prometheus.yml'), `global: { scrape_interval: 2s }\n${config}`);
-  const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
-  const flags = [
-    '--config.file=prometheus.yml',
-    '--storage.tsdb.path=data',
-    `--web.listen-address=${address}`,
-  ];
-  const child = spawn(program, flags, { cwd, stdio: ['ignore', 'ignore', 'pipe'] });
-  const closed = once(child, 'close');
-  let log = '';
-  child.stderr.on('data', (text) => {
-    log += text;
-  });
-  const query = async (text: string): Promise<{ metric: Record<string, string> }[]> => {
-    if (child.exitCode !== null) throw new Error(log);
-    if (!log.includes('Server is ready')) return [];
-    const response = await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(text)}`);
-    return ((await response.json()) as any).data.result;
-  };
-  return {
-    query,
-    becomes: (text: string) => until(text, async () => (await query(text))[0], 45_000),
-    log: () => log,
-    async [Symbol.asyncDispose]() {
-      child.kill();
-      await closed;
-    },
-  };
-}
-
 test('a service that hosts its own kind is discovered and scraped like a host', async () => {
   const contextFile = statePaths(cluster.directory).context;
   await using service = await hostKinds({ definitions: [Order], name: 'orders-1', contextFile });
@@ -293,6 +250,15 @@ test('a service that hosts its own kind is discovered and scraped like a host', 
   expect(targets.map(({ labels }: any) => labels.instance)).toEqual(['h2', 'n1-host', 'orders-1']);
   const text = await output('get --raw /metrics/hosts/orders-1');
   expect([metric(text, 'troupe_actors'), metric(text, 'troupe_actors', { state: 'unpaid' })]).toEqual([1, 1]);
+});
+
+test.each([
+  ['the first machine', () => cluster.directory, 'all 2 are Ready'],
+  ['a joined host', () => join(work, 'h2'), 'all 2 are Ready'],
+  ['a joined node', () => join(work, 'n2'), 'n2 is Ready'],
+])('doctor on %s checks the nodes that it may read', async (_, directory, found) => {
+  const { stdout } = await troupe(['doctor', '--directory', directory(), '-o', 'json']);
+  expect(JSON.parse(stdout).checks).toContainEqual({ name: 'nodes', verdict: 'ok', found });
 });
 
 test('the library does not load OpenTelemetry unless tracing is configured', async () => {

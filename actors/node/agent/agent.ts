@@ -5,6 +5,7 @@
 import type { Subscription } from '../../../messaging/ports.ts';
 import { exponential, poll, retryUntilAborted } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import { SHARES_UNAVAILABLE } from '../../../schemas/node.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/cgroups/memory-cgroups.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
@@ -42,6 +43,7 @@ import { watchRuntimeEvents } from './runtime/runtime-events.ts';
 import { RuntimeLink } from './runtime/runtime-link.ts';
 import type { NodeScope } from './scope.ts';
 import { Attachments } from './storage/attachments.ts';
+import { type FindHungShares, monitorShares } from './storage/share-monitor.ts';
 import { startSubsystems } from './subsystems.ts';
 import { AgentTelemetry } from './telemetry.ts';
 import { upgradeOptions } from './upgrade-options.ts';
@@ -70,6 +72,7 @@ interface ManagedAgentOptions extends AgentOptions, RealNetworkDrivers {
   /** True if the node restarts its runtime when it exits. */
   readonly isRuntimeSupervised?: boolean;
   readonly deletedFileBytes?: PressureOptions['deletedFileBytes'];
+  readonly findHungShares?: FindHungShares;
 }
 
 export function startManagedAgent(options: ManagedAgentOptions): ManagedAgent {
@@ -248,6 +251,7 @@ class RunningAgent implements ManagedAgent {
     });
     this.closers.push(offStatus, () => this.heartbeat?.stop());
     void this.scope.runtime.watch();
+    this.watchShares();
     this.services.start();
     const loading = membership.load();
     this.adopting = loading.then(() => this.adopt());
@@ -263,6 +267,14 @@ class RunningAgent implements ManagedAgent {
             this.scope.trace.log('error', 'failed to start the agent', { error: String(error) });
         },
       );
+  }
+
+  private watchShares(): void {
+    const { findHungShares } = this.options;
+    if (!findHungShares) return;
+    void monitorShares(this.scope, this.podWorkers, findHungShares, (failure) =>
+      this.registration.setNetworkCondition(SHARES_UNAVAILABLE, failure),
+    );
   }
 
   /** Adopts existing pods, and only then starts handling requests. */

@@ -9,6 +9,7 @@ import {
   Histogram,
   LabeledCounter,
   processFamilies,
+  type Sample,
 } from '../../../messaging/telemetry/metrics.ts';
 import { endWith, isTraceparent, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
@@ -46,8 +47,20 @@ export class AgentTelemetry {
     return [
       family('histogram', START, help, this.starts.samples(START)),
       family('gauge', 'node_pods', 'Pods on this node.', pods.samples),
+      family('gauge', 'container_crash_looping', 'A container in CrashLoopBackOff.', this.crashLoops()),
       ...processFamilies(),
     ];
+  }
+
+  private crashLoops(): Sample[] {
+    const loops = new LabeledCounter('namespace', 'pod', 'container');
+    for (const worker of this.podWorkers().workers()) {
+      const { namespace = 'default', name: pod } = worker.pod.metadata;
+      const { initContainerStatuses = [], containerStatuses = [] } = worker.status();
+      for (const { name, state } of [...initContainerStatuses, ...containerStatuses])
+        if (state?.waiting?.reason === 'CrashLoopBackOff') loops.add([namespace, pod, name]);
+    }
+    return loops.samples;
   }
 
   /** Traces a request from a host. Call it after the request was passed to the pod workers. */

@@ -50,6 +50,17 @@ test('metrics summed over all hosts describe the cluster, without per-object lab
   expect(both + (await cluster.metrics('n1'))).not.toMatch(/shopfront|default/);
 });
 
+test('one host reports each node, also while the node is down', async () => {
+  await using cluster = await startCluster({ time: 'virtual', hosts: 2, nodes: 2 });
+  await cluster.faults.killNode('n2');
+  await cluster.advance('2m');
+  const both = (await cluster.metrics('h1')) + (await cluster.metrics('h2'));
+  expect(both.match(/^troupe_node_(ready|problem).*/gm)?.sort()).toEqual([
+    'troupe_node_ready{node="n1"} 1',
+    'troupe_node_ready{node="n2"} 0',
+  ]);
+});
+
 test('clusters in one process have separate metrics', async () => {
   await using first = await startCluster({ time: 'virtual' });
   await using second = await startCluster({ time: 'virtual' });

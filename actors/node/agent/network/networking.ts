@@ -2,7 +2,11 @@
 // cluster DNS and Services as NATS subjects. Each component only runs if the computer has a driver for it. Driver
 // names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
 // wait for a pod to accept its pending connections.
-import { LOAD_BALANCERS_UNAVAILABLE, POD_NETWORK_UNAVAILABLE } from '../../../../schemas/node.ts';
+import {
+  DNS_UNAVAILABLE,
+  LOAD_BALANCERS_UNAVAILABLE,
+  POD_NETWORK_UNAVAILABLE,
+} from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';
 import type { PodRoutes } from '../../drivers/network/routes.ts';
@@ -123,9 +127,10 @@ export class NodeNetworking {
         onFailure: (failure) => onFailure(LOAD_BALANCERS_UNAVAILABLE, failure),
       });
     const { connectDns, firewall } = drivers;
+    const dns = { ...scope, onFailure: (failure?: string) => onFailure(DNS_UNAVAILABLE, failure) };
     this.nameServer = connectDns
-      ? new SupervisedNameServer(scope, connectDns)
-      : names && new NameServer(scope, random, names);
+      ? new SupervisedNameServer(dns, connectDns)
+      : names && new NameServer(dns, random, names);
     this.policies =
       firewall &&
       new PolicyEnforcer({

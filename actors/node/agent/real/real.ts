@@ -10,6 +10,7 @@ import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
 import { openFiles } from '../../drivers/files/real.ts';
+import { findHungShares } from '../../drivers/files/real-shares.ts';
 import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
@@ -166,6 +167,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     capacity,
     levels,
     deletedFileBytes: deletedFileMeter(pidsOf, [paths.files, paths.volumes], imagePath),
+    findHungShares: (hostPaths) => findHungShares(directory, hostPaths),
     evictionHard: options.evictionHard,
     reserved: options.reserved,
     ...describeComputer(computerInfo, options, networking?.proxyName),

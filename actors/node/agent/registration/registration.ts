@@ -9,11 +9,13 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import {
+  DNS_UNAVAILABLE,
   LOAD_BALANCERS_UNAVAILABLE,
   type Node,
   type NodeCondition,
   type NodeStatus,
   POD_NETWORK_UNAVAILABLE,
+  SHARES_UNAVAILABLE,
 } from '../../../../schemas/node.ts';
 import type { Taint } from '../../../../schemas/pod/affinity.ts';
 import { volumeLimitKey } from '../../../../schemas/protocols/volume.ts';
@@ -85,6 +87,8 @@ const NETWORK_CONDITIONS = {
     'AddressesKept',
     'the node can announce load balancer IPs',
   ],
+  [DNS_UNAVAILABLE]: ['NameServerFailed', 'NameServerReady', 'the node serves cluster DNS'],
+  [SHARES_UNAVAILABLE]: ['ShareHung', 'SharesRespond', 'all shares respond'],
 } as const;
 export type NetworkConditionType = keyof typeof NETWORK_CONDITIONS;
 

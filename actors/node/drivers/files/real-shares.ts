@@ -1,8 +1,9 @@
 // Finds the share that a path leads to, and checks that it answers. A share is a file system that depends on a server,
 // such as NFS or FUSE, so any call on it can block for ever. Node.js cannot cancel such a call, has four threads for
 // all of them, and cannot exit while one is blocked. So only child processes touch a share.
-import { readFile, readlink } from 'node:fs/promises';
+import { readFile, readlink, realpath } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { inParallel } from '../../../../messaging/parallel.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { type MountEntry, visibleMounts } from '../runtime/mount-table.ts';
 import { type ProgramResult, runProgram } from '../runtime/programs.ts';
@@ -20,6 +21,7 @@ const KERNEL_TYPE =
 /** The image of a loop device can be on a share. */
 const NETWORK_DEVICE = /^\/dev\/(loop|nbd|rbd|drbd|longhorn)/;
 const MAX_SYMLINKS = 40;
+const CHECKS_IN_FLIGHT = 8;
 
 export class HungShare extends VolumeProblem {
   constructor({ type, source }: MountEntry, path: string) {
@@ -68,11 +70,14 @@ export async function shareOf(path: string): Promise<MountEntry | undefined> {
 
 /** Whether each share answers, while it is being asked or counts as hung. By device, to include bind mounts. */
 const verdicts = new Map<string, Promise<boolean>>();
+/** The devices of the shares that have hung, and have not answered a check since. */
+const suspects = new Set<string>();
 
 /** Counts the share as hung until the process that waits for it has exited, which even SIGKILL cannot always force. */
 export function markHung({ device }: MountEntry, exited: Promise<unknown>): void {
   const verdict = Promise.resolve(false);
   verdicts.set(device, verdict);
+  suspects.add(device);
   const forget = () => verdicts.get(device) === verdict && verdicts.delete(device);
   void exited.then(() => setTimeout(forget, SHARE_LIMITS.recheckMs).unref());
 }
@@ -109,6 +114,29 @@ export async function checkAnswers(path: string): Promise<MountEntry | undefined
   const share = await shareOf(path);
   if (share && !(await isAnswering(share, path))) throw new HungShare(share, path);
   return share;
+}
+
+/**
+ * Asks the shares that are mounted below `directory`, those of `paths`, and those that hung before, such as the source
+ * of a volume that could not be mounted. Resolves to the names of the hung ones.
+ */
+export async function findHungShares(directory: string, paths: readonly string[]): Promise<string[]> {
+  const below = `${await realpath(directory)}/`;
+  const asked = new Map<string, { share: MountEntry; path: string }>();
+  for (const share of (await mountedShares()).values())
+    if (share.point.startsWith(below) || suspects.has(share.device))
+      asked.set(share.device, { share, path: share.point });
+  for (const device of suspects) if (!asked.has(device)) suspects.delete(device);
+  for (const path of new Set(paths)) {
+    const share = await shareOf(path);
+    if (share) asked.set(share.device, { share, path });
+  }
+  const hung: string[] = [];
+  await inParallel([...asked.values()], CHECKS_IN_FLIGHT, async ({ share, path }) => {
+    if (await isAnswering(share, path)) suspects.delete(share.device);
+    else hung.push(`${share.source} (${share.type})`);
+  });
+  return hung.sort();
 }
 
 /** Runs long work on a path, and aborts its signal if the path's share hangs. Errors: HungShare. */

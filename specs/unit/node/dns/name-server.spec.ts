@@ -66,7 +66,7 @@ test('keeps resolving names while the cluster is unreachable, even after an agen
   await next.stop({ leavePods: true });
 });
 
-test('records one Event if the port is in use, and serves DNS once it is free', async () => {
+test('reports one Event and a condition if the port is in use, and serves DNS once it is free', async () => {
   const { clock, host, recordedEvents } = fixture;
   host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
   const other = await sockets.listen(SERVER_ADDRESS, async () => undefined);
@@ -74,8 +74,12 @@ test('records one Event if the port is in use, and serves DNS once it is free', 
   await clock.advance(60_000);
   const message = 'Cannot serve cluster DNS: cannot listen on 10.244.1.1:53: address already in use';
   expect(recordedEvents).toEqual([{ reason: 'NameServerFailed', message, name: 'n1' }]);
+  const condition = () =>
+    host.nodeReports.at(-1).status.conditions.find((one: any) => one.type === 'DNSUnavailable');
+  expect(condition()).toMatchObject({ status: 'True', message: expect.stringContaining('already in use') });
   await other.close();
   await clock.advance(31_000);
+  expect(condition()).toMatchObject({ status: 'False' });
   expect(await addresses('web.default')).toEqual(['10.96.0.7']);
   await agent.stop({ leavePods: true });
 });

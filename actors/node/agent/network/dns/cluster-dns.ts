@@ -5,7 +5,10 @@ import { type NodeScope, nodeReference } from '../../scope.ts';
 export type DnsScope = Pick<
   NodeScope,
   'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'recordEvent' | 'signal'
->;
+> & {
+  /** Called with each new reason why the server fails, and with undefined when it recovers. */
+  readonly onFailure?: (reason: string | undefined) => void;
+};
 
 export interface ClusterDns {
   /** The nameservers for pods' resolv.conf. Empty until the node has a pod CIDR. */
@@ -20,11 +23,13 @@ export function failureReporter({
   node,
   recordEvent,
   trace,
+  onFailure,
 }: DnsScope): (reason: string | undefined) => void {
   let last: string | undefined;
   return (reason) => {
     if (reason === last) return;
     last = reason;
+    onFailure?.(reason);
     if (reason === undefined) return;
     const message = `Cannot serve cluster DNS: ${reason}`;
     recordEvent(nodeReference(node), { type: 'Warning', reason: 'NameServerFailed', message });

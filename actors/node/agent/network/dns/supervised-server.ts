@@ -37,6 +37,7 @@ export class SupervisedNameServer implements ClusterDns {
   servers: readonly string[] = [];
   private readonly scope: DnsScope;
   private readonly connect: ConnectDns;
+  private readonly report: (reason: string | undefined) => void;
   private supervision = new AbortController();
   private running: Promise<void> = Promise.resolve();
   private opened: Promise<void> = Promise.resolve();
@@ -44,6 +45,7 @@ export class SupervisedNameServer implements ClusterDns {
   constructor(scope: DnsScope, connect: ConnectDns) {
     this.scope = scope;
     this.connect = connect;
+    this.report = failureReporter(scope);
   }
 
   open(address: string): Promise<void> {
@@ -66,10 +68,9 @@ export class SupervisedNameServer implements ClusterDns {
 
   private supervise(address: string, signal: AbortSignal, onAttempt: () => void): Promise<void> {
     const { clock, trace } = this.scope;
-    const report = failureReporter(this.scope);
     const onStatus = ({ failure, queryError }: DnsStatus) => {
       if (queryError) trace.log('error', 'failed to answer a DNS query', { error: queryError });
-      report(failure);
+      this.report(failure);
       onAttempt();
     };
     const { restartInitialMs, restartMaxMs, checkMs } = DNS_LIMITS.process;
