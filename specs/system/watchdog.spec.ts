@@ -68,18 +68,26 @@ test('a stopped process is not hung in a lab', async () => {
   expect(await isHung(await start("process.kill(process.pid, 'SIGSTOP')"), 30, true)).toBe(false);
 });
 
-test('a process that waits for a stalled disk is not hung', async () => {
+/** Each script stalls `mnt`, prints a line, and ends the stall when its input closes. */
+const STALLS = {
+  disk: `truncate -s 8M disk; mkfs.ext4 -q disk; mkdir mnt; mount disk mnt
+    fsfreeze -f mnt; echo; read -r line || true; fsfreeze -u mnt`,
+  share: `mkdir data mnt; bindfs -f data mnt & until mountpoint -q mnt; do sleep 0.1; done
+    kill -STOP $!; echo; read -r line || true; kill -KILL $!`,
+};
+
+test.each([
+  ['disk', '(disk sleep)'],
+  ['share', '(sleeping)'],
+] as const)('a process that waits for a stalled %s is not hung', async (kind, state) => {
   const folder = await mkdtemp('/tmp/troupe-watchdog-');
-  // The mount ends with its namespace, which only this shell has. The shell thaws it when its input closes.
-  const script = `truncate -s 8M disk; mkfs.ext4 -q disk; mkdir mnt; mount disk mnt
-    fsfreeze -f mnt; echo; read -r line || true; fsfreeze -u mnt`;
-  const shell = spawn('unshare', ['--mount', 'sh', '-ec', script], { cwd: folder });
+  const shell = spawn('unshare', ['--mount', 'sh', '-ec', STALLS[kind]], { cwd: folder });
   const exited = once(shell, 'exit');
   try {
     await Promise.race([once(shell.stdout, 'data'), exited]);
     const pid = await start(`fs.writeFileSync('/proc/${shell.pid}/root${folder}/mnt/file', '')`);
     expect(await isHung(pid, 50)).toBe(false);
-    expect(readFileSync(`/proc/${pid}/status`, 'utf8')).toContain('disk sleep');
+    expect(readFileSync(`/proc/${pid}/status`, 'utf8')).toContain(state);
   } finally {
     shell.stdin.end();
     await exited;
