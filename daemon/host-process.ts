@@ -61,7 +61,7 @@ export interface HostProcessOptions {
  * Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` if another host has this name.
  */
 export async function runHost(options: HostProcessOptions): Promise<void> {
-  const { name, contextFile, clock, trace, signal } = options;
+  const { name, contextFile, directory, clock, trace, signal } = options;
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
   const { nats, context, ...connected } = await connectHost(options);
   const tracing = await startTracing({ role: 'host', name, cluster: context.cluster, clock, trace });
@@ -84,7 +84,6 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     });
     // After a failure, the host's timers would keep the process alive, and the supervisor would never restart it.
     stopping.signal.addEventListener('abort', () => host.kernel.stopped.aborted || host.crash());
-    const { directory } = options;
     let gateway: { stop(): Promise<void>; reload(): Promise<void> } | undefined;
     const signing = startSigningHandlers({
       directory,
