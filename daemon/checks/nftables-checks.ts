@@ -9,7 +9,9 @@ import { nftChangeScript } from '../../actors/node/drivers/network/nftables/chan
 import { buildTableContent, emptyContent } from '../../actors/node/drivers/network/nftables/content.ts';
 import type { ProxyMode } from '../../actors/node/drivers/network/packet-rules.ts';
 import { releasedAddressScript } from '../../actors/node/drivers/network/released-addresses.ts';
+import type { FirewallRules } from '../../actors/node/ports/firewall.ts';
 import type { PortRoute } from '../../actors/node/ports/proxy.ts';
+import type { Allowance } from '../../schemas/protocols/network-policy.ts';
 import { type Check, type ComputerProbe, failureOf, missing, ok, type Verdict } from './check.ts';
 
 /** No node has this bridge, so the trial names none of a node's tables. */
@@ -103,10 +105,10 @@ export async function nftablesChecks(probe: ComputerProbe, mode: ProxyMode = 'au
 }
 
 function partsOf(mode: ProxyMode): Part[] {
-  const allowed = [{ peers: 0, protocol: 'TCP', ports: [80, 80] } as const];
-  const policies = {
+  const allowed: Allowance[] = [{ peers: 0, protocol: 'TCP', ports: [80, 80] }];
+  const policies: FirewallRules = {
     pods: [{ ip: POD, ingress: allowed, egress: allowed }],
-    addressSets: [[[1, 2] as const]],
+    addressSets: [[[1, 2]]],
   };
   return [
     {

@@ -43,6 +43,8 @@ const ACTOR_FAILURES = [
   'AttemptFailed',
   'EffectFailed',
   'EventFailed',
+  'InvocationBackOff',
+  'MachineFailed',
   'Quarantined',
   'StepFailed',
 ];
