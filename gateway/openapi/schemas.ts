@@ -7,6 +7,7 @@ import { type Description, describe } from '../../schemas/meta.ts';
 import { objectMeta } from '../../schemas/object.ts';
 import { strategyOf } from '../../schemas/patch/strategy.ts';
 import { customSchemaName, definitionName, fieldType, META_PACKAGE } from './names.ts';
+import { publishedAsRequired } from './optional-fields.ts';
 
 export type Schema = Readonly<Record<string, unknown>>;
 
@@ -28,6 +29,7 @@ const TYPE_FIELDS = {
   kind: { type: 'string', description: 'The kind of this object.' },
 };
 
+const GROUP_VERSION_KIND = 'x-kubernetes-group-version-kind';
 const REFERENCE = '#/components/schemas/';
 
 interface StructSchema extends Schema {
@@ -64,7 +66,7 @@ export class Schemas {
   add(added: Kind): Schema {
     const { codec, kind, apiVersion: groupVersion, jsonSchema } = added;
     const [version, group = ''] = groupVersion.split('/').reverse();
-    const types = { 'x-kubernetes-group-version-kind': [{ group, version, kind }] };
+    const types = { [GROUP_VERSION_KIND]: [{ group, version, kind }] };
     if (jsonSchema) {
       const described = { ...describe(objectMeta), description: "Standard object's metadata." };
       const metadata = this.#field(described, { groupVersion: 'v1', type: 'ObjectMeta' });
@@ -88,8 +90,13 @@ export class Schemas {
       key,
       this.#field(field, { groupVersion, type: fieldType(groupVersion, type, key) }),
     ]);
-    const schema = { type: 'object', required, properties: Object.fromEntries(properties), ...more };
-    return this.#put(definitionName(groupVersion, type), schema);
+    const definition = definitionName(groupVersion, type);
+    return this.#put(definition, {
+      type: 'object',
+      required: publishedAsRequired(definition, required, GROUP_VERSION_KIND in more),
+      properties: Object.fromEntries(properties),
+      ...more,
+    });
   }
 
   /** Registers a schema and returns a reference to it. */

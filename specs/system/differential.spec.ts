@@ -11,6 +11,7 @@ import { condaProgram } from '../support/conda-programs.ts';
 import { AUDIT_POLICY, auditTranscript, knownAuditDifferences } from '../support/differential/audit.ts';
 import { compare, type Difference, describeDifference } from '../support/differential/compare.ts';
 import { KNOWN_DIFFERENCES, type KnownDifference } from '../support/differential/known.ts';
+import { compareRequired, publishedSchemas } from '../support/differential/openapi.ts';
 import { generateSequences } from '../support/differential/requests.ts';
 import { resizeTranscript } from '../support/differential/resize.ts';
 import { prepare, record } from '../support/differential/transcript.ts';
@@ -76,6 +77,15 @@ test('docs/reference/kubernetes-differences.md lists exactly the known differenc
       ]);
       expect(Object.values(theirs).flat().length).toBeGreaterThan(60);
       expect(ours).toEqual(knownAuditDifferences(theirs));
+    }, 120_000);
+
+    test('no OpenAPI schema requires a field that is optional in Kubernetes', async () => {
+      const [ours, theirs] = await Promise.all([troupe, kubernetes.api].map(publishedSchemas));
+      for (const version of ['v2', 'v3'] as const) {
+        const { stricter, compared } = compareRequired(ours![version], theirs![version]);
+        expect([version, stricter]).toEqual([version, []]);
+        expect(compared.size).toBeGreaterThan(300);
+      }
     }, 120_000);
 
     test('a resize gets the same verdict', async () => {

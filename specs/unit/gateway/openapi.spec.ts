@@ -36,6 +36,15 @@ test('a field has its list merge strategy, item type and enum values', () => {
   expect(imagePullPolicy).toMatchObject({ type: 'string', enum: ['Always', 'IfNotPresent', 'Never'] });
 });
 
+test('a field is required only if Kubernetes requires it', () => {
+  const required = (type: string) => pods[`io.k8s.api.core.v1.${type}`].required;
+  expect(['Namespace', 'PodTemplateSpec', 'PodSpec'].map(required)).toEqual([
+    undefined,
+    undefined,
+    ['containers'],
+  ]);
+});
+
 test('write operations declare the fieldValidation parameter', () => {
   const { paths } = documentOf('apps/v1');
   const { patch, get } = paths['/apis/apps/v1/namespaces/{namespace}/deployments/{name}'];
