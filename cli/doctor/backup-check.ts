@@ -11,6 +11,7 @@ import {
   omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
 import { readUploadStatus } from '../../daemon/store/repository/scheduled-uploads.ts';
+import { twoWriters } from '../../daemon/store/two-writers.ts';
 import { timestamp } from '../../schemas/time.ts';
 
 /** Allows for a backup in progress, and for the wait after a start. */
@@ -24,7 +25,11 @@ export async function backupChecks(directory: string, now: number): Promise<Chec
   const contents =
     series.streams === undefined ? [warning('backup contents', LACKS_STREAMS, CHOOSE_STREAMS)] : [];
   const uploads = series.repositoryConfig ? [await checkUploads(series, paths.log('up'), now)] : [];
-  return [await checkLatest(series, paths.log('up'), now), ...uploads, ...contents];
+  const memories = [series.memoryFile, series.repositoryConfig && series.uploadsMemoryFile];
+  const twins = memories
+    .flatMap((file) => (file && twoWriters(file)) || [])
+    .map(({ found, remedy }) => warning('backup rotation', found, remedy));
+  return [await checkLatest(series, paths.log('up'), now), ...uploads, ...twins, ...contents];
 }
 
 async function checkUploads(series: BackupSeries, log: string, now: number): Promise<Check> {

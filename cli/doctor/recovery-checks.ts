@@ -7,7 +7,7 @@ import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { READ_ONLY } from '../../schemas/volume/restic.ts';
+import { READ_ONLY, TWO_WRITERS } from '../../schemas/volume/restic.ts';
 import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
 import { pathOf } from '../volumes/objects.ts';
 
@@ -37,7 +37,7 @@ export function snapshotWarnings(stored: Records, location: string): Check[] {
 }
 
 function classWarnings({ metadata }: KubeObject, location: string): Check[] {
-  const { [READ_ONLY]: readOnly, [DAMAGE]: damage } = metadata.annotations ?? {};
+  const { [READ_ONLY]: readOnly, [TWO_WRITERS]: twin, [DAMAGE]: damage } = metadata.annotations ?? {};
   const name = shellWord(metadata.name);
   const subject = `the repository of VolumeSnapshotClass ${name}`;
   const checks: Check[] = [];
@@ -45,6 +45,11 @@ function classWarnings({ metadata }: KubeObject, location: string): Check[] {
     const command = `"troupe annotate volumesnapshotclass ${name} troupe.dev/read-only-${location}"`;
     const fix = `unless the original of this cluster still runs, run ${command}`;
     checks.push(warning(SNAPSHOTS, `new snapshots fail, because ${subject} is read-only`, fix));
+  }
+  if (twin !== undefined) {
+    const command = `"troupe annotate volumesnapshotclass ${name} troupe.dev/two-writers-${location}"`;
+    const found = `${subject} has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed`;
+    checks.push(warning(SNAPSHOTS, found, `stop the other machine; to resume rotation, then run ${command}`));
   }
   if (damage !== undefined) checks.push(warning(SNAPSHOTS, `${subject} is damaged`, damageMessage(damage)));
   return checks;

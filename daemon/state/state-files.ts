@@ -39,7 +39,12 @@ export const FIRST_RESTORE = 'nats/first-restore';
 /** The folder in which a restore saves the store that it replaces. */
 export const REPLACED_STORES = 'replaced-stores';
 
-const SUPERVISOR = fileNames(PLAN, ERASING_PLAN, 'context.json', processFiles('up'));
+const SUPERVISOR = fileNames(
+  PLAN,
+  ERASING_PLAN,
+  'context.json made-backups.json made-uploads.json',
+  processFiles('up'),
+);
 const HOST = fileNames('host-context.json kubeconfig api.port api.key uploads.json', processFiles('host'));
 const NODE = fileNames('node-context.json', processFiles('node'));
 const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes defaults.json'));

@@ -1,14 +1,21 @@
-// Takes a backup at an interval and deletes the oldest ones. The file names are the only state, so the schedule
-// continues across restarts.
+// Takes a backup at an interval and deletes the oldest ones. What is due follows from the file names, so the
+// schedule continues across restarts.
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import {
+  recallWriter,
+  saveWriter,
+  withTwin,
+} from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
+import { type WriterMemory, withMarks } from '../../actors/node/ports/writer-memory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { programPath } from '../supervision/roles.ts';
 import { isBackup } from './backup-file.ts';
 import { readRepositoryConfig } from './repository/config.ts';
+import { twoWriters } from './two-writers.ts';
 
 /** The longest wait before the first backup, between looks at the clock, and before a retry. */
 const MAX_PAUSE_MS = 60_000;
@@ -56,6 +63,10 @@ export interface BackupSeries extends BackupSchedule {
   readonly prefix: string;
   /** The files that this process is writing or uploading. Neither the retention nor another upload takes them. */
   readonly inUse: Set<string>;
+  /** The file that says which backups this computer has made. Absent if they are in its state directory. */
+  readonly memoryFile?: string;
+  /** The file that says which backups it has uploaded. */
+  readonly uploadsMemoryFile: string;
 }
 
 export function backupSeries(
@@ -64,7 +75,10 @@ export function backupSeries(
 ): BackupSeries | undefined {
   if (!backups) return undefined;
   const prefix = `${encodeURIComponent(cluster)}@${encodeURIComponent(node)}-`;
-  return { ...backups, directory: backups.directory ?? paths.backups, prefix, inUse: new Set() };
+  const directory = backups.directory ?? paths.backups;
+  const memoryFile = directory === paths.backups ? undefined : join(paths.directory, 'made-backups.json');
+  const uploadsMemoryFile = join(paths.directory, 'made-uploads.json');
+  return { ...backups, directory, prefix, inUse: new Set(), memoryFile, uploadsMemoryFile };
 }
 
 interface BackupFile {
@@ -87,9 +101,40 @@ export async function filesOf({ directory, prefix }: BackupSeries): Promise<Back
     });
 }
 
-/** Ignores backups from the future, so that a clock that was set back does not suspend the schedule. */
+/** Twins are due in the same second, so one can replace the other's file. The size then shows whose it is. */
+async function markOf(path: string): Promise<string | undefined> {
+  const found = await stat(path).catch(() => undefined);
+  return found && `${basename(path)} ${found.size}`;
+}
+
+/** `own` has the complete files that this computer has made, newest first. */
+async function recallFiles(series: BackupSeries): Promise<{ own: BackupFile[]; memory?: WriterMemory }> {
+  const complete = (await filesOf(series)).filter(({ isComplete }) => isComplete);
+  if (!series.memoryFile) return { own: complete };
+  const marks = new Map<BackupFile, string>();
+  for (const file of complete) {
+    const mark = await markOf(file.path);
+    if (mark) marks.set(file, mark);
+  }
+  const present = [...marks].flatMap(([{ path }, mark]) => [mark, basename(path)]);
+  const memory = recallWriter(series.memoryFile, series.directory, present);
+  const made = new Set(memory.made);
+  const own = [...marks.keys()].filter((one) => made.has(marks.get(one)!) || made.has(basename(one.path)));
+  return { own, memory: own.length < marks.size ? withTwin(memory) : memory };
+}
+
+/** Until the file is complete, its mark is only its name. */
+async function remember(series: BackupSeries, file: string): Promise<void> {
+  const { memory } = await recallFiles(series);
+  if (!memory || !series.memoryFile) return;
+  const name = basename(file);
+  const made = memory.made.filter((mark) => mark !== name);
+  await saveWriter(series.memoryFile, withMarks({ ...memory, made }, [(await markOf(file)) ?? name]));
+}
+
+/** Ignores a twin's backups, and those from the future, so that a clock that was set back suspends nothing. */
 export async function latestBackup(series: BackupSeries, now: number): Promise<BackupFile | undefined> {
-  return (await filesOf(series)).find(({ isComplete, takenAt }) => isComplete && takenAt <= now);
+  return (await recallFiles(series)).own.find(({ takenAt }) => takenAt <= now);
 }
 
 export interface ScheduleOptions {
@@ -120,11 +165,15 @@ export async function runBackupSchedule(
     series.inUse.add(file);
     try {
       await mkdir(series.directory, { recursive: true, mode: 0o700 });
+      await remember(series, file);
       const warnings = await backUp(file);
+      await remember(series, file);
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
       log(`saved a backup to ${file}`);
-      await prune(series, file);
+      const twin = series.memoryFile && twoWriters(series.memoryFile);
+      if (twin) log(`${twin.found}; ${twin.remedy}`);
+      else await prune(series, file);
     } catch (error) {
       if (!signal.aborted) log(`the scheduled backup failed: ${(error as Error).message}`);
     }

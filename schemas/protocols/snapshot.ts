@@ -45,6 +45,7 @@ export const SnapshotAnswer = t.union(
         takenAt: meta(t.number, 'Epoch milliseconds.'),
         pausedMs: meta(t.number, 'How long the pods that write to the volume were paused.'),
         isVerified: meta(t.boolean, 'Whether the snapshot was read back.'),
+        hasTwin: meta(t.boolean, 'Whether another machine had stored a snapshot of the same volume.'),
         copyPercent: meta(t.number, 'How much of the room for it the temporary copy took.'),
         listing: meta(t.string, 'For a handle that lists a repository, a page of its snapshots as JSON.'),
       }),

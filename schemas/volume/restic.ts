@@ -6,6 +6,8 @@ import { parseDuration } from '../time.ts';
 export const CONTENT_SECRET = 'snapshot.storage.kubernetes.io/deletion-secret';
 /** While a VolumeSnapshotClass has this annotation, the cluster adds and deletes no snapshot in its repository. */
 export const READ_ONLY = 'troupe.dev/read-only';
+/** While a VolumeSnapshotClass has this annotation, the cluster deletes no snapshot in its repository. */
+export const TWO_WRITERS = 'troupe.dev/two-writers';
 /** If the recorded damage of a repository begins with this, its next check repeats the prune. */
 export const PRUNE_FAILED = 'restic prune failed';
 

@@ -187,6 +187,24 @@ test('a missing repository is not created, and a failed pause or a full disk sto
   expect(storedFiles()).toBe('');
 });
 
+test('a node reports a snapshot of its volume that it has not taken, once', async () => {
+  const repository = join(root, 'twins');
+  await restic(repository, ['init']);
+  const [path] = [await provision(first, 'cloned'), await provision(second, 'cloned')];
+  const parameters = { repository, secret: 'default/restic' };
+  const request = { driver: LOCAL_PATH, source: { volumeHandle: 'cloned' }, parameters, secrets: PASSWORD };
+  const reports: string[] = [];
+  for (const name of ['a1', 'b1', 'a2', 'a2', 'a3', 'b2']) {
+    const { storage } = name.startsWith('a') ? first : second;
+    if ('hasTwin' in (await storage.snapshot({ ...request, name, tags: ['volume=cloned'] })))
+      reports.push(name);
+  }
+  // A node without a memory adopts the snapshots that exist, as after an upgrade.
+  expect(reports).toEqual(['a2', 'a2', 'b2']);
+  await first.storage.unprovision({ name: 'cloned', provisioner: LOCAL_PATH } as never);
+  expect(readdirSync(dirname(path)).filter((name) => name.includes('cloned'))).toEqual([]);
+});
+
 test('a deletion removes the lock of a killed restic, no command line has the password, and damage restores nothing', async () => {
   const path = await provision(first, 'damaged');
   mkdirSync(join(root, 'bin'));

@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
+import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
+import { clusterKey } from '../../daemon/store/object-stream.ts';
 import {
   backupsIn,
   chooseBackup,
@@ -16,7 +18,9 @@ import {
   withUpload,
 } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
-import { runUploads } from '../../daemon/store/repository/scheduled-uploads.ts';
+import { BackupRepository } from '../../daemon/store/repository/repository.ts';
+import { runUploads, uploadScheduled } from '../../daemon/store/repository/scheduled-uploads.ts';
+import { encode } from '../../messaging/envelope.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 
@@ -209,4 +213,91 @@ test('a failed upload is reported and retried each minute, and a successful one 
     'overdue: the latest in the repository was taken at 1970-01-01T00:00:00Z',
   );
   expect(scheduleWarnings(backups)).toEqual([expect.stringMatching(/not uploaded: .* it does not exist/)]);
+});
+
+describe('a cloned machine', () => {
+  let all: StoredBackup[] = [];
+  const minutes = () => all.map(({ takenAt }) => takenAt / 60_000).reverse();
+  const nameAt = (minute: number) => `dev@n1-19700101T00${minute}00Z.backup`;
+  const said = async (directory: string) => JSON.stringify(await backupChecks(directory, 0));
+
+  beforeEach(() => {
+    all = [];
+    const { prototype } = BackupRepository;
+    jest.spyOn(prototype, 'list').mockImplementation(async () => ({ backups: all, unreadable: [] }));
+    jest.spyOn(prototype, 'upload').mockImplementation(async (file, labels) => {
+      const tags = tagsOf(labels, basename(file));
+      all = [
+        ...backupsIn([{ id: `${labels.takenAt}-${labels.mark}`, takenAt: labels.takenAt, tags }]),
+        ...all,
+      ];
+      return all[0]!;
+    });
+    jest.spyOn(prototype, 'expire').mockImplementation(async (expired) => {
+      all = all.filter((one) => !expired.includes(one));
+    });
+  });
+  afterEach(() => jest.restoreAllMocks());
+
+  /** A new state directory, or a copy of one. */
+  function machine(original?: string): string {
+    const directory = fs.mkdtempSync(join(root, 'state-'));
+    read(VALID);
+    const backups = { intervalMs: 60_000, retention: 2, keys: false, repositoryConfig: join(root, 'config') };
+    writePlan(statePaths(directory), { cluster: 'dev', node: 'n1', bridge: 'b', backups } as ClusterPlan);
+    fs.mkdirSync(join(directory, 'backups'));
+    if (original) fs.cpSync(original, directory, { recursive: true });
+    return directory;
+  }
+
+  async function upload(directory: string, ...times: number[]): Promise<void> {
+    const value = encode({ object: { metadata: { uid: 'one' } }, actor: {} });
+    const records = [{ key: clusterKey('dev'), value, revision: 1 }];
+    for (const minute of times) {
+      const file = join(directory, 'backups', nameAt(minute));
+      await writeBackup(file, { cluster: 'dev', revision: 1, records });
+      await uploadScheduled(statePaths(directory), file, { warn: () => {} } as never);
+    }
+  }
+
+  test('and its original stop rotating and say so, until one is told to resume', async () => {
+    const original = machine();
+    await upload(original, 10, 11, 12, 12);
+    expect([minutes(), await said(original)]).toEqual([[11, 12], expect.not.stringContaining('two writers')]);
+    const clone = machine(original);
+    await upload(original, 13);
+    await upload(clone, 13, 14, 15);
+    await upload(original, 16, 17);
+    expect(minutes()).toEqual([12, 13, 13, 14, 15, 16, 17]);
+    for (const directory of [original, clone])
+      expect(await said(directory)).toMatch(new RegExp(`two writers.*delete ${directory}/made-uploads.json`));
+    expect(() => chooseBackup(all, 'latest')).toThrow(/ambiguous.*\n.*00:17:00.*twin=.*\n.*00:15:00/);
+    fs.rmSync(join(original, 'made-uploads.json'));
+    await upload(original, 18);
+    expect([minutes(), chooseBackup(all, 'latest')]).toEqual([[17, 18], all[0]]);
+  });
+
+  test('with another machine ID keeps the backups from before the copy', async () => {
+    const original = machine();
+    await upload(original, 10, 11);
+    const file = join(machine(original), 'made-uploads.json');
+    fs.writeFileSync(
+      file,
+      JSON.stringify({ ...JSON.parse(fs.readFileSync(file, 'utf8')), computer: 'other' }),
+    );
+    await upload(join(file, '..'), 12, 13);
+    expect(minutes()).toEqual([10, 11, 12, 13]);
+  });
+
+  test.each([
+    ['rotates the backups that it made with 0.9', 11, [12, 13]],
+    ['keeps those of an original that still runs 0.9', 10, [10, 11, 12, 13]],
+  ])('%s', async (_title, last, left) => {
+    const directory = machine();
+    all = [11, 10].map((minute) => stored(nameAt(minute), { takenAt: minute * 60_000 }));
+    const uploaded = { path: nameAt(last), takenAt: last * 60_000 };
+    fs.writeFileSync(join(directory, 'backups/dev@n1-upload.json'), JSON.stringify({ uploaded }));
+    await upload(directory, 12, 13);
+    expect(minutes()).toEqual(left);
+  });
 });

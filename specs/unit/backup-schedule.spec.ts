@@ -59,6 +59,29 @@ test('keeps the interval across restarts, and only the newest backups', async ()
   expect(files()).toEqual([nameAt(21), nameAt(31)]);
 });
 
+test('a clone and its original delete nothing from a shared directory, and say how to resume', async () => {
+  const shared = { ...plan, backups: { ...plan.backups!, directory: join(paths.directory, 'shared') } };
+  const clone = statePaths(join(paths.directory, 'clone'));
+  const on = (where: typeof paths) => ({ series: backupSeries(where, shared)! });
+  const names = () => fs.readdirSync(shared.backups.directory).sort();
+  writePlan(paths, shared);
+  await run(0, 25, on(paths));
+  fs.mkdirSync(clone.directory);
+  for (const name of ['up.json', 'made-backups.json'])
+    fs.copyFileSync(join(paths.directory, name), join(clone.directory, name));
+  expect(await run(26, 31, on(paths))).toEqual([31]);
+  expect(await run(31, 35, on(clone))).toEqual([32]);
+  expect(await run(36, 41, on(paths))).toEqual([41]);
+  expect(names()).toEqual([21, 31, 32, 41].map(nameAt));
+  for (const { directory } of [paths, clone])
+    expect(JSON.stringify(await backupChecks(directory, START))).toMatch(
+      new RegExp(`has two writers.*delete ${directory}/made-backups.json`),
+    );
+  fs.rmSync(join(paths.directory, 'made-backups.json'));
+  await run(42, 55, on(paths));
+  expect(names()).toEqual([41, 51].map(nameAt));
+});
+
 test('a backup that is being uploaded outlasts the retention', async () => {
   await run(0, 15);
   const series = backupSeries(paths, plan)!;

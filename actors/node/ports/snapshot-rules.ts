@@ -17,6 +17,7 @@ import {
 } from '../../../schemas/volume/snapshot-tags.ts';
 import type { PausePods } from './storage.ts';
 import { VolumeProblem } from './volumes.ts';
+import { hasForeign, type WriterMemory, withMarks } from './writer-memory.ts';
 
 /** The keys of the Secret that restic gets as files. It gets the others as environment variables. */
 export const SECRET_FILES = ['ssh-privatekey', 'known_hosts', 'ca.crt'];
@@ -29,6 +30,8 @@ const REQUIRED_KEYS = {
 };
 /** Other variables of restic can run a command as root. */
 const KNOWN_KEYS = [...REQUIRED_KEYS.s3, 'AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION', ...SECRET_FILES];
+/** The tag of a snapshot whose node has found one of the same volume that it has not taken. */
+const TWIN = 'twin';
 const PAUSED = 'paused-ms=';
 /** Half of the room for an object's annotations. */
 const MAX_PAGE_BYTES = 128 * 1_024;
@@ -49,6 +52,27 @@ export function checkRepositorySecret(repository: string, secrets: TakeSnapshot[
 /** The tag by which a repeated request finds its snapshot. */
 export const nameTag = (name: string): string => `name=${name}`;
 
+/** The marks of the snapshots of a volume. Only its node takes them, so one that it has not taken shows a twin. */
+export function marksOf(catalogue: Catalogue, volume: string): string[] {
+  return matching(catalogue, `volume=${volume}`).flatMap(({ tags }) => tagValue(tags, 'name') ?? []);
+}
+
+/**
+ * Runs `store` with the request, which gets a tag if the volume has a twin. The tag reports the twin to the cluster,
+ * also if an answer is lost, so the node then adopts the twin's snapshots. Only a later one is reported again.
+ */
+export async function storeAsWriter<T>(
+  request: TakeSnapshot,
+  { memory, present, save }: { memory: WriterMemory; present: string[]; save(memory: WriterMemory): unknown },
+  store: (request: TakeSnapshot) => Promise<T>,
+): Promise<T> {
+  await save(withMarks(memory, [request.name]));
+  if (!hasForeign(memory, present)) return store(request);
+  const result = await store({ ...request, tags: [...(request.tags ?? []), TWIN] });
+  await save(withMarks(memory, [...present, request.name]));
+  return result;
+}
+
 export function tagsOf({ name, claim, tags = [] }: TakeSnapshot, pausedMs: number): string[] {
   const ofClaim = claim ? [`claim=${claim.namespace}/${claim.name}`, claimTag(claim.uid)] : [];
   return [nameTag(name), ...ofClaim, ...tags, `${PAUSED}${pausedMs}`];
@@ -57,7 +81,11 @@ export function tagsOf({ name, claim, tags = [] }: TakeSnapshot, pausedMs: numbe
 export function answerFor(repository: string, { id, takenAt, tags }: StoredSnapshot): Taken {
   const pausedMs = Number(tags.find((tag) => tag.startsWith(PAUSED))?.slice(PAUSED.length));
   const handle = formatHandle(repository, id);
-  return { done: true, handle, isReady: true, takenAt, ...(Number.isFinite(pausedMs) && { pausedMs }) };
+  const details = {
+    ...(Number.isFinite(pausedMs) && { pausedMs }),
+    ...(tags.includes(TWIN) && { hasTwin: true }),
+  };
+  return { done: true, handle, isReady: true, takenAt, ...details };
 }
 
 /** The snapshots with this ID or with all these tags, newest first. */

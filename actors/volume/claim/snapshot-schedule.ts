@@ -15,7 +15,7 @@ import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import type { ObserveScope } from '../../resources/index.ts';
 import { catchUp } from '../catch-up.ts';
 import { isBeingDeleted } from '../finalizers.ts';
-import { damageOf } from '../repository/health.ts';
+import { damageOf, twoWritersOf } from '../repository/health.ts';
 import { contentNameFor } from '../snapshot/object.ts';
 import { type CachedClaim, type StorageTable, storageTableOf } from '../table.ts';
 import { expiredOf, rotatesRetained, scheduleWarning } from './snapshot-retention.ts';
@@ -73,11 +73,16 @@ function planFor(key: string, table: StorageTable) {
     const content = contentOf(snapshot, table);
     return snapshot.status?.readyToUse && !(content && damageOf(content, table));
   });
+  const twinOf = (snapshot: VolumeSnapshot) => {
+    const content = contentOf(snapshot, table);
+    return content && twoWritersOf(content, table);
+  };
   return {
+    twoWriters: good[0] && twinOf(good[0]),
     className: schedule.className,
     dueAt: isRunning ? Number.POSITIVE_INFINITY : dueAfter(newest, claim.object, schedule),
     expired: [
-      ...expiredOf(good, createdAt, schedule),
+      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot)),
       ...older.filter(({ status }) => !status?.readyToUse && status?.error),
     ],
   };
@@ -110,6 +115,7 @@ export const syncSnapshots: PerformEffect<VolumeClaim> = async (_params, scope) 
   if (plan.dueAt > world.clock.now()) return undefined;
   const warning = scheduleWarning(scope.object, table);
   if (warning) scope.recordEvent({ type: 'Warning', ...warning });
+  if (plan.twoWriters) scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: plan.twoWriters });
   const body = buildSnapshot(scope.object, plan.className, world.clock.now());
   await scope.ask(idOf(body), { type: 'object.create', body }).catch(report('create', body));
   return undefined;

@@ -2,6 +2,7 @@
 // VolumeSnapshotClasses, because that kind has no status.
 import { timestamp } from '../../../schemas/time.ts';
 import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
+import { TWO_WRITERS } from '../../../schemas/volume/restic.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope } from '../../machines/index.ts';
@@ -55,6 +56,31 @@ export function unverifiedError(content: SnapshotContent, table: StorageTable): 
   const damage = content.status?.readyToUse ? damageOf(content, table) : undefined;
   if (!damage || (content.metadata.annotations?.[VERIFIED_AT] ?? '') >= damage.time) return undefined;
   return { ...damage, message: `the snapshot may be incomplete, because ${damage.message}` };
+}
+
+/** Says why no snapshot is deleted from the content's repository. Undefined unless that has two writers. */
+export function twoWritersOf(content: SnapshotContent, table: StorageTable): string | undefined {
+  const marked = classesOf(repositoryOf(content), table).find(
+    ({ metadata }) => metadata.annotations?.[TWO_WRITERS] !== undefined,
+  );
+  return marked && twoWritersMessage(marked);
+}
+
+const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
+  'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
+  `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
+
+/** Call before the snapshot that has found the twin is ready, because that makes an older one expire. */
+export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<void> {
+  const annotations = { [TWO_WRITERS]: timestamp(scope.world.clock.now()) };
+  for (const one of classesOf(repositoryOf(scope.object), storageTableOf(scope.view))) {
+    await scope.ask(
+      { plural: 'volumesnapshotclasses', namespace: '', name: one.metadata.name },
+      { type: 'object.patch', body: { metadata: { annotations } } },
+      { options: { fieldManager: HEALTH_MANAGER } },
+    );
+    scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: twoWritersMessage(one) });
+  }
 }
 
 /** Records the failure as damage, and makes a check due. Resolves to false if the repository has no class. */

@@ -18,7 +18,7 @@ import { clusterId, objectBucket, readPlainRecord } from '../../runtime/index.ts
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { claimKey } from '../pod-claims.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
-import { damageOf, recordFailedPrune } from '../repository/health.ts';
+import { damageOf, recordFailedPrune, recordTwoWriters, twoWritersOf } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { storageTableOf } from '../table.ts';
@@ -142,7 +142,8 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;
     const answer = await callProvisioner(request, scope);
     if (!answer.done) return undefined;
-    const { done: _done, listing, ...driverStatus } = answer;
+    const { done: _done, listing, hasTwin, ...driverStatus } = answer;
+    if (hasTwin && source.volumeHandle) await recordTwoWriters(scope);
     warnOfLittleRoom(answer.copyPercent ?? 0, scope);
     return {
       type: 'content.taken',
@@ -178,7 +179,8 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
   const target = pickSnapshotter(scope);
   if (target !== undefined && handle === undefined) return { type: 'content.removed' };
   if (target === undefined) return { type: 'content.stuck', message: noDriverMessage({ driver }) };
-  const refusal = readOnlyMessage(handle?.split('#')[0], scope);
+  const refusal =
+    readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
   try {
     const secrets = await readDriverSecrets(secretOfContent(object), scope);

@@ -2,6 +2,7 @@
 // expired. Pure.
 import { epochStartMs } from '../../../actors/runtime/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { groupBy } from '../../../schemas/group-by.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { StoredSnapshot } from '../../../schemas/volume/snapshot-tags.ts';
 
@@ -20,6 +21,10 @@ export interface BackupLabels {
   readonly epoch?: number;
   /** The node whose schedule took the backup. Absent for a manual one. */
   readonly schedule?: string;
+  /** The random mark by which a schedule remembers its upload. Absent for a manual one, or if 0.9 uploaded it. */
+  readonly mark?: string;
+  /** The name of its writer, if that had found a twin. */
+  readonly twinName?: string;
   /** True if a scheduled backup lacks streams or consumers that it normally holds. */
   readonly isIncomplete?: boolean;
   /** Epoch milliseconds. */
@@ -35,7 +40,7 @@ export interface StoredBackup extends BackupLabels {
 export const shortId = ({ id }: Pick<StoredBackup, 'id'>): string => id.slice(0, 8);
 
 export function tagsOf(
-  { cluster, clusterUid, epoch, schedule, isIncomplete }: BackupLabels,
+  { cluster, clusterUid, epoch, schedule, mark, twinName, isIncomplete }: BackupLabels,
   file?: string,
 ): string[] {
   const values = Object.entries({
@@ -43,6 +48,8 @@ export function tagsOf(
     'cluster-uid': clusterUid,
     epoch: epoch?.toString(),
     schedule,
+    mark,
+    twin: twinName,
     file,
   });
   const tags = values.flatMap(([key, value]) => (value ? `${key}=${encodeURIComponent(value)}` : []));
@@ -61,6 +68,8 @@ export function backupsIn(snapshots: readonly StoredSnapshot[]): StoredBackup[] 
       clusterUid: values.get('cluster-uid') ?? '',
       epoch: values.has('epoch') ? Number(values.get('epoch')) : undefined,
       schedule: values.get('schedule') ?? undefined,
+      mark: values.get('mark') ?? undefined,
+      twinName: values.get('twin') ?? undefined,
       isIncomplete: tags.includes(INCOMPLETE_TAG),
       takenAt,
     };
@@ -86,6 +95,7 @@ export function chooseBackup(
       : all.filter(({ id }) => id.startsWith(selector));
   if (matches.length === 1) {
     if (selector === 'latest') refuseLaterEpoch(matches[0]!, all, liveRevision);
+    if (selector === 'latest') refuseTwins(matches[0]!, all);
     const rivals = selector === 'latest' ? rivalsOf(matches[0]!, all) : [];
     if (rivals.length === 0) return matches[0]!;
     const cause = `cluster "${matches[0]!.cluster}" and a restored copy of it both write to this repository`;
@@ -114,9 +124,20 @@ function refuseLaterEpoch(newest: StoredBackup, all: readonly StoredBackup[], li
   ]);
 }
 
+function refuseTwins(newest: StoredBackup, all: readonly StoredBackup[]): void {
+  if (newest.twinName === undefined) return;
+  const series = all.filter((one) => isSameSchedule(one, newest));
+  const lastOfEach = [...groupBy(series, ({ twinName }) => twinName).values()].map(([last]) => last!);
+  if (lastOfEach.length < 2) return;
+  const cause = `node "${newest.schedule}" and a copy of its machine both write to this repository`;
+  throw choiceError(`"latest" is ambiguous, because ${cause}. Pass one of these IDs:`, lastOfEach);
+}
+
 function choiceError(problem: string, choices: readonly StoredBackup[]): TroupeError {
   const lines = choices.slice(0, MAX_CHOICES).map((one) => {
-    const line = `  ${shortId(one)}  ${timestamp(one.takenAt)}  ${tagsOf(one).slice(1).join(' ')}`;
+    const line = `  ${shortId(one)}  ${timestamp(one.takenAt)}  ${tagsOf({ ...one, mark: undefined })
+      .slice(1)
+      .join(' ')}`;
     return one.epoch ? `${line} (${describeEpoch(one.epoch)})` : line;
   });
   return new TroupeError('SETUP', [problem, ...lines].join('\n'));
@@ -168,17 +189,27 @@ export function withUpload(
   return { epochs: [...earlier, epoch], untaggedUntil: untagged?.takenAt ?? own.untaggedUntil };
 }
 
+/** The backups that are stored under the identity of the schedule of `labels`. A twin's are among them. */
+export function backupsOfSchedule(
+  all: readonly StoredBackup[],
+  labels: BackupLabels,
+  { epochs, untaggedUntil = -1 }: OwnUploads,
+): StoredBackup[] {
+  return all.filter(
+    (one) =>
+      isSameSchedule(one, labels) &&
+      (one.epoch === undefined ? one.takenAt <= untaggedUntil : epochs.includes(one.epoch)),
+  );
+}
+
 /** Applies the retention of scheduled files to the schedule of `added`: the newest complete backup always stays. */
 export function expiredBackups(
   all: readonly StoredBackup[],
   added: StoredBackup,
   retention: number,
-  { epochs, untaggedUntil = -1 }: OwnUploads,
+  own: OwnUploads,
 ): StoredBackup[] {
-  const own = all.filter(({ epoch, takenAt }) =>
-    epoch === undefined ? takenAt <= untaggedUntil : epochs.includes(epoch),
-  );
-  const series = [added, ...own.filter((one) => isSameSchedule(one, added) && one.id !== added.id)];
+  const series = [added, ...backupsOfSchedule(all, added, own).filter(({ id }) => id !== added.id)];
   const complete = series.find(({ isIncomplete }) => !isIncomplete);
   return series.slice(retention).filter((one) => one !== complete);
 }

@@ -1,8 +1,15 @@
 // Uploads the latest scheduled backup, and applies the retention to the repository. It runs beside the schedule, so a
 // repository that is away delays no local backup.
+import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import {
+  recallWriter,
+  saveWriter,
+  withTwin,
+} from '../../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
+import { withMarks } from '../../../actors/node/ports/writer-memory.ts';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { storeKey } from '../../nats-server/encryption.ts';
@@ -17,7 +24,14 @@ import {
   type ScheduleOptions,
 } from '../backup-schedule.ts';
 import type { Transfer } from '../saved-stream.ts';
-import { expiredBackups, isSameSchedule, withUpload } from './catalogue.ts';
+import { twoWriters } from '../two-writers.ts';
+import {
+  backupsOfSchedule,
+  expiredBackups,
+  isSameSchedule,
+  type StoredBackup,
+  withUpload,
+} from './catalogue.ts';
 import { readRepositoryConfig } from './config.ts';
 import { readOwnUploads, saveOwnUploads } from './own-uploads.ts';
 import { BackupRepository } from './repository.ts';
@@ -65,6 +79,8 @@ export async function runUploads(
     try {
       const warnings = await upload(path).finally(() => series.inUse.delete(path));
       log(`uploaded ${path}`);
+      const twin = twoWriters(series.uploadsMemoryFile);
+      if (twin) log(`${twin.found}; ${twin.remedy}`);
       status = { uploaded: { path, takenAt }, problem: warnings.join(' ') || undefined };
     } catch (error) {
       if (signal.aborted) return;
@@ -78,7 +94,10 @@ export async function runUploads(
   }
 }
 
-/** Idempotent. Older backups are deleted only from a repository that passes `restic check`. Errors: `SETUP`. */
+/**
+ * Idempotent. Older backups are deleted only from a repository that has no twin of this writer, and passes
+ * `restic check`. Errors: `SETUP`.
+ */
 export async function uploadScheduled(
   paths: StateDirectory,
   file: string,
@@ -86,7 +105,8 @@ export async function uploadScheduled(
 ): Promise<void> {
   const plan = readPlan(paths);
   const series = plan && backupSeries(paths, plan);
-  const takenAt = series && (await filesOf(series)).find(({ path }) => path === file)?.takenAt;
+  const local = series ? await filesOf(series) : [];
+  const takenAt = local.find(({ path }) => path === file)?.takenAt;
   if (!plan || !series?.repositoryConfig || !takenAt)
     throw new TroupeError('SETUP', `${file} is not a backup of a schedule with a repository`);
   const config = readRepositoryConfig(series.repositoryConfig);
@@ -96,17 +116,31 @@ export async function uploadScheduled(
   checkIsPrivate(config, backup);
   const isIncomplete = existsSync(omissionsPath(file));
   const labels = { ...clusterLabels(backup), schedule: plan.node, isIncomplete, takenAt };
-  const added =
-    backups.find(
-      (one) =>
-        isSameSchedule(one, labels) &&
-        one.name === basename(file) &&
-        (one.epoch ?? labels.epoch) === labels.epoch,
-    ) ?? (await repository.upload(file, labels));
   const { uploaded } = await readUploadStatus(series);
-  const lastName = added.epoch === undefined ? added.name : uploaded && basename(uploaded.path);
+  const name = basename(file);
+  const isThisFile = (one: StoredBackup) =>
+    isSameSchedule(one, labels) && one.name === name && (one.epoch ?? labels.epoch) === labels.epoch;
+  const isUntagged = backups.some((one) => isThisFile(one) && one.epoch === undefined);
+  const lastName = isUntagged ? name : uploaded && basename(uploaded.path);
   const own = withUpload(readOwnUploads(paths.directory), backups, labels, lastName);
   await saveOwnUploads(paths.directory, own);
+
+  const stored = backupsOfSchedule(backups, labels, own);
+  const memoryFile = series.uploadsMemoryFile;
+  const marks = stored.flatMap(({ mark }) => mark ?? []);
+  const known = recallWriter(memoryFile, config.repository, marks);
+  const made = new Set(known.made);
+  // COMPAT(0.9.0): its uploads have no mark, and it remembers only the last one.
+  const isMadeHere = (one: StoredBackup) =>
+    one.mark === undefined
+      ? !uploaded || one.takenAt <= uploaded.takenAt || local.some(({ path }) => basename(path) === one.name)
+      : made.has(one.mark);
+  const memory = stored.every(isMadeHere) ? known : withTwin(known);
+  const earlier = backups.find((one) => isThisFile(one) && isMadeHere(one));
+  const mark = randomUUID();
+  await saveWriter(memoryFile, withMarks(memory, earlier ? [] : [mark]));
+  const added = earlier ?? (await repository.upload(file, { ...labels, mark, twinName: memory.twinName }));
+  if (memory.twinName !== undefined) return;
   try {
     await repository.expire(expiredBackups(backups, added, series.retention, own));
   } catch (error) {

@@ -34,6 +34,7 @@ const CLASS_ANNOTATIONS = {
 const DAMAGE = {
   'troupe.dev/damage': 'a pack does not exist',
   'troupe.dev/damaged-at': '2020-01-01T00:00:00Z',
+  'troupe.dev/two-writers': '2020-01-01T00:00:00Z',
 };
 
 async function storedObjects({ troupe }: Round) {

@@ -2,10 +2,17 @@
 
 import { StorageRequestHandler } from '../../../actors/node/agent/storage/request-handler.ts';
 import { MemoryStorage } from '../../../actors/node/drivers/storage/memory.ts';
-import { damageSnapshot } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
-import { answerForHandle } from '../../../actors/node/ports/snapshot-rules.ts';
+import {
+  damageSnapshot,
+  MemorySnapshots,
+  shareRepositories,
+} from '../../../actors/node/drivers/storage/memory-snapshots.ts';
+import { MemoryTree } from '../../../actors/node/drivers/volumes/memory-tree.ts';
+import { answerForHandle, pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
 import { expiredOf } from '../../../actors/volume/claim/snapshot-retention.ts';
+import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
 import { listRepository } from '../../../cli/volumes/repository-listing.ts';
+import { bucketsOf } from '../../../messaging/subjects.ts';
 import { resticParameters } from '../../../schemas/volume/restic.ts';
 import { originOf, originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import { CLAIM, PARAMETERS, SnapshotWorld } from '../../support/snapshot-world.ts';
@@ -189,4 +196,35 @@ test('[long] the daily check finds damage, and a check without a result does not
   await checkNow(world);
   await world.advanceSeconds(2);
   expect(health(world)).toEqual({ damaged: 1, check_failed: 1 });
+});
+
+test("[long] after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
+  const world = await new SnapshotWorld().open(SCHEDULE);
+  await world.save('manual');
+  await world.advanceSeconds(125);
+  const before = (await list(world)).snapshots.map(({ id }) => id);
+  const volume = (await world.claim(CLAIM)).spec!.volumeName!;
+  const clone = new MemoryTree();
+  shareRepositories(clone, world);
+  clone.put(`/${volume}`, world.nodes.get('n1')!.machine.volumes.tree.lstat('/etc/machine-id')!);
+  const request = {
+    name: 'clone',
+    parameters: PARAMETERS,
+    secrets: { RESTIC_PASSWORD: 'p' },
+    tags: originTags({ volume }),
+  };
+  await new MemorySnapshots(clone, () => 0).take(request as never, `/${volume}`, pauseNothing);
+  await world.advanceSeconds(120);
+  await world.remove('volumesnapshots', 'manual');
+  await world.advanceSeconds(5);
+  expect((await list(world)).snapshots.map(({ id }) => id)).toEqual(expect.arrayContaining(before));
+  expect(String(await world.eventsOf(CLAIM))).toContain('has two writers');
+  const bucket = await world.clock.until(world.of('doctor').store.bucket(bucketsOf(world.cluster).objects));
+  expect(JSON.stringify(await world.clock.until(recoveryChecks(bucket, '')))).toContain(
+    'troupe annotate volumesnapshotclass offsite troupe.dev/two-writers-',
+  );
+  await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
+  await world.advanceSeconds(125);
+  // The clone's snapshot has no object here, so it stays.
+  expect((await list(world)).snapshots).toHaveLength(3);
 });

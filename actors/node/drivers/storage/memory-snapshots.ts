@@ -15,14 +15,17 @@ import {
   checkRepositorySecret,
   failedPrune,
   failedVerification,
+  marksOf,
   matching,
   nameTag,
   selectSnapshot,
+  storeAsWriter,
   tagsOf,
 } from '../../ports/snapshot-rules.ts';
 import type { PausePods } from '../../ports/storage.ts';
 import { missingPath } from '../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
+import { recall, type WriterMemory } from '../../ports/writer-memory.ts';
 import type { MemoryTree, TreeNode } from '../volumes/memory-tree.ts';
 
 type Entry = readonly [relativePath: string, node: TreeNode];
@@ -38,6 +41,9 @@ const LOST_DATA = 'a pack does not exist';
 
 /** The snapshots that a computer's file system, or a group of computers, can reach. */
 const reachable = new WeakMap<object, Set<MemorySnapshot>>();
+
+/** What each computer remembers of its snapshots, by volume and repository. */
+const memories = new WeakMap<MemoryTree, Map<string, WriterMemory>>();
 
 function snapshotsOf(owner: object): Set<MemorySnapshot> {
   return reachable.get(owner) ?? reachable.set(owner, new Set()).get(owner)!;
@@ -67,11 +73,21 @@ export class MemorySnapshots {
   }
 
   async take(request: TakeSnapshot, path: string, pausePods: PausePods): Promise<SnapshotAnswer> {
-    const { repository, maxPauseMs } = resticParameters(request.parameters);
+    const { repository } = resticParameters(request.parameters);
     checkRepositorySecret(repository, request.secrets);
     const earlier = this.find(repository, nameTag(request.name));
     if (earlier) return answerFor(repository, earlier);
     if (!this.tree.lstat(path)) throw missingPath(path);
+    const present = marksOf(this.catalogue(repository), path.split('/').at(-1)!);
+    const key = `${path} ${repository}`;
+    const saved = memories.get(this.tree) ?? memories.set(this.tree, new Map()).get(this.tree)!;
+    const memory = recall(saved.get(key), { place: repository, computer: '' }, present);
+    const writer = { memory, present, save: (one: WriterMemory) => saved.set(key, one) };
+    return storeAsWriter(request, writer, (tagged) => this.store(tagged, path, pausePods));
+  }
+
+  private async store(request: TakeSnapshot, path: string, pausePods: PausePods): Promise<SnapshotAnswer> {
+    const { repository, maxPauseMs } = resticParameters(request.parameters);
     let entries: Entry[] = [];
     const pausedMs = await pausePods(maxPauseMs, async () => {
       entries = this.entriesBelow(path, '');

@@ -130,6 +130,9 @@ export async function removeWorkFolder(work: string): Promise<void> {
 /** restic's cache. Its leading dot keeps it from counting as a volume. */
 export const cacheOf = (directory: string): string => join(directory, 'local-path', '.restic-cache');
 
+/** The folder whose files say which snapshots of the volume this node has taken, one for each repository. */
+export const takenSnapshotsOf = (entry: string): string => join(dirname(entry), `.taken-${basename(entry)}`);
+
 /** Deletes the temporary folders that a crash has left. */
 export async function removeWorkFolders(directory: string): Promise<void> {
   for (const entry of entriesIn(directory, ['local-path'])) {

@@ -58,6 +58,7 @@ import {
   placeVolume,
   removeWorkFolders,
   syncNewVolume,
+  takenSnapshotsOf,
   trashOf,
 } from './real-locations.ts';
 import { limitDirectory, projectQuotaMount } from './real-quota.ts';
@@ -217,6 +218,7 @@ class RealStorage implements InternalStorage {
     });
     await removeUnmounted(trashPath);
     await removeUnmounted(path);
+    await rm(takenSnapshotsOf(entry), { recursive: true, force: true });
     await rm(entry, { force: true });
   }
 

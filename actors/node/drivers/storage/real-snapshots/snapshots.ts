@@ -7,6 +7,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
+import { sha256 } from '../../../../../messaging/system/digest.ts';
 import type {
   CheckRepository,
   RemoveSnapshot,
@@ -21,14 +22,17 @@ import {
   checkReadable,
   failedPrune,
   failedVerification,
+  marksOf,
   matching,
   nameTag,
   selectSnapshot,
+  storeAsWriter,
   tagsOf,
 } from '../../../ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import type { WriterMemory } from '../../../ports/writer-memory.ts';
 import { whileAnswering } from '../../files/real-shares.ts';
 import {
   copyFile,
@@ -48,11 +52,13 @@ import {
   entryOf,
   PRIVATE_MODE,
   removeWorkFolder,
+  takenSnapshotsOf,
   workOf,
 } from '../real-locations.ts';
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
+import { recallWriter, saveWriter } from './writer-file.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
 const DATA = 'data';
@@ -92,12 +98,15 @@ export class ResticSnapshots {
     }
     const { repository } = resticParameters(request.parameters);
     const restic = this.restic(repository, secrets, cacheOf(this.directory));
-    const find = async () => matching(await restic.list(), nameTag(name))[0];
     // This also fails for an unusable repository, before any pod is paused.
-    const earlier = await find();
-    const path = dataOf(entryOf(this.directory, { name: source.volumeHandle, provisioner: LOCAL_PATH }));
-    const copyPercent = earlier ? undefined : await this.inTurn(() => this.upload(path, request, pausePods));
-    const stored = earlier ?? (await find());
+    const catalogue = await restic.list();
+    const [earlier] = matching(catalogue, nameTag(name));
+    const entry = entryOf(this.directory, { name: source.volumeHandle, provisioner: LOCAL_PATH });
+    const present = marksOf(catalogue, source.volumeHandle);
+    const copyPercent = earlier
+      ? undefined
+      : await this.inTurn(() => this.store(entry, present, request, pausePods));
+    const stored = earlier ?? matching(await restic.list(), nameTag(name))[0];
     if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
     const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
     if (!request.verifies) return answer;
@@ -182,10 +191,26 @@ export class ResticSnapshots {
         await rm(join(cache, name), { recursive: true, force: true, maxRetries: 3 });
   }
 
+  /** `present` has the marks of the volume's snapshots. Resolves as {@link upload} does. */
+  private async store(
+    entry: string,
+    present: string[],
+    request: TakeSnapshot,
+    pausePods: PausePods,
+  ): Promise<number> {
+    const path = dataOf(entry);
+    if (!(await isPresent(path))) throw missingPath(path);
+    const { repository } = resticParameters(request.parameters);
+    await mkdir(takenSnapshotsOf(entry), { recursive: true });
+    const file = join(takenSnapshotsOf(entry), `${sha256(repository)}.json`);
+    const save = (memory: WriterMemory) => saveWriter(file, memory);
+    const writer = { memory: recallWriter(file, repository, present), present, save };
+    return storeAsWriter(request, writer, (tagged) => this.upload(path, tagged, pausePods));
+  }
+
   /** Resolves to the percentage of its room that the copy took. */
   private async upload(path: string, request: TakeSnapshot, pausePods: PausePods): Promise<number> {
     const { repository, maxPauseMs, copyDirectory } = resticParameters(request.parameters);
-    if (!(await isPresent(path))) throw missingPath(path);
     const uploadFrom = async (folder: string, signal: AbortSignal) => {
       const restic = this.restic(repository, request.secrets, cacheOf(this.directory), signal);
       await checkApparentSize(path, signal);

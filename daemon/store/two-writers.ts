@@ -1,0 +1,17 @@
+// The warning of a backup schedule that has found a twin.
+import { readWriter } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
+import { shellWord } from '../printed-command.ts';
+
+/** Undefined unless the memory in `file` has a twin. */
+export function twoWriters(file: string): { readonly found: string; readonly remedy: string } | undefined {
+  const { place, twinName } = readWriter(file) ?? {};
+  if (twinName === undefined) return undefined;
+  return {
+    found:
+      `${place} has two writers, so no backup in it is deleted: this machine (${twinName}) has not made all backups ` +
+      'with its cluster and node name, as after a machine is cloned, moved or renamed',
+    remedy:
+      'stop the other machine, or give it another place for its backups. ' +
+      `To resume rotation, also of the other's backups, then delete ${shellWord(file)}`,
+  };
+}
