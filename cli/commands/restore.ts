@@ -4,13 +4,13 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
 import { readMembership } from '../../daemon/members/list.ts';
 import { restoreMembers } from '../../daemon/members/restore.ts';
 import { recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { isLoopback, type NatsServer, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
+import { isLoopback, readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import { clusterFlags, directoryFlag } from '../../daemon/printed-command.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
 import { checkLocation } from '../../daemon/state/relocation.ts';
@@ -35,13 +35,14 @@ import { type SavedStream, streamSummary } from '../../daemon/store/saved-stream
 import { isStandalone, loadSnapshot, refuseRunningHosts } from '../../daemon/store/snapshot.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { readSavedSettings } from '../../messaging/nats-server/configuration.ts';
-import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { printedConnectionFlags } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { restoreNamespace } from '../namespace-restore/command.ts';
 import { openEmbeddedTarget } from '../restore/embedded.ts';
+import { type ExternalServer, externalServer } from '../restore/external-server.ts';
+import { previewRestore } from '../restore/preview.ts';
 import { Replacement } from '../restore/replacement.ts';
 import { restoreTarget } from '../restore/target.ts';
 import type { Session } from '../session.ts';
@@ -66,6 +67,9 @@ Examples:
   # Create the missing objects of one namespace in the running cluster
   troupe restore dev.backup -n shop
 
+  # Also restore its missing streams and buckets, with their messages and consumers
+  troupe restore dev.backup -n shop --streams
+
   # Replace the objects of all namespaces: here, -n has no default
   troupe restore dev.backup`;
 
@@ -80,9 +84,10 @@ export const command: CommandDefinition<RestoreFlags> = {
       )
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
       .option('--docker', 'restore a new cluster that runs in Docker or Podman')
+      .option('--streams', "with -n, also restore the namespace's missing streams and buckets")
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
-      .option('--dry-run', 'only verify the file; with -n, also show what would be created')
+      .option('--dry-run', 'only verify the file, and show what would be lost or, with -n, created')
       .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine')
       .addOption(on.createOption('--unencrypted-store').hideHelp())
       .addHelpText('after', EXAMPLES),
@@ -102,10 +107,11 @@ export const command: CommandDefinition<RestoreFlags> = {
     const snapshot = { ...saved, streams };
     const { cluster, records, revision } = snapshot;
     const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
+    const options = { ...flags, key, source: wanted! };
     if (dryRun) {
       session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
       if (streams.length > 0) session.print(`It holds ${streamSummary(streams)}.`);
-      return;
+      return previewRestore(session, paths, snapshot, options);
     }
     const report = (next: string) => {
       session.print(`restored ${contents}; ${next}`);
@@ -130,7 +136,7 @@ export const command: CommandDefinition<RestoreFlags> = {
       session.warn(`WARNING: ${file} has no streams, so none is replaced`);
     const membership = external ? undefined : readMembership(paths.nats);
     const replaced = restoreTarget(session, paths, cluster, { external, membership });
-    const replacement = new Replacement(session, replaced, snapshot, { ...flags, key, source: wanted! });
+    const replacement = new Replacement(session, replaced, snapshot, options);
     if (membership?.replicated) {
       const store = { directory: paths.nats, cluster, clock, signal: io.signal };
       await checkQuorum(store, membership);
@@ -300,38 +306,4 @@ async function applyKeys(
       ? ''
       : `; joined machines need "troupe up --listen ${host}${clusterFlags(cluster, paths.directory, session.io.env)}"`;
   session.print(`restored the keys${listen}`);
-}
-
-type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & {
-  readonly cluster: string;
-  readonly isEmbedded?: true;
-};
-
-/** Undefined if the target is the private server of the directory. */
-async function externalServer(
-  session: Session,
-  paths: StateDirectory,
-  backup: Backup,
-): Promise<ExternalServer | undefined> {
-  const { globals, io } = session;
-  if (isLocalStore(globals.contextFile ?? paths.directory)) {
-    if (!isStandalone(backup))
-      throw new UsageError('this is a backup of a cluster, which a local store cannot run', 'restore');
-    const { cluster, server, ...credentials } = await session.context(paths.directory);
-    return { cluster, url: server, credentials };
-  }
-  const plan = readPlan(paths);
-  let choice = globals;
-  if (!globals.server && !globals.context && !globals.contextFile && !io.env.TROUPE_SERVER) {
-    if (!plan || plan.privateServer) return undefined;
-    if (plan.servers) {
-      const credentials = { creds: serverPaths(paths.nats).creds('admin'), ca: plan.servers.ca };
-      return { cluster: plan.cluster, url: plan.servers.url, credentials };
-    }
-    if (!existsSync(paths.context))
-      throw new UsageError('this cluster uses your own NATS: pass --server and --cluster', 'restore');
-    choice = { ...globals, contextFile: paths.context };
-  }
-  const { cluster, server, ...credentials } = await chooseContext(choice, io.env);
-  return { cluster, url: server, credentials };
 }

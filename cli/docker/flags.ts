@@ -94,7 +94,7 @@ export function innerFlags(options: Options): string[] {
   return Object.entries(options).flatMap(([name, value]) => {
     const flag = flagName(name);
     if (!isInner(name) || value === undefined) return [];
-    // commander sets this by default, and has only `--no-streams`.
+    // commander sets this by default for `backup`, which has only `--no-streams`.
     if (name === 'streams' && value) return [];
     if (typeof value === 'boolean') return value ? flag : flag.replace('--', '--no-');
     const values = [value].flat() as string[];

@@ -28,7 +28,9 @@ export const ROUTES: Readonly<Record<string, (line: Invocation) => Route>> = {
     return file === '-' ? 'outside' : BACKUP;
   },
   restore: ({ args: [file = ''], options, globals }) =>
-    (options.dryRun || globals.namespace !== undefined) && !isInVolume(file) ? 'outside' : RESTORE,
+    (globals.namespace === undefined ? options.dryRun : !options.streams) && !isInVolume(file)
+      ? 'outside'
+      : RESTORE,
   doctor: () => INSIDE,
   keys: () => INSIDE,
   credential: ({ args }) => (args[0] === 'revoke' ? INSIDE : 'outside'),

@@ -24,6 +24,7 @@ export interface ClaimData {
   /** Says where the data is from, or why there is none. */
   readonly note: string;
   readonly isMissing?: true;
+  readonly warning?: string;
   /** A merge patch for the claim's manifest. */
   readonly patch: object;
   /** Makes the data available to the claim. Idempotent. */
@@ -56,7 +57,9 @@ export async function findClaimData(
     const { name } = retained.metadata;
     const claimRef = { namespace, name: claim.metadata.name, uid: null };
     const prepare = () => client.patch(VOLUMES, name, { spec: { claimRef } });
-    return { note: `with its retained volume ${name}`, patch: { spec: { volumeName: name } }, prepare };
+    const source = `its retained volume ${name}`;
+    const warning = newerDataWarning(claim, source);
+    return { note: `with ${source}`, warning, patch: { spec: { volumeName: name } }, prepare };
   }
   const missing = (note: string): ClaimData => ({
     note,
@@ -74,12 +77,18 @@ export async function findClaimData(
   if (storageClassName && !(await find(session, 'storageclasses', storageClassName)))
     return missing(`its StorageClass "${storageClassName}" does not exist`);
   const name = awaited ?? objectNameOf(snapshot);
+  const source = `snapshot ${shortId(snapshot.id)} of ${timestamp(snapshot.takenAt)}`;
   return {
-    note: `from snapshot ${shortId(snapshot.id)} of ${timestamp(snapshot.takenAt)}`,
+    note: `from ${source}`,
+    warning: backup.isOlderThan(snapshot) ? newerDataWarning(claim, source) : undefined,
     patch: from(name, claim),
     prepare: () => importSnapshot(session, { namespace, name }, snapshot),
   };
 }
+
+const newerDataWarning = ({ metadata }: VolumeClaim, source: string): string =>
+  `claim ${metadata.name} gets ${source}, which is newer than the backup. ` +
+  'If a password in its data has changed since the backup, update the restored Secret';
 
 const originalOf = ({ metadata }: VolumeClaim) => metadata.annotations?.[ORIGINAL_CLAIM] ?? metadata.uid;
 

@@ -1,22 +1,25 @@
 // `troupe restore BACKUP -n NAME`: restores one namespace into the running cluster, and says what it leaves out.
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { statePaths } from '../../daemon/state/state-directory.ts';
+import { readPlan, type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
+import { streamList } from '../../daemon/store/saved-stream.ts';
 import { isStandalone } from '../../daemon/store/snapshot.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { openBackup } from '../up/backup-source.ts';
+import { type OpenBackup, openBackup } from '../up/backup-source.ts';
 import { removeOldLookups } from '../volumes/import-snapshot.ts';
 import { refusal } from '../volumes/objects.ts';
 import { NamespaceRestore, type Outcome } from './restore.ts';
 import { SavedNamespace } from './saved-namespace.ts';
+import { restoreStreams, streamsOf } from './streams.ts';
 
 export interface NamespaceFlags {
   readonly directory?: string;
   readonly encryptionKeyFile?: string;
   readonly repositoryConfig?: string;
+  readonly streams?: boolean;
   readonly replaceStreams?: boolean;
   readonly dryRun?: boolean;
 }
@@ -32,36 +35,52 @@ export async function restoreNamespace(
     throw new UsageError(`--namespace: "${namespace}" is not the name of a namespace`, 'restore');
   if (flags.replaceStreams)
     throw new UsageError(
-      '--replace-streams cannot be used with --namespace, which restores no stream',
+      '--replace-streams cannot be used with --namespace, which restores no stream that has had messages: see --streams',
       'restore',
     );
   const { client } = await session.connection(flags.directory).catch((error: unknown) => {
     throw hasCode(error, 'SETUP') ? refusal(`--namespace needs a running cluster: ${error.message}`) : error;
   });
-  const backup = await readNamespace(session, wanted, flags);
+  const paths = statePaths(flags.directory ?? defaultStateDirectory(session.cluster, session.io.env));
+  await using source = await openSource(session, wanted, paths, flags);
+  const backup = namespaceIn(session, source);
+  const streams = streamsOf(source.backup, namespace);
+  if (flags.streams && streams.length === 0)
+    session.warn(`Warning: ${source.name} has no stream or bucket of namespace "${namespace}"`);
   const kinds = await client.kinds.refresh();
   if (!dryRun) await removeOldLookups(session);
-  const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run();
+  const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run(async () => {
+    if (!flags.streams || streams.length === 0) return;
+    const context = await session.context(flags.directory);
+    await restoreStreams(session, streams, { context, signer: readPlan(paths)?.natsSigner, dryRun });
+  });
   session.print('Left out:');
   for (const { plural, count, reason } of backup.omissions)
     session.print(`  ${plural.replaceAll('_', '.')} (${count}): ${reason}`);
-  session.print('  the messages of streams and buckets');
+  if (!flags.streams) session.print('  the messages of streams and buckets');
   session.print('  objects without a namespace, such as ClusterRoles and CustomResourceDefinitions');
   const created = `${outcome.created} ${dryRun ? 'to create' : 'created'}`;
   session.print(`Objects of namespace "${namespace}": ${created}, ${outcome.existing} existing`);
+  if (flags.streams === undefined && streams.length > 0)
+    session.warn(
+      `Warning: the backup has the streams ${streamList(streams)} of this namespace. Those that are missing start empty: ` +
+        'to restore their messages and consumers, run the command with --streams before they get a new message',
+    );
   checkComplete(namespace, outcome);
 }
 
-async function readNamespace(
+async function openSource(
   session: Session,
   wanted: string,
-  { directory, encryptionKeyFile, repositoryConfig }: NamespaceFlags,
-): Promise<SavedNamespace> {
-  const paths = statePaths(directory ?? defaultStateDirectory(session.cluster, session.io.env));
+  paths: StateDirectory,
+  { encryptionKeyFile, repositoryConfig }: NamespaceFlags,
+): Promise<OpenBackup> {
   const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
   const liveRevision = wanted === 'latest' ? await currentRevision(session) : undefined;
-  await using source = await openBackup(session, wanted, { repositoryConfig, key, paths, liveRevision });
-  const { name, backup } = source;
+  return openBackup(session, wanted, { repositoryConfig, key, paths, liveRevision });
+}
+
+function namespaceIn(session: Session, { name, backup }: OpenBackup): SavedNamespace {
   if (isStandalone(backup))
     throw refusal(`${name} has only actors, which a restore with --namespace leaves out`);
   if (backup.cluster !== session.cluster)

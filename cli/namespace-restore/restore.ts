@@ -24,8 +24,8 @@ import { isFinishedJob, manifestOf, withoutRefusedAddress } from './manifests.ts
 import { type SavedNamespace, type SavedObject, WORKLOADS } from './saved-namespace.ts';
 
 const AS_RESTORE = { fieldManager: 'troupe-restore' };
-/** Without one of these, a workload or an operator could start with an empty volume or a new password. */
-const PREREQUISITES = ['secrets', CLAIMS];
+/** Without one of these, a workload or an operator could start with an empty volume, a new password or no limits. */
+const PREREQUISITES = ['secrets', CLAIMS, 'limitranges', 'resourcequotas', 'networkpolicies'];
 
 type Type = Pick<KubeObject, 'apiVersion' | 'kind'>;
 
@@ -63,10 +63,11 @@ export class NamespaceRestore {
     this.#isDryRun = isDryRun;
   }
 
-  /** Prints a line for each object. */
-  async run(): Promise<Outcome> {
+  /** Prints a line for each object. `restoreData` runs before any object that could create an empty stream. */
+  async run(restoreData: () => Promise<void>): Promise<Outcome> {
     const [namespace, ...objects] = this.#backup.objects;
     await this.#restore(namespace!);
+    await restoreData();
     for (const saved of objects) await this.#attempt(saved, () => this.#restore(saved));
     for (const saved of this.#isDryRun ? [] : this.#unfinished)
       await this.#attempt(saved, () => this.#finish(saved).catch(ignoring('NOT_FOUND')));
@@ -133,13 +134,16 @@ export class NamespaceRestore {
 
   #checkPrerequisites({ plural }: SavedObject): void {
     if (!WORKLOADS.includes(plural) && !isCustomPlural(plural)) return;
-    const { object } = [...this.#outcome.failed].find((one) => PREREQUISITES.includes(one.plural)) ?? {};
+    const isNeeded = (one: SavedObject) =>
+      PREREQUISITES.includes(one.plural) || this.#backup.isParameter(one);
+    const { object } = [...this.#outcome.failed].find(isNeeded) ?? {};
     if (object) throw new TroupeError('SETUP', `it may need ${labelOf(object, object.metadata.name)}`);
   }
 
   async #fill({ object }: SavedObject, awaited?: string): Promise<{ patch: object; note: string }> {
     const data = await findClaimData(this.#session, this.#backup, object as VolumeClaim, awaited);
     if (!this.#isDryRun) await data.prepare?.();
+    if (data.warning) this.#session.warn(`Warning: ${data.warning}`);
     if (!data.isMissing) return data;
     this.#outcome.waiting.push(object.metadata.name);
     return { patch: data.patch, note: `stays Pending, because ${data.note}` };

@@ -1,15 +1,20 @@
 // Selects the objects of one namespace from a backup, and orders them for a restore. Pure.
 import { recordOf } from '../../daemon/store/publications.ts';
+import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import type { Snapshot, StoredRecord } from '../../daemon/store/snapshot.ts';
 import { isCustomPlural, toToken } from '../../messaging/identity.ts';
 import { HOSTED } from '../../schemas/custom/definition.ts';
+import type { AdmissionPolicy } from '../../schemas/extension/admission-policy.ts';
 import { groupBy } from '../../schemas/group-by.ts';
+import { groupOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kind-table.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { ROOT_CA } from '../../schemas/service-account.ts';
-import { CLAIMS, refusal } from '../volumes/objects.ts';
+import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
+import type { CatalogEntry } from '../volumes/catalog.ts';
+import { CLAIMS, CONTENTS, refusal } from '../volumes/objects.ts';
 
 /** The kinds that run pods, and their revisions. Each precedes its controller, which would otherwise replace it. */
 export const WORKLOADS: readonly string[] = [
@@ -19,12 +24,13 @@ export const WORKLOADS: readonly string[] = [
 
 /**
  * Secrets precede claims, since one may open the snapshots' repository. An operator finds its Secrets, claims and
- * workloads before it sees its custom resource. Quotas come last, since a namespace can exceed one that was lowered.
+ * workloads before it sees its custom resource. All that limits a pod precedes the workloads. Quotas are the last of
+ * these, since a namespace can exceed one that was lowered.
  */
 const ORDER = [
-  ...['namespaces', 'serviceaccounts', 'secrets', 'configmaps', CLAIMS, 'other'],
+  ...['namespaces', 'serviceaccounts', 'secrets', 'configmaps', CLAIMS, 'other', 'resourcequotas'],
   ...WORKLOADS,
-  ...['custom', 'resourcequotas'],
+  'custom',
 ];
 
 const MAX_NAMES = 20;
@@ -53,10 +59,16 @@ export class SavedNamespace {
   readonly objects: SavedObject[] = [];
   readonly omissions: Omission[] = [];
   readonly #records: ReadonlyMap<string, StoredRecord>;
+  /** The kinds of the parameters of ValidatingAdmissionPolicies. */
+  readonly #parameterKinds: readonly Pick<KubeObject, 'apiVersion' | 'kind'>[];
+  #lastWriteAt: number | undefined;
 
   /** Errors: `SETUP` if the backup lacks the namespace, or a part of it. */
   constructor({ records }: Snapshot, name: string) {
     this.#records = new Map(records.map((record) => [record.key, record]));
+    this.#parameterKinds = savedObjects<AdmissionPolicy>({ records }, 'validatingadmissionpolicies').flatMap(
+      ({ spec }) => spec?.paramKind ?? [],
+    );
     const object = this.find('namespaces', name);
     if (!object)
       throw refusal(
@@ -69,7 +81,25 @@ export class SavedNamespace {
     const own = records.filter(({ key }) => key.split('.')[1] === toToken(name));
     for (const [plural, stored] of groupBy(own, ({ key }) => key.split('.')[0]!)) this.#add(plural, stored);
     const keyOf = (one: SavedObject) => `${one.plural} ${one.object.metadata.name}`;
-    this.objects.sort((a, b) => rankOf(a.plural) - rankOf(b.plural) || (keyOf(a) < keyOf(b) ? -1 : 1));
+    const rank = (one: SavedObject) =>
+      rankOf(isCustomPlural(one.plural) && this.isParameter(one) ? 'other' : one.plural);
+    this.objects.sort((a, b) => rank(a) - rank(b) || (keyOf(a) < keyOf(b) ? -1 : 1));
+  }
+
+  /** True if a policy may admit pods by this object. */
+  isParameter({ object }: SavedObject): boolean {
+    return this.#parameterKinds.some((one) => one.kind === object.kind && groupOf(one) === groupOf(object));
+  }
+
+  /** A backup does not store its time, but has the contents of the snapshots that were complete then. */
+  isOlderThan({ handle, takenAt }: CatalogEntry): boolean {
+    const contents = savedObjects<SnapshotContent>({ records: [...this.#records.values()] }, CONTENTS);
+    if (contents.some(({ status }) => status?.snapshotHandle === handle)) return false;
+    this.#lastWriteAt ??= [...this.#records.values()].reduce(
+      (last, stored) => Math.max(last, writtenAt(stored)),
+      0,
+    );
+    return takenAt > this.#lastWriteAt;
   }
 
   /** Any object of the backup. */
@@ -97,6 +127,11 @@ export class SavedNamespace {
     const definition = this.find('customresourcedefinitions', plural.replaceAll('_', '.'));
     return !definition || Boolean(definition.metadata.annotations?.[HOSTED]);
   }
+}
+
+function writtenAt(stored: StoredRecord): number {
+  const { object, actor } = recordOf(stored) ?? {};
+  return Math.max(Date.parse(object?.metadata.creationTimestamp ?? '') || 0, actor?.storedAt ?? 0);
 }
 
 function objectIn(stored: StoredRecord): KubeObject {

@@ -59,11 +59,8 @@ export class Replacement {
   async confirm(): Promise<boolean> {
     const { io } = this.#session;
     const { isRunning } = this.#target;
-    const { cluster, streams = [] } = this.#backup;
     if (this.#options.yes) return false;
-    const more =
-      this.#options.replaceStreams && streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
-    const effect = `this replaces all objects of the ${isRunning ? 'running ' : ''}cluster "${cluster}"${more}`;
+    const effect = `this replaces ${this.#replaced()}`;
     if (!isInteractive(io)) {
       if (isRunning) throw new UsageError(`${effect}: pass --yes`, 'restore');
       return false;
@@ -72,6 +69,19 @@ export class Replacement {
     for (const line of await this.#losses()) this.#session.warn(line);
     if (await confirm(io, `Warning: ${effect}. Continue?`)) return true;
     throw new TroupeError('SETUP', 'nothing was restored');
+  }
+
+  /** Prints what {@link confirm} would. Call only if the target is not empty. */
+  async preview(): Promise<void> {
+    for (const line of await this.#losses()) this.#session.warn(line);
+    this.#session.warn(`A restore would replace ${this.#replaced()}. Nothing was changed.`);
+  }
+
+  #replaced(): string {
+    const { cluster, streams = [] } = this.#backup;
+    const more =
+      this.#options.replaceStreams && streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
+    return `all objects of the ${this.#target.isRunning ? 'running ' : ''}cluster "${cluster}"${more}`;
   }
 
   /** The options with which a restore saves the store before it changes it. */

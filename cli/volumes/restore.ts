@@ -75,6 +75,12 @@ async function approve(
     );
   if (risk) session.warn(`Warning: ${risk}`);
   const restores = plan.filter((one): one is ClaimRestore => one.source !== undefined);
+  for (const { claim, source } of restores)
+    if (source.snapshot?.isRecorded === false && source.snapshot.claim?.uid === claim.metadata.uid)
+      session.warn(
+        `Warning: the cluster has no record of snapshot ${source.name}, which may be newer than a restored backup. ` +
+          'If a password in its data has changed since that backup, update the Secret',
+      );
   await checkClasses(session, restores);
   if (dryRun) return [];
   if (!yes && restores.length > 0) await confirmRestore(session, restores);

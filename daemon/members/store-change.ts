@@ -60,10 +60,13 @@ export async function startPrevious({
   });
 }
 
+export const hasUnfinishedChange = (directory: string): boolean =>
+  existsSync(serverPaths(previousDirectory(directory)).store);
+
 /** Rolls back an unfinished change, and removes the old store of a finished one. */
 export async function recoverStoreChange({ directory, clock }: PrivateStore): Promise<void> {
   const previous = previousDirectory(directory);
-  if (existsSync(serverPaths(previous).store)) {
+  if (hasUnfinishedChange(directory)) {
     await terminateProcesses([directory, previous].flatMap(serverProcesses), { clock, withinMs: STOP_MS });
     for (const name of FILES) {
       if (!existsSync(join(previous, name))) await rm(join(directory, name), { force: true });

@@ -90,7 +90,7 @@ export function missingStreams(
 }
 
 /** A host or client creates a lost stream again, empty. */
-const replacesUnused = (saved: SavedStream, live: Pick<StreamInfo, 'state'>): boolean =>
+export const replacesUnused = (saved: SavedStream, live: Pick<StreamInfo, 'state'>): boolean =>
   live.state.last_seq === 0 && saved.state.last_seq > 0;
 
 /** Changes nothing in the store, whose streams are `live`. Errors: `SETUP`, which names the stream. */
@@ -202,7 +202,7 @@ async function restoreStream(
   if (forbidsLater) await admin.update({ ...(await admin.info(stream.name)).config, deny_delete: true });
 }
 
-function infoIfExists(admin: NatsAdmin, stream: string): Promise<StreamInfo | undefined> {
+export function infoIfExists(admin: NatsAdmin, stream: string): Promise<StreamInfo | undefined> {
   return admin.info(stream).catch((error) => {
     if (isJetStreamError(error, JS_ERROR.streamNotFound)) return undefined;
     throw error;

@@ -356,6 +356,40 @@ test.each(['Secret', 'PersistentVolumeClaim', 'Database'])(
   },
 );
 
+test('quotas, limit ranges and the parameters of policies precede the first pod, and a refused one stops it', async () => {
+  const shop = await new Shop().install();
+  await shop.apply(`---
+{ apiVersion: v1, kind: ResourceQuota, metadata: { name: one }, spec: { hard: { pods: "1" } } }
+---
+{ apiVersion: v1, kind: LimitRange, metadata: { name: small }, spec: { limits: [{ type: Container, default: { cpu: 10m } }] } }
+---
+{ apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: { name: tuned },
+  spec: { paramKind: { apiVersion: example.dev/v1, kind: Database }, validations: [{ expression: "true" }],
+    matchConstraints: { resourceRules: [{ apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods] }] } } }`);
+  await shop.backUp();
+  for (const kind of ['ResourceQuota', 'LimitRange', 'Database']) {
+    await (await shop.deleteShop()).restoreWith((object) => {
+      if (object.kind === kind) throw new TroupeError('FORBIDDEN', 'a policy denies it');
+    });
+    expect([kind, await shop.all('pods')]).toEqual([kind, []]);
+  }
+  expect(await (await shop.deleteShop()).command()).toEqual(ended(0));
+  expect((await shop.all('pods')).map(({ spec }) => spec.containers[0].resources.limits)).toEqual([
+    { cpu: '10m' },
+  ]);
+});
+
+test('only a snapshot that is newer than the backup gets a warning', async () => {
+  const shop = await new Shop().install();
+  const earlier = shop.backup;
+  await shop.backUp();
+  expect((await (await shop.deleteShop()).command('restore nightly --dry-run')).text).not.toContain(
+    'password in',
+  );
+  shop.backup = earlier;
+  expect(await shop.command()).toEqual(ended(0, 'which is newer than the backup. If a password in its data'));
+});
+
 test('a Job that was running at the backup waits for the printed command', async () => {
   const shop = await new Shop().install();
   await shop.apply(`---\n{ apiVersion: batch/v1, kind: Job, metadata: { name: migrate },
