@@ -22,7 +22,10 @@ const PARTS = {
   ),
   'node-faults': named('system', 'node-bad-day faults'),
   nodes: named('system', 'node agent machines join emulator'),
-  clusters: named('system', 'up lifecycle run-a-service large-scale restore-nodes restore-undo'),
+  clusters: named(
+    'system',
+    'up lifecycle run-a-service large-scale restore-nodes restore-namespace restore-undo',
+  ),
   pods: named(
     'system',
     'pod csi images? nginx registry registries runtime volume loop storage hidden nested dns eviction workloads',

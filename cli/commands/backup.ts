@@ -38,6 +38,7 @@ export const command: CommandDefinition<BackupFlags> = {
         'the state directory of the cluster, if it is not the default, or a local store',
       )
       .option('--keys', "include the cluster's keys, so that kubeconfigs and nodes work after a restore")
+      .addOption(on.createOption('--streams').hideHelp())
       .option('--no-streams', 'save only the objects: no streams, buckets, consumers or stored facts')
       .option(
         '--encryption-key-file <path>',
@@ -113,8 +114,11 @@ async function verify(session: Session, file: string, flags: BackupFlags): Promi
   const { globals, io } = session;
   const { directory, encryptionKeyFile, repositoryConfig } = flags;
   if (flags.keys) throw new UsageError('--keys does not apply to "troupe backup verify"', 'backup');
-  if (flags.streams === false)
-    throw new UsageError('--no-streams does not apply to "troupe backup verify"', 'backup');
+  if (flags.streams !== undefined)
+    throw new UsageError(
+      `--${flags.streams ? '' : 'no-'}streams does not apply to "troupe backup verify"`,
+      'backup',
+    );
   const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
   const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
   const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);

@@ -69,10 +69,7 @@ export function restore(session: Session, line: DockerInvocation): Promise<numbe
     task.show('and restore again', 'and restore again with --docker');
     const path = isInVolume(file) ? file : await task.upload(file);
     const flags = { ...line.options, namespace, requestTimeout, unencryptedStore: true };
-    const words = [
-      ...(line.options.streams ? ['--streams'] : []),
-      ...(await innerWords(task, flags, [path])),
-    ];
+    const words = await innerWords(task, flags, [path]);
     const code = await task.run('restore', words, { ...io, isInteractive: isInteractive(io) });
     if (code !== 0) throw new AlreadyReportedError();
     return 0;

@@ -94,8 +94,6 @@ export function innerFlags(options: Options): string[] {
   return Object.entries(options).flatMap(([name, value]) => {
     const flag = flagName(name);
     if (!isInner(name) || value === undefined) return [];
-    // commander sets this by default for `backup`, which has only `--no-streams`.
-    if (name === 'streams' && value) return [];
     if (typeof value === 'boolean') return value ? flag : flag.replace('--', '--no-');
     const values = [value].flat() as string[];
     return (name === 'forget' ? values.filter(isInner).map(flagName) : values).map((one) => `${flag}=${one}`);

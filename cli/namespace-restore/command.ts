@@ -35,7 +35,7 @@ export async function restoreNamespace(
     throw new UsageError(`--namespace: "${namespace}" is not the name of a namespace`, 'restore');
   if (flags.replaceStreams)
     throw new UsageError(
-      '--replace-streams cannot be used with --namespace, which restores no stream that has had messages: see --streams',
+      '--replace-streams cannot be used with --namespace, which restores no stream that is in use: see --streams',
       'restore',
     );
   const { client } = await session.connection(flags.directory).catch((error: unknown) => {
@@ -63,8 +63,9 @@ export async function restoreNamespace(
   session.print(`Objects of namespace "${namespace}": ${created}, ${outcome.existing} existing`);
   if (flags.streams === undefined && streams.length > 0)
     session.warn(
-      `Warning: the backup has the streams ${streamList(streams)} of this namespace. Those that are missing start empty: ` +
-        'to restore their messages and consumers, run the command with --streams before they get a new message',
+      `Warning: the backup has the streams ${streamList(streams)} of this namespace. ` +
+        'Those that are missing start empty: to restore their messages and consumers, ' +
+        'run the command with --streams before they get a new message',
     );
   checkComplete(namespace, outcome);
 }

@@ -1,4 +1,4 @@
-// Remembers in which epochs the schedule of this state directory has uploaded. A restored copy has the same cluster UID,
+// Remembers the epochs of the backups that this state directory has uploaded. A restored copy has the same cluster UID,
 // and can have the same node name. It differs in the epoch of its store, but a repair or a restore in place also begins
 // an epoch, so a schedule can own several. The file is in no backup. If it is lost, earlier epochs are not rotated.
 import { readFileSync } from 'node:fs';
