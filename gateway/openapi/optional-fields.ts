@@ -30,6 +30,7 @@ const OF_TYPES: Readonly<Record<string, readonly string[]>> = {
   'flowcontrol.v1.LimitedPriorityLevelConfiguration': ['limitResponse'],
   'flowcontrol.v1.PriorityLevelConfigurationCondition': ['type'],
   'flowcontrol.v1.QueuingConfiguration': ['handSize', 'queueLengthLimit', 'queues'],
+  'meta.v1.ObjectMeta': ['name'],
   'networking.v1.IngressClassSpec': ['controller'],
   'networking.v1.ServiceCIDRSpec': ['cidrs'],
 };

@@ -82,9 +82,10 @@ test('docs/reference/kubernetes-differences.md lists exactly the known differenc
     test('no OpenAPI schema requires a field that is optional in Kubernetes', async () => {
       const [ours, theirs] = await Promise.all([troupe, kubernetes.api].map(publishedSchemas));
       for (const version of ['v2', 'v3'] as const) {
-        const { stricter, compared } = compareRequired(ours![version], theirs![version]);
-        expect([version, stricter]).toEqual([version, []]);
-        expect(compared.size).toBeGreaterThan(300);
+        const all = Object.assign({}, ...theirs![version]);
+        const results = ours![version].map((definitions) => compareRequired(definitions, all));
+        expect([version, results.flatMap(({ stricter }) => stricter)]).toEqual([version, []]);
+        expect(new Set(results.flatMap(({ compared }) => [...compared])).size).toBeGreaterThan(300);
       }
     }, 120_000);
 

@@ -6,13 +6,12 @@ type Definitions = Record<string, any>;
 
 const read = async (api: Api, path: string) => JSON.parse(String(await api.send('GET', path)));
 
-/** The definitions of v2, and those of all documents of v3. */
-export async function publishedSchemas(api: Api): Promise<Record<'v2' | 'v3', Definitions>> {
-  const v3: Definitions = {};
+/** The definitions of each document. */
+export async function publishedSchemas(api: Api): Promise<Record<'v2' | 'v3', Definitions[]>> {
+  const v3: Definitions[] = [];
   for (const path of Object.keys((await read(api, '/openapi/v3')).paths))
-    if (/^apis?\/(.+\/)?v\d/.test(path))
-      Object.assign(v3, (await read(api, `/openapi/v3/${path}`)).components.schemas);
-  return { v2: (await read(api, '/openapi/v2')).definitions, v3 };
+    if (/^apis?\/(.+\/)?v\d/.test(path)) v3.push((await read(api, `/openapi/v3/${path}`)).components.schemas);
+  return { v2: [(await read(api, '/openapi/v2')).definitions], v3 };
 }
 
 function resolve(schema: any, definitions: Definitions): { name?: string; schema: any } {

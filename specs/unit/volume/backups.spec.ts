@@ -12,7 +12,7 @@ import { answerForHandle, pauseNothing } from '../../../actors/node/ports/snapsh
 import { expiredOf } from '../../../actors/volume/claim/snapshot-retention.ts';
 import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
 import { listRepository } from '../../../cli/volumes/repository-listing.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
+import { encode } from '../../../messaging/envelope.ts';
 import { resticParameters } from '../../../schemas/volume/restic.ts';
 import { originOf, originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import { CLAIM, PARAMETERS, SnapshotWorld } from '../../support/snapshot-world.ts';
@@ -219,8 +219,9 @@ test("[long] after a clone's snapshot of the same volume nothing is deleted, unt
   await world.advanceSeconds(5);
   expect((await list(world)).snapshots.map(({ id }) => id)).toEqual(expect.arrayContaining(before));
   expect(String(await world.eventsOf(CLAIM))).toContain('has two writers');
-  const bucket = await world.clock.until(world.of('doctor').store.bucket(bucketsOf(world.cluster).objects));
-  expect(JSON.stringify(await world.clock.until(recoveryChecks(bucket, '')))).toContain(
+  const value = encode({ object: await world.read(CLASSES, 'offsite'), actor: {} });
+  const records = [{ key: `${CLASSES}._.offsite`, value, revision: 1 }];
+  expect(JSON.stringify(recoveryChecks({ records }, ''))).toContain(
     'troupe annotate volumesnapshotclass offsite troupe.dev/two-writers-',
   );
   await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
