@@ -61,6 +61,7 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   followedKinds: hidden,
   extraPlugin: hidden,
   builtInKinds: hidden,
+  computerFamilies: hidden,
   defaultPool: hidden,
 });
 

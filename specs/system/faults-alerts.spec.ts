@@ -107,7 +107,7 @@ test('[long] another program has the port of the DNS process', async () => {
   try {
     signalProcess(dns, 'SIGKILL');
     await until('the port is free', () => (isRunning(dns) ? undefined : true));
-    await once(other.bind(53, gatewayAddress(spec!.podCIDR!)), 'listening');
+    await once(other.bind(53, gatewayAddress(String(spec!.podCIDR))), 'listening');
     signalProcess(agent, 'SIGCONT');
     expect(await alert('TroupeNodeDNSFailing')).toMatchObject({ metric: { node: 'n1' } });
     expect(await doctor()).toEqual(warnsOf(/^n1 has the condition DNSUnavailable: /));
