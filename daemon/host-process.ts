@@ -4,7 +4,7 @@
 import type { AuditLog } from '../actors/access/audit/log.ts';
 import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { startHost } from '../actors/host.ts';
-import { inDocker } from '../actors/node/agent/real/in-docker.ts';
+import { inDocker } from '../actors/node/drivers/network/in-docker.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { HostOptions } from '../actors/resources/index.ts';
 import type { Retention } from '../actors/runtime/index.ts';

@@ -25,7 +25,10 @@ export function adviceForDocker(text: string, { program, name }: DockerRecord, l
       'for a backup in a repository, pass --repository-config',
       'download a backup from a repository with restic',
     )
-    .replace(': see troupe up --encryption-key-file FILE', ': a cluster in Docker cannot have one')
+    .replace(
+      ': see troupe up --encryption-key-file FILE',
+      ': see troupe up --encryption-key-file FILE, with a file below a --mount',
+    )
     .replace('restart Troupe on that machine', () => restart)
     .replace(
       KERNEL_COMMAND,

@@ -1,5 +1,5 @@
 // A cluster in Docker: one container that runs `troupe up` in the foreground, and one volume with its state. Each start
-// creates a new container, so nothing in it is worth keeping. Both carry a label, and only what has it is removed.
+// creates a new container, so all data belongs in the volume. Both carry a label, and only what has it is removed.
 import { randomBytes } from 'node:crypto';
 import { contextFlag, directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings, type Progress } from '../../daemon/reporting.ts';
@@ -106,6 +106,13 @@ export class DockerCluster {
   update(change: Partial<DockerRecord>): void {
     this.#record = { ...this.#record, ...change };
     writeRecord(this.options.directory, this.#record);
+  }
+
+  /** The directory's next cluster gets the volume, and none of this one's ports and flags. */
+  forgetSettings(): void {
+    const { cluster, program, name, image } = this.#record;
+    this.#record = { cluster, program, name, image };
+    this.update({});
   }
 
   /** The options of every container on the volume. */

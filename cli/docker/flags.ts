@@ -1,5 +1,6 @@
 // The flags of a command whose cluster runs in Docker. Each is passed to the same command in the container, unless a
 // table here says otherwise. A path means something else there, so every flag that takes one is in a table.
+
 import { isIP } from 'node:net';
 import type { Command } from 'commander';
 import { NODE_FLAGS } from '../../daemon/node/settings/table.ts';
@@ -8,11 +9,14 @@ import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Invocation } from '../shared-flags/uses.ts';
 import { flagName } from '../up/remembered-flags.ts';
+import { type Mount, mountAt, nodePathOf } from './mounts.ts';
 
 type Options = Invocation['options'];
 
+/** These describe the container. */
+export const CONTAINER_FLAGS = ['publish', 'mount', 'dockerArg'] as const;
 /** These apply on this computer. */
-export const OUTER_FLAGS: readonly string[] = ['docker', 'publish', 'directory', 'detach'];
+export const OUTER_FLAGS: readonly string[] = ['docker', ...CONTAINER_FLAGS, 'directory', 'detach'];
 
 const CONTAINERD_FILES = Object.entries(NODE_FLAGS)
   .filter(([, { type, needsPrivateContainerd }]) => type === 'path' && needsPrivateContainerd)
@@ -27,7 +31,23 @@ export const COPIED_FLAGS: Readonly<Record<string, readonly string[]>> = {
 
 export const SEVERAL_MACHINES =
   'other machines cannot reach its container, so use the Compose file for several';
-const OWN_MOUNT = 'run the image yourself, with that path mounted';
+/** These are refused only if their path is below no `--mount`. */
+export const MOUNTED_FLAGS: Readonly<Record<string, readonly string[]>> = {
+  up: [
+    'criSocket',
+    'volumeDirectory',
+    'backupDirectory',
+    'backupRepositoryConfig',
+    'auditLogPath',
+    'encryptionKeyFile',
+  ],
+  backup: ['repositoryConfig'],
+  restore: ['repositoryConfig'],
+  keys: ['encryptionKeyFile'],
+};
+const WRITTEN_FLAGS = ['volumeDirectory', 'backupDirectory', 'auditLogPath'];
+
+const OWN_MOUNT = 'choose a path below a --mount of the cluster';
 export const OWN_NATS =
   'the container has its own nats-server, so run the image yourself to use other servers';
 const STORE_KEY = `the key would be on the same disk as the store, so ${OWN_MOUNT}`;
@@ -56,8 +76,11 @@ export const REFUSED_FLAGS: Readonly<Record<string, Readonly<Record<string, stri
     encryptionKeyFile: STORE_KEY,
   },
   stop: { keepContainers: 'omit it, since pods cannot outlast the container of their node' },
-  backup: { repositoryConfig: 'write a file, and upload it with restic', uploadScheduled: INTERNAL },
-  restore: { repositoryConfig: 'download the file with restic, and restore that' },
+  backup: {
+    repositoryConfig: `write a file and upload it with restic, or ${OWN_MOUNT}`,
+    uploadScheduled: INTERNAL,
+  },
+  restore: { repositoryConfig: `download the file with restic and restore that, or ${OWN_MOUNT}` },
   keys: { encryptionKeyFile: STORE_KEY },
   doctor: { fix: 'the image has its own programs, so pass another --directory to prepare this machine' },
 };
@@ -70,6 +93,16 @@ export function declareDocker(on: Command): Command {
       'with --docker: publish a node port or host port, as [[ADDRESS:]LOCAL:]PORT[/udp] ' +
         '(default address: 127.0.0.1); may be repeated',
       collectRepeated,
+    )
+    .option(
+      '--mount <folders>',
+      'with --docker: show a folder of this machine to the node, as LOCAL:PATH[:ro]; may be repeated',
+      collectRepeated,
+    )
+    .option(
+      '--docker-arg <option>',
+      'with --docker: pass an option to "docker create", as in --docker-arg=--memory=4g; may be repeated',
+      collectRepeated,
     );
 }
 
@@ -77,10 +110,29 @@ export function refusal(flag: string, remedy: string): UsageError {
   return new UsageError(`${flag} does not apply to a cluster in Docker: ${remedy}`);
 }
 
+/** The node's path of each given flag that names one below a mount. */
+export function mountedPaths(
+  command: string,
+  options: Options,
+  mounts: readonly Mount[] = [],
+): Record<string, string> {
+  const paths: Record<string, string> = {};
+  for (const name of MOUNTED_FLAGS[command] ?? []) {
+    const path = options[name] === undefined ? undefined : nodePathOf(options[name] as string, mounts);
+    if (path !== undefined) paths[name] = path;
+  }
+  return paths;
+}
+
 /** Errors: a UsageError with the remedy. */
-export function checkFlags(command: string, options: Options): void {
+export function checkFlags(command: string, options: Options, mounts: readonly Mount[] = []): void {
+  const paths = mountedPaths(command, options, mounts);
   for (const [name, remedy] of Object.entries(REFUSED_FLAGS[command] ?? {}))
-    if (options[name] !== undefined && options[name] !== false) throw refusal(flagName(name), remedy);
+    if (options[name] !== undefined && options[name] !== false && !paths[name])
+      throw refusal(flagName(name), remedy);
+  for (const [name, path] of Object.entries(paths))
+    if (WRITTEN_FLAGS.includes(name) && mountAt(path, 'path', mounts)?.isReadOnly)
+      throw new UsageError(`${flagName(name)} cannot write to ${path}: remove ":ro" from its --mount`);
   for (const mirror of (options.registryMirror as string[] | undefined) ?? []) {
     const url = mirror.replace(/^[^=/]+=/, '');
     if (URL.canParse(url) && isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, '')))

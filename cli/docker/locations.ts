@@ -5,6 +5,8 @@ import type { Invocation } from '../shared-flags/uses.ts';
 /** Marks the state directory of a cluster that runs in Docker. */
 export const RECORD_FILE = 'troupe-docker.json';
 export const VOLUME_PATH = '/var/lib/troupe';
+/** Holds what the node has written outside its state directory. No cluster can have this name. */
+export const NODE_ROOT = `${VOLUME_PATH}/@root`;
 
 export interface DockerInvocation extends Invocation {
   readonly command: string;

@@ -1,4 +1,5 @@
 // Finds the cluster in Docker that a command line selects, or creates it for `--docker`.
+
 import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { parseClusterName } from '../cluster-name.ts';
@@ -8,14 +9,16 @@ import { Progress } from '../up/progress.ts';
 import { DockerCluster } from './cluster.ts';
 import { checkFlags } from './flags.ts';
 import type { DockerInvocation } from './locations.ts';
+import { readRecord } from './record.ts';
 
 /** If `work` fails on a cluster that this call created, nothing of it remains but the image. */
 export async function withCluster<T>(
   { io, clock }: Session,
   { command, directory, globals, env, options: flags }: DockerInvocation,
   work: (cluster: DockerCluster) => Promise<T>,
+  mounts = readRecord(directory)?.mounts,
 ): Promise<T> {
-  checkFlags(command, flags);
+  checkFlags(command, flags, mounts);
   const options = { directory, env, clock, progress: new Progress(io.stderr, clock), signal: io.signal };
   const existing = await DockerCluster.open(options);
   if (existing) {

@@ -1,5 +1,6 @@
 // The state directory of a cluster that runs in Docker. The cluster's own state is in a volume, so the directory has
 // only this record of the container, and the administrator's credentials for the published ports.
+
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ import { isClusterName } from '../../messaging/subjects.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { PROGRAMS, type Program } from './engine.ts';
 import { RECORD_FILE } from './locations.ts';
+import type { Mount } from './mounts.ts';
 
 const FORMAT = 1;
 export const CREDS_FILE = 'admin.creds';
@@ -30,7 +32,17 @@ export interface DockerRecord {
   readonly publish?: readonly string[];
   /** The absolute paths of the files that each start copies into the container, by flag. */
   readonly files?: Readonly<Record<string, string>>;
+  readonly mounts?: readonly Mount[];
+  /** The node's paths of the remembered flags that need a mount, by flag. */
+  readonly mountedPaths?: Readonly<Record<string, string>>;
+  /** The values of `--docker-arg`. */
+  readonly engineArguments?: readonly string[];
+  /** The pool of load balancers while the user has none. A cluster that first started on 0.9 lacks it. */
+  readonly defaultPool?: string;
 }
+
+/** What a start takes from the flags and the record, and then saves. */
+export type StartSettings = Omit<DockerRecord, 'cluster' | 'program' | 'name' | 'ports'>;
 
 /** Errors: `SETUP` if the file is damaged, or has a later format. */
 export function readRecord(directory: string): DockerRecord | undefined {

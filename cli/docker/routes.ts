@@ -1,12 +1,14 @@
 // What each command that reads a state directory does if that cluster runs in Docker. All other commands only connect,
 // and the directory's context file leads them to the published port.
+
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { DEFAULT_CLUSTER, defaultStateDirectory, explicitContext } from '../../daemon/context.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { FLAG_USES, type Invocation, namesServer, rowName } from '../shared-flags/uses.ts';
-import { SEVERAL_MACHINES } from './flags.ts';
+import { flagName } from '../up/remembered-flags.ts';
+import { CONTAINER_FLAGS, SEVERAL_MACHINES } from './flags.ts';
 import { type DockerInvocation, isInVolume, RECORD_FILE } from './locations.ts';
 
 type Handler = (session: Session, line: DockerInvocation) => Promise<number>;
@@ -53,7 +55,8 @@ export async function runForDocker(
   if (route === 'outside') return undefined;
   const directory = await directoryOf(command, line);
   if (!line.options.docker && !(directory && existsSync(join(directory, RECORD_FILE)))) {
-    if (command === 'up' && line.options.publish) throw new UsageError('--publish needs --docker', 'up');
+    const given = command === 'up' && CONTAINER_FLAGS.find((flag) => line.options[flag]);
+    if (given) throw new UsageError(`${flagName(given)} needs --docker`, 'up');
     return undefined;
   }
   if (!directory) throw new UsageError('--docker takes --cluster or --directory, and no server or context');

@@ -1,4 +1,5 @@
 // Creates the container of a cluster, and waits until `troupe up` in it is ready and this computer can reach it.
+import { IN_DOCKER_VARIABLE, type InDocker } from '../../actors/node/drivers/network/in-docker.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -6,22 +7,31 @@ import { FOREGROUND_HINT } from '../up/summary.ts';
 import { choosePorts, copyCredentials, INNER_PORTS, LOOPBACK, natsResponds, type Ports } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
+import { hostNameFlags, joinPublishingNetwork } from './engine-arguments.ts';
 import { writeInto } from './files.ts';
-import { innerFlags } from './flags.ts';
-import type { DockerRecord } from './record.ts';
+import { innerFlags, MOUNTED_FLAGS } from './flags.ts';
+import { mountFlag } from './mounts.ts';
+import { onNodeRoot, removeContainerKeepingFiles } from './node-root.ts';
+import type { StartSettings } from './record.ts';
 import { innerFile, settingsFiles, withOriginalPaths } from './settings-files.ts';
 
 const REACHABLE = { delayMs: 100, withinMs: 15_000 };
+/** No load balancer may take these from NATS, the API and the name server of pods. */
+const NODE_PORTS = [`${INNER_PORTS.nats}/tcp`, `${INNER_PORTS.api}/tcp`, '53/tcp', '53/udp'];
 
-export interface ContainerSettings extends Pick<DockerRecord, 'image' | 'publish' | 'files'> {
+export interface ContainerSettings extends StartSettings {
   /** The parsed flags of `troupe up`. */
   readonly flags: Readonly<Record<string, unknown>>;
 }
 
-/** The flags of `troupe up` in the container. */
-export function upFlags({ hostname }: DockerCluster, { flags, files = {} }: ContainerSettings): string[] {
+/** The flags of `troupe up` in the container. It must not remember the paths of a start that failed. */
+export function upFlags({ hostname }: DockerCluster, settings: ContainerSettings): string[] {
+  const { flags, files = {}, mountedPaths = {} } = settings;
+  const unused = MOUNTED_FLAGS.up!.filter((flag) => flag !== 'encryptionKeyFile' && !(flag in mountedPaths));
   return innerFlags({
     ...flags,
+    ...mountedPaths,
+    forget: [...((flags.forget as string[] | undefined) ?? []), ...unused],
     ...Object.fromEntries(Object.keys(files).map((flag) => [flag, innerFile(flag)])),
     listen: `${hostname}:${INNER_PORTS.nats}`,
     apiListen: `${hostname}:${INNER_PORTS.api}`,
@@ -36,19 +46,19 @@ export async function startContainer(cluster: DockerCluster, settings: Container
   if (await cluster.status(cluster.taskName))
     throw new TroupeError('SETUP', `another command uses the volume, in the container ${cluster.taskName}`);
   await cluster.ensureVolume();
-  await cluster.removeContainer();
+  await removeContainerKeepingFiles(cluster);
   const output: string[] = [];
   await runContainer(cluster, {
     ...settings,
     ports: await choosePorts(cluster),
-    command: cluster.innerCommand('up', upFlags(cluster, settings)),
+    command: onNodeRoot(cluster.innerCommand('up', upFlags(cluster, settings))),
     activity: 'starting the cluster',
     print: (line) => output.push(line),
   });
   return output.filter(isSummaryLine);
 }
 
-interface ContainerRun extends Omit<ContainerSettings, 'flags'> {
+interface ContainerRun extends StartSettings {
   readonly ports: Ports;
   /** It prints `FOREGROUND_HINT` when its cluster is ready, or exits within a time limit of its own. */
   readonly command: readonly string[];
@@ -61,7 +71,7 @@ interface ContainerRun extends Omit<ContainerSettings, 'flags'> {
 /** After a failure, there is no container, and the record is unchanged. Errors: `SETUP`. */
 export async function runContainer(cluster: DockerCluster, run: ContainerRun): Promise<void> {
   const { engine, name, options } = cluster;
-  const { image, ports, publish = [], files = {} } = run;
+  const { image, ports, publish = [], files = {}, mounts = [], engineArguments = [] } = run;
   const own = [
     `${LOOPBACK}:${ports.nats}:${INNER_PORTS.nats}`,
     `${LOOPBACK}:${ports.api}:${INNER_PORTS.api}`,
@@ -76,20 +86,35 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
     ...['--log-driver=json-file', '--log-opt=max-size=10m'],
     ...[...own, ...publish].map((port) => `--publish=${port}`),
     ...variables,
+    `--env=${IN_DOCKER_VARIABLE}=${JSON.stringify(innerSettings(run))}`,
+    ...mounts.map(mountFlag),
+    ...hostNameFlags(cluster, engineArguments),
+    ...engineArguments,
+    // An option that lacks its value would take the image for it.
+    '--',
     image,
     ...run.command,
   ]);
   try {
     await writeInto(cluster, contents);
+    await joinPublishingNetwork(cluster, engineArguments);
     await engine.call(['start', name]).catch((error: Error) => {
       throw takenPortError(error, publish) ?? error;
     });
     await followStart(cluster, run);
-    cluster.update({ image, ports, publish, files });
+    const { mountedPaths, defaultPool } = run;
+    cluster.update({ image, ports, publish, files, mounts, mountedPaths, engineArguments, defaultPool });
   } catch (error) {
-    await cluster.removeContainer().catch(({ message }: Error) => logWarnings(options.progress, [message]));
+    await removeContainerKeepingFiles(cluster).catch(({ message }: Error) =>
+      logWarnings(options.progress, [message]),
+    );
     throw error;
   }
+}
+
+function innerSettings({ defaultPool, publish = [] }: StartSettings): InDocker {
+  const ports = publish.map((port) => port.split(':').at(-1)!).filter((port) => !NODE_PORTS.includes(port));
+  return defaultPool === undefined ? {} : { defaultPool, balancedPorts: ports };
 }
 
 /** Only the engine can tell that a port is taken, since it may bind ports that this user cannot. */

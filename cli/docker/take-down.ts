@@ -1,4 +1,5 @@
 // `troupe stop` and `troupe down` for a cluster in Docker.
+
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { confirm, isInteractive } from '../confirm.ts';
@@ -8,17 +9,26 @@ import { parseGracePeriod } from '../up/grace-period-flag.ts';
 import { withInterrupt } from '../up/signals.ts';
 import type { DockerCluster } from './cluster.ts';
 import { innerFlags } from './flags.ts';
-import { type DockerInvocation, VOLUME_PATH } from './locations.ts';
+import { type DockerInvocation, NODE_ROOT, VOLUME_PATH } from './locations.ts';
+import { localPathOf } from './mounts.ts';
+import { moveFilesToVolume, removeContainerKeepingFiles } from './node-root.ts';
 import { withCluster } from './open.ts';
 import { removeCredentials } from './record.ts';
 import { Task } from './task.ts';
 import { copyKeptFiles } from './without-image.ts';
+
+/** A volume of `--volume-directory` is a link to a mount. Prints the target of each. */
+const UNLINK_VOLUMES = '[ ! -d "$0" ] || find "$0" -mindepth 2 -maxdepth 2 -type l -printf "%l\\n" -delete';
+/** A character device records that a file of the image was deleted. */
+const FIND_HOST_PATH_DATA =
+  '[ ! -d "$0" ] || { find "$0" -type c -delete; rm -rf "$0/work"; find "$0" ! -type d -print -quit; }';
 
 export function stop(session: Session, line: DockerInvocation): Promise<number> {
   const maxSeconds = parseGracePeriod(line.options.gracePeriod as string | undefined, line.command);
   return withCluster(session, line, async (cluster) => {
     await stopGracefully(cluster, maxSeconds);
     if (cluster.record.ports) await cluster.ensureVolume();
+    await moveFilesToVolume(cluster);
     session.print(
       `cluster "${cluster.record.cluster}" is stopped; its data is kept in the volume ${cluster.name}`,
     );
@@ -36,7 +46,8 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
     const { name, record, location } = cluster;
     const { progress } = cluster.options;
     if (!options.yes && isInteractive(io)) {
-      const erased = `the store, containers, images, credentials${options.volumes ? ', persistent volumes' : ''}`;
+      const volumes = options.volumes ? ', persistent volumes, hostPath volumes' : '';
+      const erased = `the store, containers, images, credentials${volumes}`;
       progress.log(
         `This erases from the volume ${name}: ${erased}. "troupe stop${location}" keeps the data.`,
       );
@@ -47,11 +58,11 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
     }
     const hasVolume = await cluster.hasVolume();
     if (maxSeconds !== undefined) await stopGracefully(cluster, maxSeconds);
-    await cluster.removeContainer();
+    await (options.volumes || !hasVolume ? cluster.removeContainer() : removeContainerKeepingFiles(cluster));
     const hasImage = (await cluster.engine.inspect('image', record.image)) !== undefined;
     if (hasVolume && !(await (hasImage ? erase : eraseWithoutImage)(session, cluster, options.volumes))) {
       await removeCredentials(directory);
-      cluster.update({ ports: undefined, publish: undefined, files: undefined });
+      cluster.forgetSettings();
       progress.log(
         `kept the volume ${name}, which has these files; the next cluster of ${directory} uses it`,
       );
@@ -77,7 +88,15 @@ function stopGracefully(cluster: DockerCluster, maxSeconds: number | undefined):
 async function erase({ io }: Session, cluster: DockerCluster, volumes: unknown): Promise<boolean> {
   await using task = await Task.open(cluster);
   const output = { stdout: { write: () => {} }, stderr: io.stderr };
+  const { progress } = cluster.options;
+  const mounted = volumes
+    ? await task.shell(UNLINK_VOLUMES, `${cluster.innerDirectory}/node/persistent`)
+    : '';
+  for (const path of mounted.match(/.+/g) ?? [])
+    progress.log(`kept the mounted volume ${localPathOf(path, cluster.record.mounts ?? []) ?? path}`);
   if ((await task.run('down', innerFlags({ volumes }), output)) !== 0) throw new AlreadyReportedError();
+  if (await task.shell(volumes ? 'rm -rf "$0"' : FIND_HOST_PATH_DATA, NODE_ROOT))
+    progress.log(`kept the data of hostPath volumes; erase with "troupe down --volumes${cluster.location}"`);
   return (await task.shell('find "$0" ! -type d -print -quit', VOLUME_PATH)) === '';
 }
 

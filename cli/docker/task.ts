@@ -1,4 +1,5 @@
 // Runs commands where a cluster's volume is mounted: in its container, or in a temporary one while it is stopped.
+
 import { randomBytes } from 'node:crypto';
 import { PassThrough, type Readable } from 'node:stream';
 import type { Output } from '../../daemon/reporting.ts';
@@ -6,6 +7,7 @@ import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
 import { copyInto } from './files.ts';
 import { ensureImage } from './image.ts';
+import { checkFolderExists, type Mount, mountFlag } from './mounts.ts';
 
 /** Saves the command's PID in the task's folder, because `docker exec` forwards no signal. */
 const WITH_PID = 'mkdir -p "$0" && chmod 700 "$0" && echo $$ > "$0/pid" && exec "$@"';
@@ -20,7 +22,8 @@ export interface TaskOutput {
 export class Task implements AsyncDisposable {
   readonly container: string;
   readonly #cluster: DockerCluster;
-  readonly #folder = `/var/tmp/troupe-${randomBytes(6).toString('hex')}`;
+  /** The engine can copy a file only to a folder that is not on the node's overlay. */
+  readonly #folder = `/run/troupe-${randomBytes(6).toString('hex')}`;
   /** What the output shows in place of each text. */
   readonly #shown = new Map<string, string>();
   readonly #removeContainer: (() => Promise<unknown>) | undefined;
@@ -31,15 +34,26 @@ export class Task implements AsyncDisposable {
     this.#removeContainer = removeContainer;
   }
 
-  /** A temporary container has the `preferred` image, if that still exists. Errors: `SETUP`. */
-  static async open(cluster: DockerCluster, preferred = cluster.record.image): Promise<Task> {
+  /** A temporary container has `mounts`, and the `preferred` image if that still exists. Errors: `SETUP`. */
+  static async open(
+    cluster: DockerCluster,
+    mounts: readonly Mount[] = [],
+    preferred = cluster.record.image,
+  ): Promise<Task> {
     const { engine, options } = cluster;
     if ((await cluster.status()) === 'running') return new Task(cluster);
     await cluster.ensureVolume();
+    for (const mount of mounts)
+      checkFolderExists(mount, '. Restore it, or pass --forget mount to "troupe up"');
     const image = (await engine.inspect('image', preferred)) ? preferred : await ensureImage(engine, options);
     // The container ends with its input, so it is removed even if this process is killed.
     const input = new PassThrough();
-    const flags = ['--rm', '--interactive', ...cluster.containerFlags(cluster.taskName)];
+    const flags = [
+      '--rm',
+      '--interactive',
+      ...cluster.containerFlags(cluster.taskName),
+      ...mounts.map(mountFlag),
+    ];
     return new Promise((resolve, reject) => {
       const remove = () => {
         input.end();

@@ -1,6 +1,5 @@
 // `troupe up --docker`, and every later `troupe up` of that directory.
-import { resolve } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
+
 import { contextFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { statePaths } from '../../daemon/state/state-directory.ts';
@@ -11,17 +10,17 @@ import { AlreadyReportedError, UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { namesServer } from '../shared-flags/uses.ts';
-import { flagName, inheritedLine } from '../up/remembered-flags.ts';
+import { inheritedLine } from '../up/remembered-flags.ts';
 import { guardCleanup, withInterrupt } from '../up/signals.ts';
 import { commandName, FOREGROUND_HINT, nextStepHints } from '../up/summary.ts';
 import { copyCredentials, natsResponds } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
-import { checkIsReadable } from './files.ts';
-import { COPIED_FLAGS, checkFlags, OWN_NATS, parsePublish, refusal } from './flags.ts';
+import { COPIED_FLAGS, MOUNTED_FLAGS, OWN_NATS, refusal } from './flags.ts';
 import { ensureImage } from './image.ts';
 import type { DockerInvocation } from './locations.ts';
 import { withCluster } from './open.ts';
+import { changedFlags, defaultPoolOf, outerSettings } from './outer-settings.ts';
 import { readRecord } from './record.ts';
 import { extraAuthorities } from './settings-files.ts';
 import {
@@ -35,27 +34,30 @@ import {
 const POLL_MS = 300;
 
 export async function up(session: Session, line: DockerInvocation): Promise<number> {
-  const { directory, options: flags, env } = line;
-  checkFlags('up', flags);
+  const { directory, env } = line;
+  const { inherited, flags, ...outer } = outerSettings(line);
   const server = givenConnectionFlag(line.globals) ?? (namesServer(line) && '--server or TROUPE_SERVER');
   if (server) throw refusal(server, OWN_NATS);
   const withinMs = parseDuration(String(flags.wait));
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
-  const { inherited, ...outer } = outerSettings(line);
   if (inherited.length > 0) session.warn(inheritedLine(inherited));
-  const { cluster, wasUp, summary } = await withCluster(session, line, async (cluster) => {
+  const startOrDescribe = async (cluster: DockerCluster) => {
     const image = await ensureImage(cluster.engine, cluster.options);
     const wasUp = await isUp(cluster, withinMs);
-    const summary = await (wasUp ? describeRunning : start)(cluster, { ...outer, image, flags });
+    const settings = { ...outer, image, flags, defaultPool: defaultPoolOf(cluster.record) };
+    const summary = await (wasUp ? describeRunning : start)(cluster, settings);
     await restartWithDocker(cluster);
     return { cluster, wasUp, summary };
-  });
+  };
+  const { cluster, wasUp, summary } = await withCluster(session, line, startOrDescribe, outer.mounts);
   session.print(`cluster "${cluster.record.cluster}" is ${wasUp ? 'already up' : 'up'}: ${directory}`);
   session.print(`${cluster.engine.program}: privileged container and volume ${cluster.name}`);
   for (const text of summary) session.print(text);
   for (const port of cluster.record.publish ?? [])
     session.print(`published: ${port.replace(/:(?=\d+\/)/, ' to port ')}`);
+  for (const { local, path, isReadOnly } of cluster.record.mounts ?? [])
+    session.print(`mounted: ${local} at ${path}${isReadOnly ? ', read-only' : ''}`);
   if (wasUp) return 0;
   const command = commandName(process.argv, process.cwd());
   const hints = nextStepHints(command, contextFlag(directory, env), statePaths(directory), cluster.location);
@@ -63,27 +65,6 @@ export async function up(session: Session, line: DockerInvocation): Promise<numb
   if (flags.detach) return 0;
   session.print(FOREGROUND_HINT);
   return foreground(cluster);
-}
-
-/** The flags that this computer remembers. `troupe up` in the container remembers the others. */
-function outerSettings({ directory, options }: DockerInvocation) {
-  const record = readRecord(directory);
-  const isKept = (flag: string) => !(options.forget as string[] | undefined)?.includes(flag);
-  const files: Record<string, string> = {};
-  for (const flag of COPIED_FLAGS.up!) {
-    const given = options[flag] as string | undefined;
-    const file = given ?? (isKept(flag) ? record?.files?.[flag] : undefined);
-    if (file === undefined) continue;
-    checkIsReadable(
-      file,
-      given === undefined ? `. Restore it, or pass --forget ${flagName(flag).slice(2)}` : '',
-    );
-    files[flag] = resolve(file);
-  }
-  const given = (options.publish as string[] | undefined)?.map(parsePublish);
-  const publish = [...new Set(given ?? (isKept('publish') ? record?.publish : []))];
-  const used = [...Object.keys(files), ...(publish.length > 0 ? ['publish'] : [])];
-  return { files, publish, inherited: used.filter((flag) => !(flag in options)).map(flagName) };
 }
 
 /** Waits for a container that Docker has just restarted. Resolves to false if it is not running, or exits. */
@@ -108,9 +89,9 @@ async function isUp(cluster: DockerCluster, withinMs: number): Promise<boolean> 
 
 async function start(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {
   const { image: previous } = cluster.record;
-  const { acceptDataLoss, ...flags } = settings.flags;
-  // Docker repeats a container's command at each restart, and the user has accepted only this loss.
-  if (acceptDataLoss) await startContainer(cluster, settings);
+  const { acceptDataLoss, encryptionKeyFile, ...flags } = settings.flags;
+  // Docker repeats a container's command at each restart. The user has accepted only this loss, and may rotate the key.
+  if (acceptDataLoss || encryptionKeyFile) await startContainer(cluster, settings);
   const summary = await startContainer(cluster, { ...settings, flags });
   // The engine refuses while the container of another cluster has the image.
   if (previous !== settings.image) await cluster.engine.call(['image', 'rm', previous]).catch(() => {});
@@ -124,13 +105,13 @@ async function describeRunning(cluster: DockerCluster, settings: ContainerSettin
   const trusted = await cluster.engine.call(['exec', cluster.name, 'sh', '-c', 'echo $NODE_EXTRA_CA_CERTS']);
   const changed = [
     ...(record.image === settings.image ? [] : ['this version of Troupe']),
-    ...(isDeepStrictEqual(record.publish, settings.publish) ? [] : ['--publish']),
-    ...COPIED_FLAGS.up!.filter((flag) => record.files?.[flag] !== settings.files?.[flag]).map(flagName),
+    ...changedFlags(record, settings),
+    ...(settings.flags.encryptionKeyFile ? ['--encryption-key-file'] : []),
     ...(trusted.includes(authorities) ? [] : ['NODE_EXTRA_CA_CERTS']),
   ];
-  const flags = Object.fromEntries(
-    Object.entries(settings.flags).filter(([flag]) => !COPIED_FLAGS.up!.includes(flag)),
-  );
+  // The container may lack the files and mounts of new paths.
+  const paths = [...COPIED_FLAGS.up!, ...MOUNTED_FLAGS.up!];
+  const flags = Object.fromEntries(Object.entries(settings.flags).filter(([flag]) => !paths.includes(flag)));
   const command = cluster.innerCommand('up', ['--detach', ...upFlags(cluster, { ...record, flags })]);
   const summary: string[] = [];
   const code = await cluster.engine.stream(['exec', cluster.name, ...command], {

@@ -9,7 +9,8 @@ import { extract, type Headers } from 'tar-stream';
 import { isClusterFile } from '../../daemon/state/state-files.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import type { DockerCluster } from './cluster.ts';
-import { VOLUME_PATH } from './locations.ts';
+import { NODE_ROOT, VOLUME_PATH } from './locations.ts';
+import { isWithin } from './mounts.ts';
 
 /** A tar archive without entries. */
 const EMPTY_ARCHIVE = Buffer.alloc(1_024);
@@ -53,7 +54,9 @@ async function save(cluster: DockerCluster, folder: string, header: Headers, con
   const innerPath = (name: string) => join(VOLUME_PATH, join('/', name.replace(/^[^/]*/, '')));
   const copyOf = (name: string) => join(folder, relative(VOLUME_PATH, innerPath(name)));
   const hasData = header.type === 'file' || header.type === 'link';
-  const isKept = hasData && !isClusterFile(relative(cluster.innerDirectory, innerPath(header.name)));
+  const path = innerPath(header.name);
+  const isKept =
+    hasData && !isWithin(path, NODE_ROOT) && !isClusterFile(relative(cluster.innerDirectory, path));
   if (isKept) await mkdir(dirname(copyOf(header.name)), { recursive: true, mode: 0o700 });
   if (isKept && header.type === 'link') await copyFile(copyOf(header.linkname!), copyOf(header.name));
   if (isKept && header.type === 'file')

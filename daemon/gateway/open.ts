@@ -3,7 +3,7 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
-import { bindAddress } from '../../actors/node/agent/real/in-docker.ts';
+import { bindAddress } from '../../actors/node/drivers/network/in-docker.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import type { Gateway } from '../../gateway/index.ts';

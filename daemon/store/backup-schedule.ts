@@ -2,8 +2,9 @@
 // schedule continues across restarts.
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { inDocker } from '../../actors/node/drivers/network/in-docker.ts';
 import {
   recallWriter,
   saveWriter,
@@ -164,12 +165,13 @@ export async function runBackupSchedule(
     const file = join(series.directory, `${series.prefix}${time}.backup`);
     series.inUse.add(file);
     try {
-      await mkdir(series.directory, { recursive: true, mode: 0o700 });
+      await createDirectory(series.directory);
       await remember(series, file);
       const warnings = await backUp(file);
       await remember(series, file);
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
+      await giveToFolderOwner(file);
       log(`saved a backup to ${file}`);
       const twin = series.memoryFile && twoWriters(series.memoryFile);
       if (twin) log(`${twin.found}; ${twin.remedy}`);
@@ -179,6 +181,21 @@ export async function runBackupSchedule(
     }
     series.inUse.delete(file);
   }
+}
+
+async function createDirectory(path: string): Promise<void> {
+  if (existsSync(path)) return;
+  await createDirectory(dirname(path));
+  await mkdir(path, { recursive: true, mode: 0o700 });
+  await giveToFolderOwner(path);
+}
+
+/** A cluster in Docker runs as root, but its user must be able to read the backups in a folder of `--mount`. */
+async function giveToFolderOwner(path: string): Promise<void> {
+  if (!inDocker()) return;
+  const { uid, gid } = await stat(dirname(path));
+  // A folder that is shared with a virtual machine may refuse, and then has the user's files anyway.
+  await lchown(path, uid, gid).catch(() => {});
 }
 
 async function recordOmissions(file: string, warnings: readonly string[]): Promise<void> {

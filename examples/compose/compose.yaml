@@ -31,7 +31,7 @@ services:
     build: ../..
     hostname: m1
     volumes: ["m1:/var/lib/troupe", "invitation:/invitation"]
-    ports: ["127.0.0.1:6441:6443", "127.0.0.1:8081:30080"]
+    ports: ["127.0.0.1:6441:6443", "127.0.0.1:14221:4222", "127.0.0.1:8081:30080"]
     # After its first start, m1 invites the other two.
     command:
       - bash
@@ -47,12 +47,12 @@ services:
     <<: *joining-member
     hostname: m2
     volumes: ["m2:/var/lib/troupe", "invitation:/invitation:ro"]
-    ports: ["127.0.0.1:6442:6443", "127.0.0.1:8082:30080"]
+    ports: ["127.0.0.1:6442:6443", "127.0.0.1:14222:4222", "127.0.0.1:8082:30080"]
   m3:
     <<: *joining-member
     hostname: m3
     volumes: ["m3:/var/lib/troupe", "invitation:/invitation:ro"]
-    ports: ["127.0.0.1:6443:6443", "127.0.0.1:8083:30080"]
+    ports: ["127.0.0.1:6443:6443", "127.0.0.1:14223:4222", "127.0.0.1:8083:30080"]
 
 volumes:
   m1:

@@ -1,4 +1,5 @@
 // The three members of examples/compose, under a real dockerd and Compose.
+import { readFileSync } from 'node:fs';
 import { condaProgram } from '../support/conda-programs.ts';
 import {
   CHECKOUT,
@@ -39,6 +40,16 @@ test("kubectl reaches a member's published port", async () => {
   const names = await machine.run(`${troupe('m2')} kubeconfig | sed s/m2:6443/127.0.0.1:6442/ >kubeconfig
     '${kubectl}' --kubeconfig kubeconfig get nodes -o name`);
   expect(names.split('\n')).toEqual(ALL.map((name) => `node/${name}`));
+});
+
+test('each member publishes NATS on loopback', async () => {
+  const reference = readFileSync(`${CHECKOUT}/docs/reference/container-image.md`, 'utf8');
+  const script = /^docker compose cp [^`]+/m.exec(reference)![0].replaceAll('docker compose', compose);
+  for (const [index, member] of ALL.entries()) {
+    const address = `127.0.0.1:${14_221 + index}`;
+    expect(await machine.run(`${compose} port ${member} 4222`)).toBe(address);
+    expect(await machine.run(script.replace('127.0.0.1:14221', address))).toMatch(/^m3 +Ready/m);
+  }
 });
 
 test('after the first member is killed, the others serve pages, accept writes and start pods', async () => {

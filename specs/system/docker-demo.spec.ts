@@ -80,7 +80,9 @@ describe('a user without root in a fresh clone', () => {
 });
 
 test('the commands of the guide work', async () => {
-  const guide = readFileSync(`${CHECKOUT}/docs/guides/docker.md`, 'utf8');
+  // docker-laptop.spec.ts runs the recipes.
+  const recipes = /^## Edit code.*?(?=^## Use your tools)/ms;
+  const guide = readFileSync(`${CHECKOUT}/docs/guides/docker.md`, 'utf8').replace(recipes, '');
   const commands = [...guide.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => block).join('');
   const registry = await startRegistry({ directory: `${machine.directory}/registry` });
   const nginx = await buildNginx(machine.directory, { cache: packageCache() });

@@ -215,7 +215,7 @@ describe('with Docker', () => {
     await user.run("mv 'my $& backup' dev.backup; troupe create configmap later");
     const restore = 'troupe restore dev.backup --encryption-key-file key';
     expect(await failure(restore)).toContain('run "troupe stop" first');
-    expect(await user.run(`docker exec ${name} ls /var/tmp`)).toBe('');
+    expect(await user.run(`docker exec ${name} find /run /var/tmp -name '*.file'`)).toBe('');
     const restored = await user.run(`troupe stop --grace-period 0; ${restore} 2>&1`);
     expect(await user.run(`troupe ${UP} >&2; troupe get configmaps`)).not.toContain('later');
     await user.run(

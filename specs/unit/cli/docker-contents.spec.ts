@@ -273,6 +273,9 @@ describe('advice from the container', () => {
     ...['cli/doctor/quorum-check.ts', 'cli/up/summary.ts: member list', 'cli/up/summary.ts: up --systemd'],
     ...['daemon/ready.ts: member list', 'daemon/store/maintenance.ts: member reset'],
     'daemon/rotation/keyring-rotation.ts: member remove ‹member›',
+    // The flag works below a --mount, which the advice adds.
+    'cli/docker/advice.ts: up --encryption-key-file FILE',
+    'daemon/rotation/store-key-rotation.ts: up --encryption-key-file FILE',
     // The image has these programs.
     'actors/node/drivers/storage/real-snapshots/restic.ts: doctor --fix',
     'messaging/nats-server/install-advice.ts: doctor --fix',

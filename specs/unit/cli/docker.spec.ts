@@ -1,24 +1,30 @@
 // Every command and flag on a cluster in Docker: it reaches the container, works outside, or is refused with a remedy.
 // No engine runs here. specs/system/docker-up.spec.ts has a real one.
+
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Command, type Option } from 'commander';
 import fc from 'fast-check';
+import { balancerPool } from '../../../actors/service/load-balancer/pool.ts';
 import { ACTIONS } from '../../../cli/command-line.ts';
 import {
   COPIED_FLAGS,
   innerFlags,
+  MOUNTED_FLAGS,
   OUTER_FLAGS,
   parsePublish,
   REFUSED_FLAGS,
 } from '../../../cli/docker/flags.ts';
-import { RECORD_FILE } from '../../../cli/docker/locations.ts';
+import { type DockerInvocation, RECORD_FILE } from '../../../cli/docker/locations.ts';
+import { mountFlag } from '../../../cli/docker/mounts.ts';
+import { defaultPoolOf, outerSettings } from '../../../cli/docker/outer-settings.ts';
 import { writeRecord } from '../../../cli/docker/record.ts';
 import { ROUTES } from '../../../cli/docker/routes.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
 import { COMMANDS } from '../../../cli/table.ts';
+import { flagName } from '../../../cli/up/remembered-flags.ts';
 import { saveNatsContext } from '../../../daemon/nats-context.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
@@ -67,6 +73,8 @@ const SAMPLES: Record<string, string> = {
   wait: '5s',
   forget: 'tls-san',
   publish: '80',
+  mount: '~:/src',
+  'docker-arg': '--memory=1g',
   'grace-period': '1',
   directory: '~/troupe/dev',
 };
@@ -148,6 +156,21 @@ test.each([
   ['up --publish 80 --cluster new', /--publish needs --docker/],
   ['up --publish 80:0', /invalid --publish "80:0": a port must be between/],
   ['up --publish 1.2.3:80:80', /1.2.3 is not an IP address/],
+  ['up --mount ~:/src --cluster new', /--mount needs --docker/],
+  ['up --docker-arg=--init --cluster new', /--docker-arg needs --docker/],
+  ['up --mount ~:src', /invalid --mount "~:src": use LOCAL:PATH/],
+  ['up --mount ~:/src:rx', /use LOCAL:PATH/],
+  ['up --mount ~/absent:/src', /cannot mount ~\/absent: no such file/],
+  ['up --mount ~/file:/src', /cannot mount ~\/file: it is not a folder/],
+  ['up --mount ~:/src --mount ~/troupe:/src/', /another --mount has the path \/src/],
+  ['up --mount ~:/var/lib/troupe/dev/node/persistent', /the node needs its own \/var\/lib\/troupe,/],
+  ['up --mount ~:/src/../usr', /the node needs its own \/usr\//],
+  ['up --mount ~:/src --volume-directory /srcs', /--volume-directory does not apply.* below a --mount/],
+  ['up --mount ~:/src --mount ~/troupe:/src/a:ro --backup-directory /src/a/b', /cannot write to \/src\/a\/b/],
+  ['up --docker-arg=secret', /^error: invalid --docker-arg: give one option(?!.*secret)/],
+  ['up --docker-arg=--', /give one option/],
+  ['up --docker-arg=--name=secret', /needs its own setting of --name\n/],
+  ['up --docker-arg --network --docker-arg host', /the node needs a network of its own/],
   ['restore ~/absent --docker --cluster new', /cannot read ~\/absent/],
 ])('%s is refused before the engine is used', async (line, error) => {
   expect(await attempt(line)).toMatch(error);
@@ -180,6 +203,66 @@ test.each([
   write(`used/${name}`, text);
   expect(await attempt('up --docker --directory ~/used')).toMatch(error);
   expect(readFileSync(join(home, 'used', name), 'utf8')).toBe(text);
+});
+
+describe('with --mount', () => {
+  const directory = join(home, 'mounted');
+  const mounts = [{ local: join(home, 'troupe'), path: '/data', isReadOnly: false }];
+  const settings = (options: Record<string, unknown>) =>
+    outerSettings({ directory, options } as DockerInvocation);
+  beforeAll(() => {
+    const saved = { mounts, mountedPaths: { backupDirectory: '/data/backups' }, engineArguments: ['--init'] };
+    writeRecord(directory, { cluster: 'dev', program: 'docker', name: 'troupe-dev-2', image: 'a', ...saved });
+  });
+
+  test('each flag that names a path reaches the container if the path is below the mount', async () => {
+    for (const [command, names] of Object.entries(MOUNTED_FLAGS))
+      for (const name of command === 'up' ? [...names, ...COPIED_FLAGS.up!] : names) {
+        const form = { up: 'up', keys: 'keys rotate encryption' }[command] ?? `${command} latest`;
+        const line = `${form} --directory ~/mounted ${flagName(name)} /data/file`;
+        expect([line, await attempt(line)]).toEqual([line, 'container']);
+      }
+  });
+
+  test('a path may be that of the node or that of this computer', () => {
+    const { mountedPaths } = settings({ volumeDirectory: join(home, 'troupe/a'), auditLogPath: '/data/b' });
+    expect(mountedPaths).toEqual({
+      backupDirectory: '/data/backups',
+      volumeDirectory: '/data/a',
+      auditLogPath: '/data/b',
+    });
+  });
+
+  test('the flags are remembered until they are replaced or forgotten, but no path outlasts its mount', () => {
+    expect(settings({})).toMatchObject({
+      mounts,
+      inherited: ['--backup-directory', '--mount', '--docker-arg'],
+    });
+    expect(settings({ dockerArg: ['-m', '1g', '--cpus=2'] }).engineArguments).toEqual(['-m=1g', '--cpus=2']);
+    expect(() => settings({ mount: [`${home}:/other`] })).toThrow(
+      '--backup-directory /data/backups is below no --mount',
+    );
+    expect(() => settings({ mount: [`${home}:/data:ro`] })).toThrow('cannot write to /data/backups');
+    expect(settings({ forget: ['mount', 'dockerArg', 'backupDirectory'] })).toMatchObject({
+      mounts: [],
+      inherited: [],
+    });
+  });
+
+  test("a folder's name cannot add an option to the mount", () => {
+    expect(mountFlag({ local: '/a,"b",target=/c', path: '/d', isReadOnly: true })).toBe(
+      '--mount=type=bind,"source=/a,""b"",target=/c",target=/d,readonly',
+    );
+  });
+});
+
+test('only a cluster that has never run gets a default pool, and it keeps that', () => {
+  const record = { cluster: 'dev', program: 'docker', name: 'troupe-dev-1', image: 'a' } as const;
+  const ports = { nats: 1, api: 2 };
+  const defaultPool = defaultPoolOf(record);
+  expect(balancerPool(defaultPool!).size).toBe(254);
+  expect(defaultPoolOf({ ...record, ports })).toBeUndefined();
+  expect(defaultPoolOf({ ...record, ports, defaultPool })).toBe(defaultPool);
 });
 
 test('a published port is on loopback unless it names an address', () => {

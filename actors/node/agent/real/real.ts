@@ -16,6 +16,7 @@ import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { ForwardChain } from '../../drivers/network/forward-chain.ts';
+import { inDocker } from '../../drivers/network/in-docker.ts';
 import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
@@ -55,7 +56,6 @@ import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
 import { connectDnsProcess } from './dns-process.ts';
-import { inDocker } from './in-docker.ts';
 import type { NodeConfig } from './node-config.ts';
 import {
   addsForwardChain,

@@ -1,5 +1,6 @@
 // Lets pods reach a Kubernetes API that listens only on loopback. The node listens on its bridge address and relays
 // each connection over NATS to a gateway. TLS stays between the pod and the gateway.
+
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -9,6 +10,7 @@ import { splice, TUNNEL } from '../../../../messaging/stream/tunnel.ts';
 import { contains } from '../../../../schemas/ipv4-range.ts';
 import type { ApiRelay, Target, WithdrawnGateway } from '../../ports/proxy.ts';
 import { gatewayAddress } from './gateway.ts';
+import { bindAddress } from './in-docker.ts';
 import { resetConnections } from './reset-connections.ts';
 
 /** The port that NetworkPolicies usually allow for the API. Any free port is used if it is taken. */
@@ -46,7 +48,8 @@ export class RealApiRelay implements ApiRelay {
     const server = createServer(options, (socket) => void this.relay(socket, podCIDR));
     server.maxConnections = MAX_CONNECTIONS;
     const listen = (port: number) => once(server.listen(port, ip), 'listening');
-    await listen(PORT).catch(() => listen(0));
+    // A gateway that listens on all addresses needs the port on this one too.
+    await listen(bindAddress() ? 0 : PORT).catch(() => listen(0));
     server.on('error', () => {});
     const target = { ip, port: (server.address() as AddressInfo).port, isLocal: true };
     this.listening = { podCIDR, server, target };

@@ -16,7 +16,7 @@ export function inDocker(): InDocker | undefined {
   return text ? (JSON.parse(text) as InDocker) : undefined;
 }
 
-/** The engine leads a published port to any one of the container's networks, and chooses again when it joins another. */
+/** The engine leads a published port to one of the container's networks, and chooses again when it joins another. */
 export function bindAddress(): string | undefined {
   return inDocker() && '0.0.0.0';
 }
