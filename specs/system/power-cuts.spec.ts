@@ -97,8 +97,11 @@ class Run {
   /** The machine starts by itself once the command has stored its settings. Otherwise the command is repeated. */
   async #cutDuringStart(name: string, victims: string[], random: Random, start: () => Promise<unknown>) {
     const folders = [this.#members.path(name), this.#members.path(name, 'nats')];
+    const halt = this.#members.halterOf(victims);
     const { reached, outcome } = startUntilChanges(folders, 1 + random.below(CHANGES_OF_A_START), start);
-    this.#log(name === 'n1' ? 'first start' : `join of ${name}`, victims, await reached);
+    const point = await reached;
+    halt();
+    this.#log(name === 'n1' ? 'first start' : `join of ${name}`, victims, point);
     await this.#members.cutAndBoot(victims);
     const isAcknowledged = await outcome;
     const has = (file: string) => existsSync(this.#members.path(name, file));
@@ -155,7 +158,9 @@ class Run {
     const node = this.#nodes[random.below(this.#nodes.length)]!;
     const isAll = random.below(2) === 0;
     const victims = isAll ? this.#nodes : [node];
+    const halt = this.#members.halterOf(victims);
     const cut = async (point: string, whileOff?: () => Promise<void>): Promise<void> => {
+      halt();
       this.#log(moment, victims, point);
       const fault = await lab.inject({ type: 'node-kill', ...(isAll ? { count: 'all' } : { target: node }) });
       expect(fault.targets.toSorted()).toEqual(victims);

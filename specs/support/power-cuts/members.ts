@@ -1,12 +1,15 @@
 // The exposed members of a lab: their commands, and power cuts at a chosen point of a command's work on the disk.
 import { randomBytes } from 'node:crypto';
-import { readdirSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { allProcesses, signalProcess } from '../../../actors/node/drivers/runtime/processes.ts';
 import { killMachines, startMachine } from '../../../lab/machines/lab.ts';
 import { stateDirectoryOf } from '../../../lab/machines/machine-state.ts';
 import { runTroupe, upArguments } from '../../../lab/machines/members.ts';
 import { type LabPlan, labPaths, type MachinePlan } from '../../../lab/machines/plan.ts';
+import { initPidOf } from '../../../lab/machines/power.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
+import { statOf } from '../../../messaging/system/process-state.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import { waitLimit } from '../load.ts';
 
@@ -44,6 +47,23 @@ export class Members {
     return ['--encryption-key-file', file];
   }
 
+  /**
+   * Returns a function that halts Troupe and containerd on these machines within milliseconds. The lab's own cut can take
+   * seconds on a busy computer, in which the work would pass its point.
+   */
+  halterOf(names: readonly string[]): () => void {
+    const inits = names.map((name) => initPidOf(labPaths(this.plan.directory).machine(name))!);
+    const spaces = inits.map(pidNamespaceOf);
+    return () => {
+      const pids = allProcesses().filter((pid) => spaces.includes(pidNamespaceOf(pid)));
+      const isCommand = (pid: number) => !inits.includes(pid) && !pids.includes(statOf(pid)?.parent ?? pid);
+      const commands = pids.filter(isCommand);
+      for (const pid of pids) if (!commands.includes(pid)) signalProcess(pid, 'SIGSTOP');
+      // nsenter would stop with its command, and never report its end.
+      for (const pid of commands) signalProcess(pid, 'SIGKILL');
+    };
+  }
+
   /** For machines that are not nodes yet, which `lab.inject` cannot name. */
   async cutAndBoot(names: readonly string[]): Promise<void> {
     const machines = names.map((name) => this.#machine(name));
@@ -54,6 +74,10 @@ export class Members {
   #machine(name: string): MachinePlan {
     return this.plan.machines.find((machine) => machine.name === name)!;
   }
+}
+
+function pidNamespaceOf(pid: number): string {
+  return orElse(`of the ended process ${pid}`, () => readlinkSync(`/proc/${pid}/ns/pid`));
 }
 
 export type Work = (isReached: () => boolean) => Promise<unknown>;

@@ -7,7 +7,7 @@ import type { Lab, Writes } from '../../../lab/index.ts';
 import { waitLimit } from '../load.ts';
 import { until } from '../real-cluster.ts';
 
-export const RECOVERY_MS = 120_000;
+export const RECOVERY_MS = 90_000;
 const REQUEST_MS = 10_000;
 const WRITE_INTERVAL_MS = 200;
 const WRITES = 3;
