@@ -7,7 +7,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { checkServerIdentity } from 'node:tls';
 import { parse } from 'yaml';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { EMULATED_MS, type EmulatedMachine, GUEST_ADDRESS, GUEST_MIRROR } from './emulated-machine.ts';
+import {
+  API_PORT,
+  EMULATED_MS,
+  type EmulatedMachine,
+  GUEST_ADDRESS,
+  GUEST_MIRROR,
+} from './emulated-machine.ts';
 import { busybox } from './real-cluster.ts';
 
 const KUBECTL = path.resolve(process.env.KUBECTL || 'node_modules/.cache/kubectl');
@@ -17,37 +23,32 @@ const POLL_MS = 3_000;
 
 export class EmulatedCluster {
   /** The cluster's state directory in the machine. */
-  readonly directory: string;
+  readonly directory = '/var/lib/troupe/dev';
   readonly #machine: EmulatedMachine;
-  readonly #name: string;
-  readonly #port: number;
   #agent: Agent | undefined;
 
-  constructor(machine: EmulatedMachine, name = 'dev', port = 6443) {
+  constructor(machine: EmulatedMachine) {
     this.#machine = machine;
-    this.#name = name;
-    this.#port = port;
-    this.directory = `/var/lib/troupe/${name}`;
   }
 
   get #kubeconfig(): string {
-    return path.join(this.#machine.directory, `${this.#name}.kubeconfig`);
+    return path.join(this.#machine.directory, 'kubeconfig');
   }
 
   get #server(): string {
-    return `https://127.0.0.1:${this.#machine.ports.get(this.#port)}`;
+    return `https://127.0.0.1:${this.#machine.apiPort}`;
   }
 
   /** Resolves to the output of `troupe up`. Later requests keep using the first kubeconfig. */
   async up(flags = ''): Promise<string> {
     const { directory } = this;
     const output = await this.#machine.run(
-      `troupe up --detach --wait 10m --cluster ${this.#name} --api-listen ${GUEST_ADDRESS}:${this.#port} ` +
+      `troupe up --detach --wait 10m --api-listen ${GUEST_ADDRESS}:${API_PORT} ` +
         `--registry-mirror ${GUEST_MIRROR} ${flags} || { tail -n 20 ${directory}/*.log; exit 1; }`,
     );
     if (this.#agent) return output;
     await this.#machine.run(`until [ -e ${directory}/kubeconfig ]; do sleep 1; done
-      cp ${directory}/kubeconfig /run/shared/${this.#name}.kubeconfig`);
+      cp ${directory}/kubeconfig /run/shared/kubeconfig`);
     const { clusters, users } = parse(await readFile(this.#kubeconfig, 'utf8'));
     this.#agent = new Agent({
       keepAlive: true,

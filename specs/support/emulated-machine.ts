@@ -13,13 +13,13 @@ import { MAIN, startMirror, until } from './real-cluster.ts';
 export const EMULATED_MS = 60 * 60_000;
 export const GUEST_ADDRESS = '10.0.2.15';
 export const GUEST_MIRROR = 'http://10.0.2.100:5000';
-const API_PORTS = [6443, 6444];
+export const API_PORT = 6443;
 
 export interface EmulatedMachine {
   /** Is `/run/shared` in a machine of the default system. */
   readonly directory: string;
-  /** The port on loopback for each of the machine's ports 6443 and 6444. */
-  readonly ports: ReadonlyMap<number, number>;
+  /** The port on loopback for the machine's {@link API_PORT}. */
+  readonly apiPort: number;
   /** Runs a shell script, in which `troupe` is the compiled command. Resolves to its trimmed output, or throws. */
   run(script: string): Promise<string>;
   boot(): Promise<void>;
@@ -45,17 +45,16 @@ const THIS_SYSTEM: EmulatedSystem = {
 export async function startEmulatedMachine(system = THIS_SYSTEM): Promise<EmulatedMachine> {
   const directory = await mkdtemp('/tmp/troupe-emulated-');
   const mirror = await startMirror();
-  const ports = new Map<number, number>();
-  for (const port of API_PORTS) ports.set(port, await freePort('127.0.0.1'));
+  const apiPort = await freePort('127.0.0.1');
   const network = [
-    ...[...ports].map(([inside, outside]) => `hostfwd=tcp:127.0.0.1:${outside}-${GUEST_ADDRESS}:${inside}`),
+    `hostfwd=tcp:127.0.0.1:${apiPort}-${GUEST_ADDRESS}:${API_PORT}`,
     `guestfwd=tcp:${new URL(GUEST_MIRROR).host}-cmd:busybox nc 127.0.0.1 ${new URL(mirror.url).port}`,
   ];
   let power: Power | undefined;
   const run = (script: string) => runScript(path.join(directory, 'scripts.sock'), script);
   const machine: EmulatedMachine = {
     directory,
-    ports,
+    apiPort,
     run,
     async boot() {
       const hasBooted = async () => (await consoleOf(directory)).includes('serving scripts');

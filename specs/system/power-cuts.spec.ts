@@ -1,6 +1,6 @@
 // Troupe under its own lab. One member, and then three, lose power while a database, Jobs and writes to the API run.
 // A cut discards all that Troupe has not synced. specs/README.md describes the variables.
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ownEntry, ownRemoval, readMembership } from '../../daemon/members/list.ts';
@@ -18,7 +18,7 @@ import { newerServer } from '../support/newer-server.ts';
 import { writePostgresImage } from '../support/power-cuts/images.ts';
 import { Members, startUntilChanges } from '../support/power-cuts/members.ts';
 import { MOMENTS } from '../support/power-cuts/moments.ts';
-import { DATABASE, eventually, RECOVERY_MS, Workload } from '../support/power-cuts/workload.ts';
+import { DATABASE, eventually, RECOVERY_MS, Workload, writeObjects } from '../support/power-cuts/workload.ts';
 
 const SEEDS = (process.env.SEED ?? '1').split(',');
 const [ON_ONE = 0, ON_THREE] = (process.env.CUTS ?? '6,3').split(',').map(Number);
@@ -36,6 +36,9 @@ beforeAll(async () => {
   busybox = await buildBusybox(shared);
   writeFileSync(images[0]!, await ociArchive(busybox, 'busybox:latest'));
   await writePostgresImage(images[1]!);
+});
+beforeEach(() => {
+  process.env.NATS_SERVER = newerServer.NATS_SERVER;
 });
 afterAll(() => rmSync(shared, { recursive: true }));
 
@@ -127,7 +130,7 @@ class Run {
   async #startFirst(plan: LabPlan): Promise<void> {
     const members = new Members(plan, this.#work);
     this.#members = members;
-    const args = [...members.up('n1'), '--cluster', plan.cluster];
+    const args = [...members.up('n1'), '--sync-always', '--cluster', plan.cluster];
     await this.#cutDuringStart('n1', ['n1'], this.#nextCut().random, () => members.run('n1', args));
     await eventually('the cluster answers', () => members.run('n1', ['keys', 'list']));
   }
@@ -142,7 +145,7 @@ class Run {
     )![1]!;
     const interrupted = ['n2', 'n3'][random.below(2)];
     for (const name of ['n2', 'n3']) {
-      const args = [...members.up(name), '--join'];
+      const args = [...members.up(name), '--sync-always', '--join'];
       const start = () => members.run(name, args, token);
       const victims = [[name], ['n1'], [...this.#nodes, name]][random.below(3)]!;
       await (name === interrupted ? this.#cutDuringStart(name, victims, random, start) : start());
@@ -189,7 +192,6 @@ class Run {
 test.each(SEEDS)(
   'after each power cut, machines start and run their images, writes are kept, and no Job runs twice (seed %s)',
   async (seed) => {
-    process.env.NATS_SERVER = newerServer.NATS_SERVER;
     const warnings = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
     await new Run(seed).run();
     // A stall syncs the disk when it begins. Every other cut must be able to lose data.
@@ -197,3 +199,20 @@ test.each(SEEDS)(
     expect(texts.filter((text) => /loses no data/.test(text) && !/stalled/.test(text))).toEqual([]);
   },
 );
+
+test('without synced writes, a cut loses acknowledged ones, and the member starts and reports that', async () => {
+  let members!: Members;
+  async function startFirst(plan: LabPlan): Promise<void> {
+    members = new Members(plan, shared);
+    await members.run('n1', [...members.up('n1'), '--no-sync-always', '--cluster', plan.cluster]);
+  }
+  await using lab = await setUpLab({ nodes: 1 }, { count: 1, startFirst });
+  const writes = writeObjects(lab, 'unsynced');
+  await writes.acknowledged(20);
+  await (await lab.inject({ type: 'node-kill', target: 'n1' })).heal();
+  await writes.acknowledged(1);
+  await expect(writes.check()).rejects.toMatchObject({
+    result: { lost: expect.arrayContaining([expect.any(Number)]) },
+  });
+  expect(readFileSync(members.path('n1', 'up.log'), 'utf8')).toContain('the store lost unsynced writes');
+});

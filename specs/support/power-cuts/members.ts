@@ -36,9 +36,9 @@ export class Members {
     return runTroupe(this.plan, this.#machine(name), args, signal, token);
   }
 
-  /** The arguments that start a new member, with synced writes and an encrypted store. */
+  /** The arguments that start a new member, with an encrypted store. */
   up(name: string): string[] {
-    return [...upArguments(this.plan, this.#machine(name)), '--sync-always', ...this.newStoreKey()];
+    return [...upArguments(this.plan, this.#machine(name)), ...this.newStoreKey()];
   }
 
   newStoreKey(): string[] {

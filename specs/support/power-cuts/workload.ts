@@ -78,6 +78,20 @@ export async function eventually<T>(what: string, request: () => Promise<T | und
   });
 }
 
+const writeOptions = () => ({ intervalMs: WRITE_INTERVAL_MS, waitMs: waitLimit(RECOVERY_MS).withinMs });
+
+/** Creates a ConfigMap for each number. */
+export function writeObjects(lab: Lab, cut: string): Writes {
+  const metadata = (n: number) => ({ name: `${cut}-${n}`, labels: { cut } });
+  const list = () => lab.client.list('configmaps', { namespace: 'default', labelSelector: `cut=${cut}` });
+  return lab.writes({
+    ...writeOptions(),
+    name: `objects of ${cut}`,
+    add: (n) => lab.client.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: metadata(n) }),
+    read: async () => (await list()).items.map(({ metadata }) => metadata.name.slice(cut.length + 1)),
+  });
+}
+
 export class Workload implements AsyncDisposable {
   readonly #lab: Lab;
   readonly #folder: string;
@@ -106,25 +120,15 @@ export class Workload implements AsyncDisposable {
 
   /** Resolves when rows and objects are being written, and a Job runs on the node. */
   async begin(cut: string, node: string): Promise<void> {
-    const { client } = this.#lab;
-    const options = { intervalMs: WRITE_INTERVAL_MS, waitMs: waitLimit(RECOVERY_MS).withinMs };
-    const metadata = (n: number) => ({ name: `${cut}-${n}`, labels: { cut } });
-    const objects = () => client.list('configmaps', { namespace: 'default', labelSelector: `cut=${cut}` });
     this.#current = [
       this.#lab.writes({
-        ...options,
+        ...writeOptions(),
         name: `rows of ${cut}`,
         add: (n) => this.#db.query('INSERT INTO t VALUES ($1, $2)', [cut, n]),
         read: async () =>
           (await this.#db.query('SELECT n FROM t WHERE cut = $1', [cut])).rows.map(({ n }) => n),
       }),
-      this.#lab.writes({
-        ...options,
-        name: `objects of ${cut}`,
-        add: (n) =>
-          client.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: metadata(n), data: { n: `${n}` } }),
-        read: async () => (await objects()).items.map(({ data }) => (data as { n: string }).n),
-      }),
+      writeObjects(this.#lab, cut),
     ];
     this.#writes.push(...this.#current);
     await this.startJob(`${cut}-long`, node, `until [ -e /outside/${cut}.end ]; do sleep 1; done`);
