@@ -132,7 +132,12 @@ async function rotate(scene: Scene, args: readonly string[]): Promise<void> {
   const { members, random, node } = scene;
   const run = () => members.run(node, ['keys', 'rotate', ...args]);
   const folders = [members.path(node), members.path(node, 'nats')];
-  if (!(await cutDuring(scene, startUntilChanges(folders, 1 + random.below(10), run)))) await run();
+  if (!(await cutDuring(scene, startUntilChanges(folders, 1 + random.below(10), run)))) {
+    await run().catch((error: Error) => {
+      // The boot has finished the rotation.
+      if (!error.message.includes(`the store already uses the key in ${args.at(-1)}`)) throw error;
+    });
+  }
 }
 
 /** The fault ends while the machine is off, or the cluster must recover from it before the cut. */
