@@ -1,9 +1,10 @@
 // Keeps the checkpoint current while a private nats-server runs, by watching the objects bucket.
+import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { isReplicated, readMembership } from '../members/list.ts';
 import { connectAdmin } from '../members/list-store.ts';
-import type { NatsServer } from '../nats-server/index.ts';
+import { type NatsServer, serverPaths } from '../nats-server/index.ts';
 import { checkpointOf, readCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type PrivateStore, withConnection } from './maintenance.ts';
 import { clusterKey, existingBucket, type StoreAccess, streamName } from './object-stream.ts';
@@ -35,6 +36,7 @@ export class CheckpointRecorder {
   readonly #unsynced: { readonly atMs: number; readonly revision: number }[] = [];
   #index: Index | undefined;
   #syncedRevision = 0;
+  #isNewStore = false;
   #savedRevisions = '';
   #lastFailure = '';
 
@@ -118,6 +120,7 @@ export class CheckpointRecorder {
   async #keepSaving(): Promise<void> {
     const previous = await readCheckpoint(this.#store.directory, this.#store.cluster);
     if (typeof previous === 'object') this.#syncedRevision = previous.syncedRevision;
+    else this.#isNewStore = !this.#isReplica && !this.#server.syncAlways;
     while (!this.#stop.signal.aborted) {
       await this.#save(false);
       await this.#pause();
@@ -137,6 +140,9 @@ export class CheckpointRecorder {
     const state = `${revision} ${syncedRevision}`;
     if (state === this.#savedRevisions) return;
     try {
+      // The server has not synced the stream's definition, whose loss the next start would take for damage.
+      if (this.#isNewStore) await syncTree(serverPaths(directory).store);
+      this.#isNewStore = false;
       await writeCheckpoint(directory, { cluster, revision, syncedRevision, clusterRecord, keys: [...keys] });
       this.#savedRevisions = state;
       this.#lastFailure = '';
