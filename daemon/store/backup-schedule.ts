@@ -66,6 +66,8 @@ export interface BackupSeries extends BackupSchedule {
   readonly inUse: Set<string>;
   /** The file that says which backups this computer has made. Absent if they are in its state directory. */
   readonly memoryFile?: string;
+  /** The marks that could not be written to that file yet, as on a full disk. */
+  readonly unsavedMarks: Set<string>;
   /** The file that says which backups it has uploaded. */
   readonly uploadsMemoryFile: string;
 }
@@ -79,7 +81,8 @@ export function backupSeries(
   const directory = backups.directory ?? paths.backups;
   const memoryFile = directory === paths.backups ? undefined : join(paths.directory, 'made-backups.json');
   const uploadsMemoryFile = join(paths.directory, 'made-uploads.json');
-  return { ...backups, directory, prefix, inUse: new Set(), memoryFile, uploadsMemoryFile };
+  const memory = { memoryFile, unsavedMarks: new Set<string>(), uploadsMemoryFile };
+  return { ...backups, directory, prefix, inUse: new Set(), ...memory };
 }
 
 interface BackupFile {
@@ -118,19 +121,28 @@ async function recallFiles(series: BackupSeries): Promise<{ own: BackupFile[]; m
     if (mark) marks.set(file, mark);
   }
   const present = [...marks].flatMap(([{ path }, mark]) => [mark, basename(path)]);
-  const memory = recallWriter(series.memoryFile, series.directory, present);
+  const memory = withMarks(recallWriter(series.memoryFile, series.directory, present), [
+    ...series.unsavedMarks,
+  ]);
   const made = new Set(memory.made);
   const own = [...marks.keys()].filter((one) => made.has(marks.get(one)!) || made.has(basename(one.path)));
   return { own, memory: own.length < marks.size ? withTwin(memory) : memory };
 }
 
-/** Until the file is complete, its mark is only its name. */
-async function remember(series: BackupSeries, file: string): Promise<void> {
+/** Until the file is complete, its mark is only its name. A state directory that is full must not stop the backups. */
+async function remember(series: BackupSeries, file: string): Promise<WriterMemory | undefined> {
   const { memory } = await recallFiles(series);
-  if (!memory || !series.memoryFile) return;
+  const { memoryFile, unsavedMarks } = series;
+  if (!memory || !memoryFile) return undefined;
   const name = basename(file);
   const made = memory.made.filter((mark) => mark !== name);
-  await saveWriter(series.memoryFile, withMarks({ ...memory, made }, [(await markOf(file)) ?? name]));
+  const mark = (await markOf(file)) ?? name;
+  unsavedMarks.add(mark);
+  await saveWriter(memoryFile, withMarks({ ...memory, made }, [mark])).then(
+    () => unsavedMarks.clear(),
+    () => {},
+  );
+  return memory;
 }
 
 /** Ignores a twin's backups, and those from the future, so that a clock that was set back suspends nothing. */
@@ -168,18 +180,19 @@ export async function runBackupSchedule(
       await createDirectory(series.directory);
       await remember(series, file);
       const warnings = await backUp(file);
-      await remember(series, file);
+      const memory = await remember(series, file);
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
       await giveToFolderOwner(file);
       log(`saved a backup to ${file}`);
       const twin = series.memoryFile && twoWriters(series.memoryFile);
       if (twin) log(`${twin.found}; ${twin.remedy}`);
-      else await prune(series, file);
+      else if (memory?.twinName === undefined) await prune(series, file);
     } catch (error) {
       if (!signal.aborted) log(`the scheduled backup failed: ${(error as Error).message}`);
     }
     series.inUse.delete(file);
+    series.unsavedMarks.delete(basename(file));
   }
 }
 

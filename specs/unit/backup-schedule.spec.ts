@@ -82,6 +82,19 @@ test('a clone and its original delete nothing from a shared directory, and say h
   expect(names()).toEqual([41, 51].map(nameAt));
 });
 
+test('backups to another disk are taken and rotated while the state directory cannot be written', async () => {
+  const directory = join(paths.directory, 'other-disk');
+  const series = backupSeries(paths, { ...plan, backups: { ...plan.backups!, directory } })!;
+  await run(0, 5, { series });
+  const draft = `${series.memoryFile}.${process.pid}.new`;
+  fs.mkdirSync(draft);
+  expect(await run(6, 35, { series })).toEqual([11, 21, 31]);
+  fs.rmdirSync(draft);
+  await run(36, 45, { series });
+  expect(fs.readdirSync(directory).sort()).toEqual([31, 41].map(nameAt));
+  expect(fs.readFileSync(series.memoryFile!, 'utf8')).toContain(nameAt(31));
+});
+
 test('a backup that is being uploaded outlasts the retention', async () => {
   await run(0, 15);
   const series = backupSeries(paths, plan)!;
