@@ -38,6 +38,7 @@ import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import * as userPaths from '../files/real-user-paths.ts';
 import { checkUnmounted, isMounted } from '../runtime/mounts.ts';
+import { COPIES } from '../volumes/real.ts';
 import { isAttachedByAttacher } from './csi/attaching.ts';
 import { CsiDrivers } from './csi/drivers.ts';
 import { kubeletStagingPath, kubeletTargetPath, type VolumeLocation } from './csi/kubelet.ts';
@@ -65,7 +66,6 @@ import { limitDirectory, projectQuotaMount } from './real-quota.ts';
 import { ResticSnapshots } from './real-snapshots/snapshots.ts';
 
 const STAGED = 'staged';
-const COPIES = 'copies';
 /** Writable for any container user. */
 const WORLD_WRITABLE_MODE = 0o777;
 

@@ -61,12 +61,17 @@ export async function openVolumes(
   return new RealVolumes(root, isSeen, hostPaths);
 }
 
-/** Unmounts and removes the whole directory. Idempotent. */
+/** The folder for what a file backup has left in the mount points of persistent volumes. */
+export const COPIES = 'copies';
+
+/** Unmounts and removes the directory, except for any {@link COPIES}: they may be the only ones. Idempotent. */
 export async function removeVolumes(directory: string): Promise<void> {
   const root = await realpath(directory).catch(() => undefined);
   if (root === undefined) return;
   await unmountAll(root);
-  await removeLocalTree(root);
+  const hasCopies = (await readdir(join(root, COPIES)).catch(whenMissing([]))).length > 0;
+  if (!hasCopies) return removeLocalTree(root);
+  for (const name of await readdir(root)) if (name !== COPIES) await removeLocalTree(join(root, name));
 }
 
 class RealVolumes implements Volumes {
