@@ -5,7 +5,6 @@ import { isConditionTrue } from '../../schemas/conditions.ts';
 import { withDeletionCounted, withDeletionTimestamp } from '../../schemas/deletion.ts';
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { ContainerStatus, PodStatus } from '../../schemas/pod/pod-status.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { kernelEffect } from '../resources/index.ts';
@@ -89,31 +88,6 @@ export function contextAfterClientPhase(context: PodContext, at: number) {
 /** The reported containers no longer run, so the pod is not ready until its next report. */
 export function contextAfterContainerLoss(context: PodContext, at: number): ReportedContext {
   return context.reported ? contextAfterReport(context, { status: asUnready(context.reported, at), at }) : {};
-}
-
-/** True if the pod never restarts, and its node has reported the start of a container. */
-export function hasHadItsRun({ object, reported }: PodContext): boolean {
-  const { initContainerStatuses = [], containerStatuses = [] } = (reported ?? {}) as PodStatus;
-  return (
-    object.spec?.restartPolicy === 'Never' &&
-    [...initContainerStatuses, ...containerStatuses].some(({ state }) => state?.running || state?.terminated)
-  );
-}
-
-/** Fails a pod whose node has lost its containers, with kubelet's status for those that had not terminated. */
-export function contextAfterLostRun(context: PodContext, at: number): ReportedContext {
-  const message = 'The container could not be located when the pod was terminated';
-  const state = { terminated: { exitCode: 137, reason: 'ContainerStatusUnknown', message } };
-  const lost = (statuses: readonly ContainerStatus[]): ContainerStatus[] =>
-    statuses.map((one) => (one.state?.terminated ? one : { ...one, ready: false, started: false, state }));
-  const { initContainerStatuses: init, containerStatuses = [] } = context.reported as PodStatus;
-  const status = {
-    ...asUnready(context.reported!, at, 'PodFailed'),
-    phase: 'Failed',
-    ...(init && { initContainerStatuses: lost(init) }),
-    containerStatuses: lost(containerStatuses),
-  };
-  return contextAfterReport(context, { status, at });
 }
 
 function asUnready(reported: ReportedStatus, at: number, reason = 'ContainersNotReady'): ReportedStatus {

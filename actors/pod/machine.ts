@@ -150,11 +150,6 @@ export const podMachine = podSetup.createMachine({
         'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
           {
-            guard: and(['isNewerReport', 'isGone', 'hasHadItsRun']),
-            target: 'ended',
-            actions: ['storeCounter', 'storeContainerLoss'],
-          },
-          {
             guard: and(['isNewerReport', 'isGone']),
             target: 'bound',
             actions: ['storeCounter', 'storeContainerLoss'],

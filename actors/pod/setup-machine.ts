@@ -20,7 +20,6 @@ import {
   boundNodeName,
   contextAfterClientPhase,
   contextAfterContainerLoss,
-  contextAfterLostRun,
   contextAfterNodeChange,
   contextAfterRemoval,
   contextAfterReport,
@@ -28,7 +27,6 @@ import {
   evictionDeadline,
   evictionDetails,
   fieldsToStore,
-  hasHadItsRun,
   isDeletionRequested,
   isNodeGone,
   missedStop,
@@ -139,10 +137,7 @@ export const podSetup = setup({
     cancelUpdateTimer: cancel('update.due'),
     storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
     storeContainerLoss: enqueueActions(({ context, event, enqueue }) => {
-      const change = (hasHadItsRun(context) ? contextAfterLostRun : contextAfterContainerLoss)(
-        context,
-        event.at,
-      );
+      const change = contextAfterContainerLoss(context, event.at);
       announceStatusChange(context, change, enqueue);
       enqueue.assign(change);
     }),
@@ -205,7 +200,6 @@ export const podSetup = setup({
     /** A late refusal must not unbind a pod that has sent a newer run request and may already be running. */
     isLatestRunRequest: ({ context, event }) =>
       eventOf(event, 'pod.refused', 'pod.gaveWay').order === runRequestId(context),
-    hasHadItsRun: ({ context }) => hasHadItsRun(context),
     /** A phase that a client wrote replaces the reported one. */
     keepsPhase: ({ context, event }) =>
       context.clientPhase !== undefined ||

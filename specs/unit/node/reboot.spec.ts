@@ -1,4 +1,6 @@
 // A machine that loses power and boots again, and what a refusal of its name does to its pods and their files.
+import { forgetStarts, readCheckpoints } from '../../../actors/node/agent/pod/checkpoint.ts';
+import { logFolderOf } from '../../../actors/node/agent/pod/sandbox.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
 import { AgentMachine } from '../../support/machines.ts';
@@ -186,13 +188,31 @@ test.each(['containers', 'sandboxes'])(
   },
 );
 
-test('a pod that never restarts fails if its node returns with an empty disk', async () => {
-  const { world, clock, cutPower, summary } = await started();
+test('a pod that never restarts starts again after a stop has removed its containers', async () => {
+  const { clock, client, machine, summary } = await started();
+  const { runtime, files } = machine;
+  await machine.agent!.stop({ leavePods: true });
+  for (const { id } of await runtime.listPodSandbox()) await clock.until(runtime.removePodSandbox(id));
+  for (const { pod } of (await readCheckpoints(files)).checkpoints)
+    await files.write(`${logFolderOf(pod)}/${pod.spec!.containers[0]!.name}/0.log`, new Uint8Array());
+  await forgetStarts(files);
+  await machine.start('n1');
+  await clock.advance(30_000);
+  expect([await machine.running(), await summary('once')]).toEqual([
+    ['once', 'web'],
+    ['Running', 1],
+  ]);
+  const { status } = await clock.until(client.pod('web').get());
+  expect(status!.containerStatuses![0]!.lastState).toEqual({});
+});
+
+test('a pod that never restarts starts again on a node without files, such as a simulated one', async () => {
+  const { world, clock, cutPower } = await started();
   await cutPower();
   const empty = new AgentMachine(world, 'bb');
   await empty.start('n1');
   await clock.advance(30_000);
-  expect([await empty.running(), await summary('once')]).toEqual([['web'], ['Failed', 0]]);
+  expect(await empty.running()).toEqual(['once', 'web']);
 });
 
 test('a pod that has succeeded keeps its phase when a power cut loses its exit code', async () => {
@@ -239,7 +259,7 @@ test('the leftovers of a pod that cannot be removed do not keep missing pods fro
   jest.spyOn(restored.volumes, 'remove').mockRejectedValue(new Error('directory not empty'));
   await restored.start('n1');
   await clock.advance(30_000);
-  expect(await restored.running()).toEqual(['web']);
+  expect(await restored.running()).toEqual(['once', 'web']);
 });
 
 test('a pod that cannot be removed does not keep a deleted Node from registering again', async () => {

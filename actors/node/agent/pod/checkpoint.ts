@@ -97,6 +97,12 @@ export function writeCheckpoint(files: Files, checkpoint: PodCheckpoint): Promis
   return files.write(fileOf(checkpoint.pod.metadata.uid!), encode(checkpoint));
 }
 
+/** Lets the pods start again, even those that never restart. The agent must not be running. */
+export async function forgetStarts(files: Files): Promise<void> {
+  for (const { started, ...checkpoint } of (await readCheckpoints(files)).checkpoints)
+    if (started) await writeCheckpoint(files, checkpoint);
+}
+
 /** Reads all checkpoints. Files that cannot be parsed are listed in `unreadable` and otherwise ignored. */
 export async function readCheckpoints(
   files: Files,

@@ -15,7 +15,7 @@ import type { NodeScope } from '../scope.ts';
 import { type PodCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type ShutdownGroup, shutdownGroupOf } from './node-shutdown.ts';
 import { PodReporter } from './reports.ts';
-import { type LostRuns, NO_SANDBOX, type RuntimePodState } from './runtime-state.ts';
+import { isStoredRun, type LostRuns, NO_SANDBOX, type RuntimePodState } from './runtime-state.ts';
 import { shutdownStatusOf } from './status.ts';
 import { PodWorker } from './worker.ts';
 
@@ -158,7 +158,8 @@ export class PodWorkers {
     }
     if (found) worker.adopt(found, lost);
     else if (isRemnant) worker.stop(0);
-    else if (lost.size > 0 && checkpoint.pod.spec?.restartPolicy === 'Never') worker.adopt(NO_SANDBOX, lost);
+    else if ([...lost.values()].some(isStoredRun) && checkpoint.pod.spec?.restartPolicy === 'Never')
+      worker.adopt(NO_SANDBOX, lost);
     else worker.run(lost);
     if (found?.ready && !checkpoint.ended) void saveStartReferences(worker);
     reporter.changed(false);

@@ -24,6 +24,9 @@ export interface RuntimePodState {
 /** The last run of each container, by name, if it was started and the runtime no longer knows it. */
 export type LostRuns = ReadonlyMap<string, Observation>;
 
+/** False if only a log file shows the run. That is so after a stop, which lets every pod start again. */
+export const isStoredRun = ({ id }: Observation): boolean => id !== '';
+
 export const NO_SANDBOX: RuntimePodState = {
   ready: false,
   sandboxes: [],

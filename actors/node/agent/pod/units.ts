@@ -10,7 +10,7 @@ import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container
 import type { NodeScope } from '../scope.ts';
 import type { PodCheckpoint } from './checkpoint.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
-import type { LostRuns, RuntimeContainerState } from './runtime-state.ts';
+import { isStoredRun, type LostRuns, type RuntimeContainerState } from './runtime-state.ts';
 
 /** The parts of the pod worker that its containers use. */
 export interface ContainerOwner {
@@ -99,7 +99,8 @@ export class PodUnits {
 
   /** Raises the restart counts by the runs that the runtime has lost. */
   countRuns(lost: LostRuns | undefined): void {
-    for (const [name, last] of lost ?? []) this.recordLastRun(name, last);
+    for (const [name, run] of lost ?? [])
+      this.history.set(name, { restarts: run.attempt + 1, last: isStoredRun(run) ? run : undefined });
   }
 
   /** Starts a container, or adopts it if it was found in the runtime. */

@@ -21,7 +21,7 @@ import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
 import { PodResizer, type Reserve, withNewerSpec } from './resizer.ts';
-import type { LostRuns, RuntimePodState } from './runtime-state.ts';
+import { isStoredRun, type LostRuns, type RuntimePodState } from './runtime-state.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
@@ -158,7 +158,8 @@ export class PodWorker implements ContainerOwner, PodScope {
   adopt(found: RuntimePodState, lost: LostRuns): void {
     const containers = new Map(found.containers);
     const runsOnce = this.pod.spec?.restartPolicy === 'Never';
-    if (runsOnce) for (const [name, run] of lost) containers.set(name, { runs: [run], crashCount: 0 });
+    for (const [name, run] of lost)
+      if (runsOnce && isStoredRun(run)) containers.set(name, { runs: [run], crashCount: 0 });
     for (const [name, runs] of Object.entries(this.checkpoint.removedRuns ?? {})) {
       containers.set(name, { runs, crashCount: 0 });
     }

@@ -21,7 +21,7 @@ import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { detachLinkedImages, provisionedVolumes } from '../../drivers/storage/real-locations.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import { type PodCheckpoint, readCheckpoints, writeCheckpoint } from '../pod/checkpoint.ts';
+import { forgetStarts, type PodCheckpoint, readCheckpoints, writeCheckpoint } from '../pod/checkpoint.ts';
 import { type ShutdownOptions, terminatePods } from '../pod/node-shutdown.ts';
 import { LABEL } from '../scope.ts';
 import { tearDownVolumes } from '../storage/teardown.ts';
@@ -60,12 +60,16 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
     await removeDnsProcess(options);
     await removePodNetwork({ directory: paths.cni, bridge });
-    await removeMounts(options);
-    return;
+  } else {
+    await removePodsFromRuntime(criSocket, options);
+    await removeCgroup(cgroupRoot);
+    await systemdCgroups().remove(cgroupRoot);
   }
-  await removePodsFromRuntime(criSocket, options);
-  await removeCgroup(cgroupRoot);
-  await systemdCgroups().remove(cgroupRoot);
+  // Otherwise the next agent would count the removed containers as lost in a power cut.
+  if (existsSync(paths.files))
+    await openFiles(paths.files)
+      .then(forgetStarts)
+      .catch(({ message }: Error) => log?.(`pods that never restart may fail at the next start: ${message}`));
   await removeMounts(options);
 }
 
