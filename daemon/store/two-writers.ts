@@ -12,6 +12,6 @@ export function twoWriters(file: string): { readonly found: string; readonly rem
       'with its cluster and node name, as after a machine is cloned, moved or renamed',
     remedy:
       'stop the other machine, or give it another place for its backups. ' +
-      `To resume rotation, also of the other's backups, then delete ${shellWord(file)}`,
+      `Then delete ${shellWord(file)} to resume rotation, which also deletes the other machine's old backups`,
   };
 }
