@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
-import { NODE_ROOT } from './locations.ts';
+import { NODE_ROOT, VOLUME_PATH } from './locations.ts';
 
 /** These stay in the container's layer, because they describe its processes, or have its version's compiled code. */
 const TRANSIENT_FOLDERS = ['/run', '/var/lib/cni', '/usr/local/lib/node_modules/troupe'];
@@ -20,7 +20,11 @@ const OWN_FILES = [
   ...['/etc/ssl/certs/troupe-', '/var/tmp/troupe-', '/var/log/pods/', '/var/log/containers/'],
 ];
 
-/** The overlay's features are off, because they forbid a change of the lower directory, which an upgrade replaces. */
+/**
+ * The overlay's features are off, because they forbid a change of the lower directory, which an upgrade replaces.
+ * Without an overlay, the files are copied through a view of the layer that has no mounts, so they replace none of a
+ * mounted folder.
+ */
 const ENTER_ROOT = String.raw`data=${NODE_ROOT} new=/run/node-root
 mkdir -p -m 700 $data
 mkdir -p $data/files $data/work $new ${TRANSIENT_FOLDERS.join(' ')}
@@ -29,7 +33,7 @@ options=lowerdir=/,upperdir=$data/files,workdir=$data/work,index=off,metacopy=of
 grep -q 4294967295 /proc/self/uid_map || options+=,userxattr
 if ! mount -t overlay -o $options overlay $new 2>/dev/null; then
   echo 'WARNING: no overlay can be mounted on the volume, so "docker rm" would erase the data of hostPath volumes' >&2
-  cp -a $data/files/. /
+  mount --bind / $new; cp -a $data/files/. $new; umount $new
   rm -rf $data/moved; mv $data/files $data/moved; rm -rf $data/moved
   exec "$@"
 fi
@@ -38,7 +42,9 @@ for folder in ${TRANSIENT_FOLDERS.join(' ')}; do mount --bind $folder $new$folde
 while read -r id _ _ _ path _; do [ "$path" != / ] || root=$id; done <<<"$mounts"
 while read -r _ parent _ _ path _; do
   path=$(printf %b "$(sed 's/\\/\\0/g' <<<"$path")")
-  [ $parent != $root ] || [ "$path" = / ] || mount --rbind "$path" "$new$path"
+  [ $parent = $root ] && [ "$path" != / ] || continue
+  [ ! -d "$path" ] || mkdir -p "$new$path"
+  mount --rbind "$path" "$new$path"
 done <<<"$mounts"
 mount --make-private /
 cd $new
@@ -108,7 +114,9 @@ export async function moveFilesToVolume(cluster: DockerCluster): Promise<void> {
 async function filesToSave({ engine, name }: DockerCluster): Promise<string[]> {
   const container = await engine.inspect<{ Mounts?: { Destination: string }[] }>('container', name);
   if (!container) return [];
-  const skipped = [...OWN_FILES, ...(container.Mounts ?? []).map(({ Destination }) => `${Destination}/`)];
+  const skipped = [...OWN_FILES, `${VOLUME_PATH}/`];
+  // A mount point is no data, but the files that its mount hides are.
+  const noData = [...skipped, ...(container.Mounts ?? []).map(({ Destination }) => `${Destination}/`)];
   const trees = new Set<string>();
   const entries: string[] = [];
   const isInTree = (path: string): boolean =>
@@ -117,10 +125,10 @@ async function filesToSave({ engine, name }: DockerCluster): Promise<string[]> {
   const stdout = eachLine((line) => {
     const [, change, path] = /^([AC]) (\/.+)$/.exec(line) ?? [];
     if (!path || skipped.some((start) => `${path}/`.startsWith(start)) || isInTree(path)) return;
-    const isAboveSkipped = skipped.some((start) => start.startsWith(`${path}/`));
-    if (change === 'A' && !isAboveSkipped) trees.add(path);
+    const isParent = noData.some((start) => start.startsWith(`${path}/`));
+    if (change === 'A' && !isParent) trees.add(path);
     else entries.push(path);
-    hasData ||= !isAboveSkipped;
+    hasData ||= !isParent;
   });
   await engine.call(['diff', name], { stdout });
   if (!hasData) return [];

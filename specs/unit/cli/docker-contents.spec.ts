@@ -4,14 +4,17 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { PassThrough } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
+import { text as textOf } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import { parse } from 'yaml';
 import { adviceForDocker } from '../../../cli/docker/advice.ts';
 import { buildContext, installedModules } from '../../../cli/docker/build-context.ts';
+import type { DockerCluster } from '../../../cli/docker/cluster.ts';
 import type { Engine, Streams } from '../../../cli/docker/engine.ts';
 import { REFUSED_FLAGS } from '../../../cli/docker/flags.ts';
 import { ensureImage } from '../../../cli/docker/image.ts';
+import { moveFilesToVolume } from '../../../cli/docker/node-root.ts';
 import { ROUTES } from '../../../cli/docker/routes.ts';
 import { innerFile, settingsFiles, withOriginalPaths } from '../../../cli/docker/settings-files.ts';
 import type { OwnPackage } from '../../../cli/init/own-package.ts';
@@ -296,5 +299,34 @@ describe('advice from the container', () => {
         ),
       );
     expect(refused.map(({ id }) => id).filter((id) => !isIn(NOT_PRINTED, id))).toEqual([]);
+  });
+});
+
+describe("the files in a container's own layer", () => {
+  /** Resolves to the lines that name what is saved, given the output of `docker diff`. */
+  async function saved(...changes: string[]): Promise<string[]> {
+    let lines = '';
+    const engine = {
+      inspect: async () => ({ Mounts: [{ Destination: '/var/lib/troupe' }, { Destination: '/srv/db' }] }),
+      async call([command]: string[], { stdout, input }: Partial<Streams> = {}) {
+        if (command === 'diff') await stdout!(Readable.from([changes.join('\n')]));
+        if (command === 'run') lines = await textOf(input as Readable);
+      },
+    };
+    const cluster = { engine, options: { progress }, containerFlags: () => [], removeContainer() {} };
+    await moveFilesToVolume(cluster as unknown as DockerCluster);
+    return lines.match(/.+/g) ?? [];
+  }
+
+  test('mount points are no data', async () => {
+    expect(await saved('C /srv', 'A /srv/db', 'C /var', 'C /var/lib', 'A /var/lib/troupe')).toEqual([]);
+  });
+
+  test('hostPath data that a mount hides is saved', async () => {
+    expect(await saved('C /srv', 'A /srv/db', 'A /srv/db/rows')).toEqual([
+      'S/srv',
+      'S/srv/db',
+      'R/srv/db/rows',
+    ]);
   });
 });
