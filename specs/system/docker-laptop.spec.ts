@@ -81,6 +81,8 @@ test('a pod serves the code of a mounted folder through a LoadBalancer, and cann
   expect(await user.run(`echo edited >site/index.html; ${PAGE}`)).toBe('edited');
   expect(await user.run('troupe get service site')).toMatch(/ 198\.19\.\d+\.\d+ /);
   expect(await inPod('touch /node/site/other 2>&1 || true')).toContain('Read-only file system');
+  const removal = await user.attempt('troupe exec deployment/site -- rm /www/index.html');
+  expect(removal.stderr).toContain('Read-only file system');
 });
 
 test('a pod reaches a database on the laptop, and one in a Compose project', async () => {

@@ -41,6 +41,7 @@ import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts'
 import { withSyncedLayers } from '../../drivers/runtime/containerd/synced-layers.ts';
 import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri/cri.ts';
 import { withLogLinks } from '../../drivers/runtime/log-links.ts';
+import { withReadOnlySources } from '../../drivers/runtime/read-only-sources.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { dataFolder } from '../../drivers/storage/real-locations.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
@@ -228,7 +229,7 @@ async function openRuntime(
   if (!isPrivate) return { ...direct, runtime: cri };
   const paths = containerdPaths(realNodePaths(directory).containerd);
   const runtime = await withSyncedLayers(withLostSandboxRecovery(cri, socket), { paths, clock, trace });
-  return { ...direct, runtime };
+  return { ...direct, runtime: inDocker() ? withReadOnlySources(runtime) : runtime };
 }
 
 function deletedFileMeter(
