@@ -15,6 +15,7 @@ import {
 } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { onCodes, retry } from '../../messaging/retry.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { stateDirectoryOf } from './machine-state.ts';
 import {
@@ -29,6 +30,8 @@ import {
 import { allFinished } from './tools.ts';
 
 const CONNECT_MS = 10_000;
+const SIGNER_MS = 120_000;
+const POLL_MS = 500;
 const CONCURRENT_TOKENS = 4;
 const TOKEN_MS = 86_400_000;
 const CREDENTIAL_MS = 30 * TOKEN_MS;
@@ -91,6 +94,8 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
   const { context: contextFile, token } = labPaths(plan.directory);
   const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
   const { world, nats, context } = await connectWithContext({ ...options, withinMs: CONNECT_MS });
+  // A host answers API requests before it signs.
+  const untilSigning = { clock, delayMs: POLL_MS, withinMs: SIGNER_MS, retryIf: onCodes('UNAVAILABLE') };
   try {
     const writeTokens = async (machine: MachinePlan) => {
       for (const role of ['host', 'node'] as const) {
@@ -98,7 +103,7 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
         const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };
         // Every host gets the signing keys, so that the cluster survives the loss of any host.
         const spec = { role, uses: 1, ...times, ...(role === 'host' && { signs: true }) };
-        const { text } = await createToken({ ...world, context }, spec);
+        const { text } = await retry(untilSigning, signal, () => createToken({ ...world, context }, spec));
         writePrivate(token(machine.name, role), `${text}\n`);
       }
     };
