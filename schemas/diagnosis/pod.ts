@@ -1,4 +1,5 @@
 // Why a pod is not ready: its scheduling, its node, its volumes, or one of its containers. Pure.
+import { lastSeen } from '../columns/events.ts';
 import { HEARTBEAT_LATE } from '../node.ts';
 import type { Container } from '../pod/container.ts';
 import type { Pod } from '../pod/kind.ts';
@@ -112,6 +113,11 @@ function problemOf(pod: Pod, container: Container, status: ContainerStatus, obje
         text.test(message),
     )?.message;
   const exit = status.state?.terminated ?? status.lastState?.terminated;
+  if (status.state?.waiting && STARTING_REASONS.includes(reason)) {
+    // After a restart of the node, a volume or sandbox that has failed since the last exit is the cause.
+    const setup = eventAbout(pod, SETUP_EVENTS, objects);
+    if (setup && Date.parse(lastSeen(setup) ?? '') >= Date.parse(exit?.finishedAt ?? '')) return undefined;
+  }
   if (exit?.reason === 'OOMKilled') {
     const limit = container.resources?.limits?.memory;
     const text = limit ? `it exceeded its memory limit of ${limit}` : 'its node ran out of memory';
