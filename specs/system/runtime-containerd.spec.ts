@@ -8,9 +8,11 @@ import { startContainerd } from '../../actors/node/drivers/runtime/containerd/co
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/containerd/lost-sandboxes.ts';
 import { reapStrayShims } from '../../actors/node/drivers/runtime/containerd/stray-shims.ts';
+import { withSyncedLayers } from '../../actors/node/drivers/runtime/containerd/synced-layers.ts';
 import { commandLine, processPolling, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
+import { silentTrace } from '../../index.ts';
 import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
@@ -62,6 +64,27 @@ async function expectNoIdleChains(): Promise<void> {
 }
 
 const natRules = async () => (await runProgram('iptables', ['-w', '-t', 'nat', '-S'])).stdout;
+
+test(
+  'an image is pulled again after a power cut has lost the files of its blobs',
+  async () => {
+    const real = await startRealRuntime();
+    const paths = containerdPaths(real.containerdDirectory);
+    const options = { paths, clock: systemClock(), trace: silentTrace };
+    const startAgent = () => withSyncedLayers({ ...real.runtime, close() {} }, options);
+    try {
+      (await startAgent()).close();
+      await real.runtime.pullImage('busybox');
+      await rm(path.join(paths.root, 'io.containerd.content.v1.content/blobs'), { recursive: true });
+      (await startAgent()).close();
+      const id = await runSleeper(real, 'after-cut');
+      expect(await real.runtime.containerStatus(id)).toMatchObject({ state: 'running' });
+    } finally {
+      expect(await real.remove()).toEqual([]);
+    }
+  },
+  TIMEOUT_MS,
+);
 
 test(
   'a sandbox whose OCI runtime state is lost can still be stopped and removed',

@@ -1,5 +1,5 @@
-// Lists and removes containerd's snapshots, because CRI has no calls for them. A snapshot is an unpacked layer of an
-// image, or the writable layer of a container.
+// Lists and removes containerd's snapshots and blobs, because CRI has no calls for them. A snapshot is an unpacked layer
+// of an image, or the writable layer of a container. A blob is a part of an image as it was fetched.
 import { promisify } from 'node:util';
 import { type ClientReadableStream, credentials, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../../messaging/ports.ts';
@@ -21,15 +21,23 @@ export interface Snapshots {
   list(snapshotter: string): Promise<Snapshot[]>;
   /** Fails if another snapshot is based on it. Idempotent. */
   remove(snapshotter: string, name: string): Promise<void>;
+  /** Resolves to the digests of the blobs that containerd has a record of. */
+  listBlobs(): Promise<string[]>;
+  /** Idempotent. */
+  removeBlob(digest: string): Promise<void>;
   close(): void;
 }
 
 export function connectSnapshots(socket: string, clock: Clock): Snapshots {
-  const Service = loadCriProtocol().services.containerd.services.snapshots.v1.Snapshots;
-  const stub = new Service(`unix:${socket}`, credentials.createInsecure(), {
+  const { services } = loadCriProtocol().services.containerd;
+  const address = `unix:${socket}`;
+  const stub = new services.snapshots.v1.Snapshots(address, credentials.createInsecure(), {
     'grpc.default_authority': 'localhost',
     'grpc.use_local_subchannel_pool': 1,
     'grpc.max_reconnect_backoff_ms': 1_000,
+  });
+  const content = new services.content.v1.Content(address, credentials.createInsecure(), {
+    channelOverride: stub.getChannel(),
   });
   const metadata = new Metadata();
   metadata.set('containerd-namespace', CONTAINERD_NAMESPACE);
@@ -43,13 +51,24 @@ export function connectSnapshots(socket: string, clock: Clock): Snapshots {
     },
     async remove(snapshotter, key) {
       await promisify(stub.remove!.bind(stub))({ snapshotter, key }, metadata, options()).catch(
-        (error: GrpcFailure) => {
-          if (error.code !== GRPC.notFound) throw error;
-        },
+        ignoreNotFound,
       );
+    },
+    async listBlobs() {
+      const pages: ClientReadableStream<Wire> = content.list!({}, metadata, options());
+      const found: string[] = [];
+      for await (const { info } of pages) found.push(...(info as Wire[]).map(({ digest }) => digest));
+      return found;
+    },
+    async removeBlob(digest) {
+      await promisify(content.delete!.bind(content))({ digest }, metadata, options()).catch(ignoreNotFound);
     },
     close: () => stub.close(),
   };
+}
+
+function ignoreNotFound(error: GrpcFailure): void {
+  if (error.code !== GRPC.notFound) throw error;
 }
 
 function snapshotOf({ name, parent, kind, createdAt }: Wire): Snapshot {

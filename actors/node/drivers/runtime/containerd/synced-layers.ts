@@ -4,6 +4,10 @@
 // can, and only in a pull. A cut then leaves a layer with empty files, which no later pull or import replaces. So the
 // agent syncs new layers, and then lists them in a file. After a boot it removes the layers that the file lacks, and
 // containerd unpacks them from the blobs again when a container needs them.
+//
+// containerd 1.6 also records a blob before the name of its file is on disk, and never fetches a recorded blob again.
+// So after a boot the agent removes each record that has no file.
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '../../../../../messaging/nats-server/durable-file.ts';
@@ -16,6 +20,7 @@ import { connectSnapshots, type Snapshot, type Snapshots } from './snapshots.ts'
 
 /** It is in containerd's root, so that it moves and disappears with the layers. */
 const FILE = 'troupe-synced-layers.json';
+const BLOBS = 'io.containerd.content.v1.content/blobs';
 const VERSION = 1;
 const SYNC_TIMEOUT_MS = 600_000;
 
@@ -26,7 +31,7 @@ interface Options extends Pick<World, 'clock' | 'trace'> {
 /** Removes the layers that may be damaged, and resolves to a runtime that syncs new ones. Never rejects. */
 export async function withSyncedLayers(runtime: Runtime, { paths, clock, trace }: Options): Promise<Runtime> {
   const snapshots = connectSnapshots(paths.socket, clock);
-  const layers = new SyncedLayers(runtime, snapshots, join(paths.root, FILE));
+  const layers = new SyncedLayers(runtime, snapshots, paths.root);
   const warn = (message: string) => (error: Error) => trace.log('warn', message, { error: error.message });
   const removed = await layers
     .recover()
@@ -68,15 +73,17 @@ class SyncedLayers {
   readonly #runtime: Runtime;
   readonly #snapshots: Snapshots;
   readonly #file: string;
+  readonly #blobs: string;
   #synced = new Set<string>();
   #running: Promise<unknown> = Promise.resolve();
   #next: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(runtime: Runtime, snapshots: Snapshots, file: string) {
+  constructor(runtime: Runtime, snapshots: Snapshots, root: string) {
     this.#runtime = runtime;
     this.#snapshots = snapshots;
-    this.#file = file;
+    this.#file = join(root, FILE);
+    this.#blobs = join(root, BLOBS);
   }
 
   /** Call it before the first pod starts. Resolves to the number of layers that it has removed. */
@@ -90,6 +97,8 @@ class SyncedLayers {
     const { snapshotter, all } = await this.#read();
     const unsynced = all.filter(({ layerId }) => layerId && !this.#synced.has(layerId));
     for (const name of withChildrenFirst(unsynced, all)) await this.#snapshots.remove(snapshotter, name);
+    for (const digest of await this.#snapshots.listBlobs())
+      if (!existsSync(join(this.#blobs, ...digest.split(':')))) await this.#snapshots.removeBlob(digest);
     return unsynced.length;
   }
 
