@@ -22,6 +22,8 @@ export interface PortRoute {
   readonly externalIPs: readonly string[];
   /** The load balancer IPs. If `isRestricted` is set, only clients in `sourceRanges` may use them. */
   readonly balancerIPs: readonly string[];
+  /** The creation timestamp of a LoadBalancer Service. */
+  readonly createdAt?: string;
   readonly sourceRanges: readonly string[];
   readonly isRestricted: boolean;
   /** Served on all addresses of every node. */

@@ -3,7 +3,7 @@
 import type { PacketRules, PortRoute, PortRoutes } from '../../ports/proxy.ts';
 
 /**
- * Each of `ports` is as in `80/tcp`. It goes to the first Service by name that has it, unless it is a node port. A node
+ * Each of `ports` is as in `80/tcp`. It goes to the oldest Service that has it, unless it is a node port. A node
  * port accepts every source, so a Service with source ranges gets none.
  */
 export function withPublishedPorts(rules: PacketRules, ports: readonly string[] = []): PacketRules {
@@ -14,9 +14,9 @@ export function withPublishedPorts(rules: PacketRules, ports: readonly string[] 
     const free = new Set(ports);
     for (const { nodePort, protocol } of routes.values()) free.delete(`${nodePort}/${protocol}`);
     const all = new Map(routes);
-    for (const route of routes.values()) {
-      const isBalanced = route.balancerIPs.length > 0 && !route.isRestricted;
-      if (!isBalanced || !free.delete(`${route.port}/${route.protocol}`)) continue;
+    const balanced = [...routes.values()].filter((one) => one.balancerIPs.length > 0 && !one.isRestricted);
+    for (const route of balanced.sort(byAge)) {
+      if (!free.delete(`${route.port}/${route.protocol}`)) continue;
       const copy = copies.get(route) ?? onNodePort(route);
       copies.set(route, copy);
       all.set(copy.id, copy);
@@ -27,6 +27,10 @@ export function withPublishedPorts(rules: PacketRules, ports: readonly string[] 
     reconcile: (ownCIDR, routes) => rules.reconcile(ownCIDR, withCopies(routes)),
     isIntact: () => rules.isIntact(),
   };
+}
+
+function byAge({ createdAt: left = '' }: PortRoute, { createdAt: right = '' }: PortRoute): number {
+  return left.localeCompare(right);
 }
 
 function onNodePort({ clusterIP: _clusterIP, ...route }: PortRoute): PortRoute {

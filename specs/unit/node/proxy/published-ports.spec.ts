@@ -33,6 +33,12 @@ test('a published port becomes a node port of the first load balancer that has i
   expect((await added(first))[0]).toBe(copies[0]);
 });
 
+test('a new load balancer does not take the port from an older one', async () => {
+  const old = balanced('site', { createdAt: '2027-01-01T00:00:00Z' });
+  const copies = await nodeWith(['80/tcp'])(balanced('aaa', { createdAt: '2027-01-02T00:00:00Z' }), old);
+  expect(copies.map(({ id }) => id)).toEqual(['default/site/tcp/80/published']);
+});
+
 test.each<[string, PortRoute[]]>([
   ['another port', [balanced('a', { port: 81 })]],
   ['another protocol', [balanced('a', { protocol: 'udp' })]],

@@ -71,7 +71,7 @@ export function compileServiceRoutes(
  * The settings that all ports of a Service share. `isInsideLocal` and `isOutsideLocal` mean that the internal or
  * external traffic policy is Local. `isRestricted` means that `sourceRanges` applies.
  */
-function sharedRouteSettings({ status }: Service, spec: ServiceSpec) {
+function sharedRouteSettings({ metadata, status }: Service, spec: ServiceSpec) {
   const { clusterIP = '', externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
   const isBalanced = spec.type === 'LoadBalancer';
   const ingress = isBalanced ? (status?.loadBalancer?.ingress ?? []) : [];
@@ -85,6 +85,7 @@ function sharedRouteSettings({ status }: Service, spec: ServiceSpec) {
       .filter(({ ipMode }) => ipMode !== 'Proxy')
       .map(({ ip = '' }) => ip)
       .filter(isAddress),
+    ...(isBalanced && metadata.creationTimestamp !== undefined && { createdAt: metadata.creationTimestamp }),
     sourceRanges: isBalanced ? ranges.map((range) => networkOf(range.trim()) ?? '').filter(Boolean) : [],
     isRestricted: isBalanced && ranges.length > 0,
     isInsideLocal: spec.internalTrafficPolicy === 'Local',
