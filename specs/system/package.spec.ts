@@ -165,7 +165,7 @@ test('a cluster is disposable in Jest 29, whose tests lack those symbols on Node
       await cluster[Symbol.asyncDispose]();
     }, 60_000);`,
   );
-  const report = await node('jest-29/node_modules/jest/bin/jest.js', '--json', 'disposal.test.cjs');
+  const report = await node('jest-29/node_modules/jest/bin/jest.js', '--json', '--testMatch=**/disposal.*');
   expect(JSON.parse(report).numPassedTests).toBe(1);
 });
 
