@@ -1,5 +1,5 @@
-// Lists and removes containerd's snapshots and blobs, because CRI has no calls for them. A snapshot is an unpacked layer
-// of an image, or the writable layer of a container. A blob is a part of an image as it was fetched.
+// Lists and removes containerd's snapshots and blobs, because CRI has no calls for them. A snapshot is an unpacked
+// layer of an image, or the writable layer of a container. A blob is a part of an image as it was fetched.
 import { promisify } from 'node:util';
 import { type ClientReadableStream, credentials, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../../messaging/ports.ts';
