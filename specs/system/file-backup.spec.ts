@@ -1,13 +1,14 @@
 // The only machine of a cluster boots from a copy of its state directory that was taken while it ran.
 import {
+  access,
   boot,
   createMachine,
   disk,
-  expectSameNode,
   removeMachine,
   troupe,
   up,
 } from '../support/rebooting-machine.ts';
+import { expectSameNode } from '../support/same-node.ts';
 
 jest.setTimeout(240_000);
 afterAll(removeMachine);
@@ -25,7 +26,7 @@ test('a file backup with a torn database names the file, and starts after the ad
   expect(stderr).toContain(`${database} is damaged`);
   await run(/rm -rf \S+ \S+(?=")/.exec(stderr)![0]);
   await run(up());
-  await expectSameNode(booted, 2);
+  await expectSameNode(booted, 2, access());
 
   // The backup has the contents of what was mounted: of the claim, and of the tokens that were in memory.
   await run(troupe('delete pod spool once'));
