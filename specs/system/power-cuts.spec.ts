@@ -21,7 +21,10 @@ import { MOMENTS } from '../support/power-cuts/moments.ts';
 import { DATABASE, eventually, RECOVERY_MS, Workload, writeObjects } from '../support/power-cuts/workload.ts';
 
 const SEEDS = (process.env.SEED ?? '1').split(',');
-const [ON_ONE = 0, ON_THREE] = (process.env.CUTS ?? '6,3').split(',').map(Number);
+const CUTS = process.env.CUTS ?? '6,3';
+if (!/^\d+(,\d+)?$/.test(CUTS))
+  throw new Error(`CUTS must be one or two numbers, such as 6,3, and is "${CUTS}"`);
+const [ON_ONE = 0, ON_THREE] = CUTS.split(',').map(Number);
 const NAMES = process.env.MOMENTS?.split(',') ?? Object.keys(MOMENTS);
 /** About as many as `up` makes in the state directory and its `nats`. */
 const CHANGES_OF_A_START = 45;
@@ -54,6 +57,7 @@ class Run {
   readonly #moments: Generator<string, never>;
   readonly #nodes = ['n1'];
   #cuts = 0;
+  #recoveries = 0;
   #members!: Members;
   #lab!: Lab;
   #workload!: Workload;
@@ -144,15 +148,17 @@ class Run {
       await members.run('n1', ['member', 'invite', '--uses', '3']),
     )![1]!;
     const interrupted = ['n2', 'n3'][random.below(2)];
+    let hasLostPower = false;
     for (const name of ['n2', 'n3']) {
       const args = [...members.up(name), '--sync-always', '--join'];
       const start = () => members.run(name, args, token);
       const victims = [[name], ['n1'], [...this.#nodes, name]][random.below(3)]!;
+      hasLostPower ||= name === interrupted && victims.includes('n1');
       await (name === interrupted ? this.#cutDuringStart(name, victims, random, start) : start());
       this.#nodes.push(name);
     }
-    await this.#untilRecovered(id, this.#nodes);
-    await this.#workload.end(id);
+    await this.#untilRecovered(this.#nodes, 'IfNotPresent');
+    await this.#workload.end(id, hasLostPower);
   }
 
   async #cutAtNextMoment(): Promise<void> {
@@ -161,7 +167,7 @@ class Run {
     const node = this.#nodes[random.below(this.#nodes.length)]!;
     const isAll = random.below(2) === 0;
     const victims = isAll ? this.#nodes : [node];
-    const halt = this.#members.halterOf(victims);
+    let halt = this.#members.halterOf(victims);
     const cut = async (point: string, whileOff?: () => Promise<void>): Promise<void> => {
       halt();
       this.#log(moment, victims, point);
@@ -169,18 +175,23 @@ class Run {
       expect(fault.targets.toSorted()).toEqual(victims);
       await whileOff?.();
       await fault.heal();
-      await this.#untilRecovered(id, victims);
+      await this.#untilRecovered(victims, 'Never');
+      halt = this.#members.halterOf(victims);
     };
     await workload.begin(id, node);
     const scene = { lab, members: this.#members, workload, random, busybox, work: this.#work, id, node, cut };
     await MOMENTS[moment]!(scene);
-    await workload.end(id);
+    await workload.end(id, true);
   }
 
   /** No command has started anything on these machines. */
-  async #untilRecovered(id: string, victims: readonly string[]): Promise<void> {
+  async #untilRecovered(victims: readonly string[], imagePullPolicy: string): Promise<void> {
     await this.#workload.untilWritten();
-    await Promise.all(victims.map((node) => this.#workload.runJob(`${id}-on-${node}`, node, 'true')));
+    this.#recoveries += 1;
+    const name = (node: string) => `boot${this.#recoveries}-on-${node}`;
+    await Promise.all(
+      victims.map((node) => this.#workload.runJob(name(node), node, 'true', { imagePullPolicy })),
+    );
     if (this.#nodes.length > 1) await this.#untilHealthy();
   }
 

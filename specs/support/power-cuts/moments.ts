@@ -1,5 +1,5 @@
 // The moments at which a running cluster loses power. Each starts some work, cuts the power during it, and checks its
-// result afterwards. Work that was not acknowledged is repeated, as a user would.
+// result afterwards. Work that was not acknowledged is repeated, as a user would, and followed by a second cut.
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { namesIn } from '../../../daemon/state/state-files.ts';
@@ -12,7 +12,7 @@ import { systemClock } from '../../../messaging/system/index.ts';
 import { until } from '../real-cluster.ts';
 import { checkLayers, LAYERS, writeLayeredImage } from './images.ts';
 import { type Interruptible, type Members, startUntilChanges, type Work } from './members.ts';
-import { claim, RECOVERY_MS, type Workload } from './workload.ts';
+import { claim, eventually, RECOVERY_MS, type Workload } from './workload.ts';
 
 const SNAPSHOTS = 'node/containerd/root/io.containerd.snapshotter.v1.overlayfs/snapshots';
 const MAX_DELAY_MS = 2_000;
@@ -34,10 +34,16 @@ export interface Scene {
   cut(point: string, whileOff?: () => Promise<void>): Promise<void>;
 }
 
-/** Resolves to whether the work was acknowledged. */
-async function cutDuring({ cut }: Scene, { reached, outcome }: Interruptible): Promise<boolean> {
+/** When this resolves, a cut has followed the acknowledgement of the work, so only what it has synced is left. */
+async function cutDuring(
+  { cut }: Scene,
+  { reached, outcome }: Interruptible,
+  repeat: () => Promise<unknown>,
+) {
   await cut(await reached);
-  return outcome;
+  if (await outcome) return;
+  await repeat();
+  await cut('after its repetition');
 }
 
 /** A Job is created first, so that the cut also hits the stages of a pod's start and end. */
@@ -64,7 +70,7 @@ async function imageImport(scene: Scene): Promise<void> {
   const { members, workload, id, node } = scene;
   using built = await newImage(scene);
   const run = () => members.run(node, ['image', 'import', built.file, '--node', node]);
-  if (!(await cutDuring(scene, built.start(run)))) await run();
+  await cutDuring(scene, built.start(run), run);
   await workload.runJob(`${id}-check`, node, built.script, { image: built.image, imagePullPolicy: 'Never' });
 }
 
@@ -82,7 +88,9 @@ async function imagePull(scene: Scene): Promise<void> {
     );
   });
   await scene.cut(await reached);
-  await workload.runJob(`${id}-check`, node, script, { image });
+  await workload.runJob(`${id}-pulled`, node, 'true', { image });
+  await scene.cut('after its end');
+  await workload.runJob(`${id}-check`, node, script, { image, imagePullPolicy: 'Never' });
 }
 
 async function newVolume({ workload, members, random, work, id, node, cut }: Scene): Promise<void> {
@@ -99,8 +107,12 @@ async function newVolume({ workload, members, random, work, id, node, cut }: Sce
     },
   );
   await cut(await reached);
-  const check = `[ ! -e /outside/${id}.synced ] || grep kept /data/file; touch /data/other`;
-  await workload.runJob(`${id}-check`, node, check, { claimName: id });
+  // The first Job may have been cut before its start, and then runs after the boot.
+  await workload.outcomeOf(`${id}-write`);
+  const write = `[ -e /outside/${id}.synced ] || { ${script}; }`;
+  await workload.runJob(`${id}-rewrite`, node, write, { claimName: id });
+  await cut('after its end');
+  await workload.runJob(`${id}-check`, node, 'grep kept /data/file; touch /data/other', { claimName: id });
 }
 
 /** A backup is whole or absent, and it is there if the command has succeeded. */
@@ -108,11 +120,8 @@ async function backup(scene: Scene): Promise<void> {
   const { members, random, id, node } = scene;
   const file = members.path(node, `${id}.backup`);
   const run = () => members.run(node, ['backup', file, '--keys']);
-  const isAcknowledged = await cutDuring(
-    scene,
-    startUntilChanges([members.path(node)], 1 + random.below(3), run),
-  );
-  if (!isAcknowledged && !existsSync(file)) await run();
+  const started = startUntilChanges([members.path(node)], 1 + random.below(3), run);
+  await cutDuring(scene, started, async () => existsSync(file) || run());
   await members.run(node, ['backup', 'verify', file]);
   rmSync(file);
 }
@@ -126,18 +135,33 @@ async function keyRotation(scene: Scene): Promise<void> {
   if (rotatedLabs.has(lab)) await members.run(scene.node, ['keys', 'retire', ...keys, '--force']);
   rotatedLabs.add(lab);
   await rotate(scene, keys);
+  const listed: { keys: { name: string; state: string }[] } = JSON.parse(
+    await eventually('the keys are listed', () => members.run(scene.node, ['keys', 'list', '-o', 'json'])),
+  );
+  const rotated = listed.keys.filter(({ name }) => keys[0] === 'all' || keys.includes(name));
+  expect(rotated.map(({ state }) => state)).toEqual(
+    Array(keys[0] === 'all' ? 4 : 2).fill('previous-trusted'),
+  );
+}
+
+const IS_ROTATED = 'the store already uses the key in';
+
+async function storeKeyRotation(scene: Scene): Promise<void> {
+  const args = ['encryption', ...scene.members.newStoreKey()];
+  await rotate(scene, args);
+  await expect(scene.members.run(scene.node, ['keys', 'rotate', ...args])).rejects.toThrow(IS_ROTATED);
 }
 
 async function rotate(scene: Scene, args: readonly string[]): Promise<void> {
   const { members, random, node } = scene;
   const run = () => members.run(node, ['keys', 'rotate', ...args]);
   const folders = [members.path(node), members.path(node, 'nats')];
-  if (!(await cutDuring(scene, startUntilChanges(folders, 1 + random.below(10), run)))) {
-    await run().catch((error: Error) => {
+  await cutDuring(scene, startUntilChanges(folders, 1 + random.below(10), run), () =>
+    run().catch((error: Error) => {
       // The boot has finished the rotation.
-      if (!error.message.includes(`the store already uses the key in ${args.at(-1)}`)) throw error;
-    });
-  }
+      if (!error.message.includes(`${IS_ROTATED} ${args.at(-1)}`)) throw error;
+    }),
+  );
 }
 
 /** The fault ends while the machine is off, or the cluster must recover from it before the cut. */
@@ -158,7 +182,7 @@ export const MOMENTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> 
   volume: newVolume,
   backup,
   keys: keyRotation,
-  encryption: (scene) => rotate(scene, ['encryption', ...scene.members.newStoreKey()]),
+  encryption: storeKeyRotation,
   full: (scene) => diskFault(scene, 'disk-full'),
   stall: (scene) => diskFault(scene, 'disk-stall'),
 };

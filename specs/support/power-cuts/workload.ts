@@ -99,6 +99,8 @@ export class Workload implements AsyncDisposable {
   readonly #writes: Writes[] = [];
   #current: Writes[] = [];
   #jobs: string[] = [];
+  /** The outcomes of the Jobs that had ended before this cut. */
+  #ended = new Map<string, string>();
 
   /** Jobs have `folder` at /outside. */
   static async start(lab: Lab, folder: string): Promise<Workload> {
@@ -139,14 +141,20 @@ export class Workload implements AsyncDisposable {
     await Promise.all(this.#current.map((writes) => writes.acknowledged(WRITES)));
   }
 
-  /** Checks the writes since `begin`, and that every Job ends and has started at most once. */
-  async end(cut: string): Promise<void> {
+  /**
+   * Checks the writes since `begin`, and that every Job ends, keeps its outcome through the next cut, and has started at
+   * most once. The Job of `begin` must fail if its node has lost power, and complete otherwise.
+   */
+  async end(cut: string, hasLostPower: boolean): Promise<void> {
     await Promise.all(this.#current.map((writes) => writes.check()));
     writeFileSync(join(this.#folder, `${cut}.end`), '');
-    for (const name of this.#jobs.splice(0)) {
-      await this.#outcomeOf(name);
+    for (const [name, outcome] of this.#ended) {
+      expect([name, await this.outcomeOf(name)]).toEqual([name, outcome]);
       await this.#lab.client.delete('jobs', name, { propagationPolicy: 'Background' }).catch(() => {});
     }
+    this.#ended = new Map();
+    for (const name of this.#jobs.splice(0)) this.#ended.set(name, await this.outcomeOf(name));
+    expect(this.#ended.get(`${cut}-long`)).toBe(hasLostPower ? 'Failed' : 'Complete');
     expect(this.#starts().filter((name, index, all) => all.indexOf(name) !== index)).toEqual([]);
   }
 
@@ -178,7 +186,7 @@ export class Workload implements AsyncDisposable {
   /** Fails unless the script succeeds. */
   async runJob(name: string, node: string, script: string, options?: JobOptions): Promise<void> {
     await this.startJob(name, node, script, options);
-    const outcome = await this.#outcomeOf(name);
+    const outcome = await this.outcomeOf(name);
     if (outcome !== 'Complete') throw new Error(`the Job ${name} failed: ${await this.#describe(name)}`);
   }
 
@@ -208,7 +216,7 @@ export class Workload implements AsyncDisposable {
     return readFileSync(join(this.#folder, 'starts'), 'utf8').split('\n').filter(Boolean);
   }
 
-  #outcomeOf(name: string): Promise<string> {
+  outcomeOf(name: string): Promise<string> {
     return this.#waitFor(name, 'ends', async () => {
       const { status } = await this.#lab.client.resource('jobs').get(name);
       return status?.conditions?.find(({ type }) => ['Complete', 'Failed'].includes(type))?.type;
