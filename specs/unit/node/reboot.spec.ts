@@ -188,6 +188,33 @@ test.each(['containers', 'sandboxes'])(
   },
 );
 
+test('a start that a power cut has interrupted counts as a run with an unknown outcome', async () => {
+  const { clock, client, machine, starts, cutPower, summary } = await started();
+  // The runtime records a start only after the command has begun.
+  starts.mockImplementation(() => new Promise(() => {}));
+  await clock.until(client.create(podNamed('a-job', { nodeName: 'n1', restartPolicy: 'Never' })));
+  await clock.until(client.create(podNamed('a-server', { nodeName: 'n1' })));
+  await clock.advance(1_000);
+  expect(starts).toHaveBeenCalledTimes(2);
+  starts.mockRestore();
+  const statusOf = async (name: string) =>
+    (await clock.until(client.pod(name).get())).status!.containerStatuses![0]!;
+  const unknown = { terminated: { reason: 'ContainerStatusUnknown' } };
+  await cutPower();
+  await machine.start('n1', SECOND_BOOT);
+  await clock.advance(30_000);
+  expect(await statusOf('a-job')).toMatchObject({ state: unknown });
+  expect(await statusOf('a-server')).toMatchObject({ ready: true, restartCount: 1, lastState: unknown });
+  await cutPower();
+  await machine.start('n1', { identity: { boot: 'third' } });
+  await clock.advance(30_000);
+  expect(await statusOf('a-job')).toMatchObject({ state: unknown });
+  expect(await summary('a-job')).toEqual(['Failed', 0]);
+  await clock.until(client.delete('pods', 'a-job'));
+  await clock.advance(5_000);
+  expect(await machine.runtime.listContainers({ labels: { 'io.kubernetes.pod.name': 'a-job' } })).toEqual([]);
+});
+
 test('a pod that never restarts starts again after a stop has removed its containers', async () => {
   const { clock, client, machine, summary } = await started();
   const { runtime, files } = machine;

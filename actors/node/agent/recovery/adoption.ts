@@ -81,19 +81,22 @@ export async function adoptPods(
   });
 }
 
-/** The runs that were started, but that the runtime has lost, as it can in a power cut. Their outcome is unknown. */
+/** The runs that were started, but that the runtime has lost or not recorded, as in a power cut. */
 export async function lostRuns(
   node: NodeScope,
   { pod, started, ended }: PodCheckpoint,
   found: RuntimePodState | undefined,
 ): Promise<LostRuns> {
   const lost = new Map<string, Observation>();
-  if (ended) return lost;
   for (const { name } of allContainersOf(pod.spec)) {
     const stored = started?.[name];
+    const known = found?.containers.get(name)?.runs.at(-1) ?? found?.earlier.get(name);
+    // The runtime records a start after the command has begun. Once the sandbox is dead, nothing shows whether it ran.
+    if (!found?.ready && known?.state === 'created' && known.id === stored?.id)
+      lost.set(name, lostRun(stored, node.clock.now()));
+    if (ended) continue;
     const logged = found?.ready ? undefined : await lastLoggedRun(node, pod, name);
     const run = logged && logged.attempt > (stored?.attempt ?? -1) ? logged : stored;
-    const known = found?.containers.get(name)?.runs.at(-1) ?? found?.earlier.get(name);
     if (run && run.attempt > (known?.attempt ?? -1)) lost.set(name, lostRun(run, node.clock.now()));
   }
   // An init container has succeeded if a regular one has started.
