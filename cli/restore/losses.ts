@@ -3,10 +3,12 @@ import { shellWord } from '../../daemon/printed-command.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
 import { isProvisioned, type VolumeChanges } from '../../daemon/store/restored-volumes.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
+import { isConditionTrue } from '../../schemas/conditions.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
+import type { Job } from '../../schemas/workload/job.ts';
 
 const NAMES_SHOWN = 5;
 /** Volumes have lines of their own, and the other records change without a user. */
@@ -28,22 +30,37 @@ export function objectLosses(current: Snapshot, backup: Snapshot): string[] {
   const saved = objectsOf(backup);
   const deleted: KubeObject[] = [];
   const changed: KubeObject[] = [];
-  for (const [key, object] of objectsOf(current)) {
+  const live = objectsOf(current);
+  for (const [key, object] of live) {
     if (!saved.has(key)) deleted.push(object);
     else if (!sameJson(object, saved.get(key))) changed.push(object);
   }
+  const repeated = [...saved].flatMap(([key, one]) =>
+    isUnfinishedJob(one) && !isUnfinishedJob(live.get(key)) ? [one] : [],
+  );
+  const jobs = `These Jobs have finished or been deleted since the backup, and can run again: ${namesOf(repeated)}`;
   return [
     ...byKind('These objects are not in the backup, and will be deleted:', deleted),
     ...byKind('These objects will lose their later changes:', changed),
+    ...(repeated.length > 0 ? [jobs] : []),
   ];
 }
 
+function isUnfinishedJob(object: KubeObject | undefined): boolean {
+  if (object?.kind !== 'Job' || object.apiVersion !== 'batch/v1') return false;
+  return !['Complete', 'Failed'].some((type) => isConditionTrue((object as Job).status?.conditions, type));
+}
+
+function namesOf(objects: readonly KubeObject[]): string {
+  const names = objects.map(({ metadata }) => nameOf(metadata)).sort();
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+  return `${names.slice(0, NAMES_SHOWN).join(', ')}${more}`;
+}
+
 function byKind(heading: string, objects: readonly KubeObject[]): string[] {
-  const lines = [...groupBy(objects, ({ kind }) => kind)].map(([kind, group]) => {
-    const names = group.map(({ metadata }) => nameOf(metadata)).sort();
-    const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
-    return `  ${kind}: ${names.slice(0, NAMES_SHOWN).join(', ')}${more}`;
-  });
+  const lines = [...groupBy(objects, ({ kind }) => kind)].map(
+    ([kind, group]) => `  ${kind}: ${namesOf(group)}`,
+  );
   return lines.length > 0 ? [heading, ...lines.sort()] : [];
 }
 

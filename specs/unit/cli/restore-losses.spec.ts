@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { encodeRecord, plainRecord } from '../../../actors/runtime/index.ts';
-import { volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
+import { objectLosses, volumeAdvice, volumeLosses } from '../../../cli/restore/losses.ts';
 import { readKeyFile } from '../../../daemon/nats-server/encryption.ts';
 import { readBackup, writeBackup } from '../../../daemon/store/backup-file.ts';
 import { clusterKey } from '../../../daemon/store/object-stream.ts';
@@ -116,4 +116,31 @@ test('a saved store follows a change of the encryption key, also a repeated one'
   const outcomes = await Promise.allSettled([readBackup(path, previous), readBackup(path, next)]);
   rmSync(directory, { recursive: true });
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+});
+
+test('the Jobs that have finished since the backup are listed, because they can run again', () => {
+  const jobs = (ends: Record<string, string>) => ({
+    cluster: 'dev',
+    revision: 1,
+    records: Object.entries(ends).map(([name, type]) => {
+      const metadata = { namespace: 'shop', name, uid: name };
+      const status = { conditions: [{ type, status: 'True' }] };
+      const job = { apiVersion: 'batch/v1', kind: 'Job', metadata, status };
+      return { key: `jobs.shop.${name}`, revision: 1, value: encodeRecord(plainRecord(job)) };
+    }),
+  });
+  const backup = jobs({ pay: '', mail: '', old: 'Complete', held: '', gone: '' });
+  const current = jobs({
+    pay: 'Complete',
+    mail: 'Failed',
+    old: 'Complete',
+    held: 'Suspended',
+    new: 'Complete',
+  });
+  expect(objectLosses(current, backup).slice(2)).toEqual([
+    'These objects will lose their later changes:',
+    '  Job: shop/held, shop/mail, shop/pay',
+    'These Jobs have finished or been deleted since the backup, and can run again: shop/gone, shop/mail, shop/pay',
+  ]);
+  expect(objectLosses(backup, backup)).toEqual([]);
 });
