@@ -25,10 +25,10 @@ export async function backupChecks(directory: string, now: number): Promise<Chec
   const contents =
     series.streams === undefined ? [warning('backup contents', LACKS_STREAMS, CHOOSE_STREAMS)] : [];
   const uploads = series.repositoryConfig ? [await checkUploads(series, paths.log('up'), now)] : [];
-  const memories = [series.memoryFile, series.repositoryConfig && series.uploadsMemoryFile];
-  const twins = memories
-    .flatMap((file) => (file && twoWriters(file)) || [])
-    .map(({ found, remedy }) => warning('backup rotation', found, remedy));
+  const twins = [
+    series.memoryFile && twoWriters(series.memoryFile, 'directory'),
+    series.repositoryConfig && twoWriters(series.uploadsMemoryFile, 'repository'),
+  ].flatMap((twin) => (twin ? warning('backup rotation', twin.found, twin.remedy) : []));
   return [await checkLatest(series, paths.log('up'), now), ...uploads, ...twins, ...contents];
 }
 

@@ -1,7 +1,7 @@
 // Takes a backup at an interval and deletes the oldest ones. What is due follows from the file names, so the
 // schedule continues across restarts.
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { inDocker } from '../../actors/node/drivers/network/in-docker.ts';
@@ -11,7 +11,9 @@ import {
   withTwin,
 } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
 import { type WriterMemory, withMarks } from '../../actors/node/ports/writer-memory.ts';
+import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { orElse } from '../../schemas/errors.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { programPath } from '../supervision/roles.ts';
 import { isBackup } from './backup-file.ts';
@@ -22,6 +24,7 @@ import { twoWriters } from './two-writers.ts';
 const MAX_PAUSE_MS = 60_000;
 const BACKUP_TIMEOUT_MS = 12 * 3_600_000;
 const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
+const LAST_BACKUP_VERSION = 1;
 const PROGRESS_LINE = /^.* … \d+ s\n/gm;
 /** The part of a name after its prefix: the time in UTC, and the suffix of a file that is still being written. */
 const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.\d+\.new)?$/;
@@ -66,10 +69,14 @@ export interface BackupSeries extends BackupSchedule {
   readonly inUse: Set<string>;
   /** The file that says which backups this computer has made. Absent if they are in its state directory. */
   readonly memoryFile?: string;
-  /** The marks that could not be written to that file yet, as on a full disk. */
+  /** The file with the mark of its last backup. It stays when a user deletes the memory to resume rotation. */
+  readonly lastBackupFile: string;
+  /** The marks that could not be written to those files yet, as on a full disk. */
   readonly unsavedMarks: Set<string>;
   /** The file that says which backups it has uploaded. */
   readonly uploadsMemoryFile: string;
+  /** The file with the outcome of its last upload, if the backups are not in its state directory. */
+  readonly lastUploadFile: string;
 }
 
 export function backupSeries(
@@ -80,8 +87,13 @@ export function backupSeries(
   const prefix = `${encodeURIComponent(cluster)}@${encodeURIComponent(node)}-`;
   const directory = backups.directory ?? paths.backups;
   const memoryFile = directory === paths.backups ? undefined : join(paths.directory, 'made-backups.json');
-  const uploadsMemoryFile = join(paths.directory, 'made-uploads.json');
-  const memory = { memoryFile, unsavedMarks: new Set<string>(), uploadsMemoryFile };
+  const memory = {
+    memoryFile,
+    lastBackupFile: join(paths.directory, 'last-backup.json'),
+    unsavedMarks: new Set<string>(),
+    uploadsMemoryFile: join(paths.directory, 'made-uploads.json'),
+    lastUploadFile: join(paths.directory, 'last-upload.json'),
+  };
   return { ...backups, directory, prefix, inUse: new Set(), ...memory };
 }
 
@@ -92,7 +104,7 @@ interface BackupFile {
 }
 
 /** Newest first. */
-export async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[]> {
+async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[]> {
   const names = await readdir(directory).catch(() => []);
   return names
     .sort()
@@ -105,14 +117,16 @@ export async function filesOf({ directory, prefix }: BackupSeries): Promise<Back
     });
 }
 
-/** Twins are due in the same second, so one can replace the other's file. The size then shows whose it is. */
+/** The size shows whose file it is if a twin that runs 0.9, and so claims no name, has replaced it. */
 async function markOf(path: string): Promise<string | undefined> {
   const found = await stat(path).catch(() => undefined);
   return found && `${basename(path)} ${found.size}`;
 }
 
-/** `own` has the complete files that this computer has made, newest first. */
-async function recallFiles(series: BackupSeries): Promise<{ own: BackupFile[]; memory?: WriterMemory }> {
+/** `own` has the complete files that this computer has made or adopted, newest first. */
+export async function recallFiles(
+  series: BackupSeries,
+): Promise<{ own: BackupFile[]; memory?: WriterMemory }> {
   const complete = (await filesOf(series)).filter(({ isComplete }) => isComplete);
   if (!series.memoryFile) return { own: complete };
   const marks = new Map<BackupFile, string>();
@@ -138,16 +152,43 @@ async function remember(series: BackupSeries, file: string): Promise<WriterMemor
   const made = memory.made.filter((mark) => mark !== name);
   const mark = (await markOf(file)) ?? name;
   unsavedMarks.add(mark);
-  await saveWriter(memoryFile, withMarks({ ...memory, made }, [mark])).then(
-    () => unsavedMarks.clear(),
-    () => {},
-  );
+  try {
+    if (mark !== name)
+      await writeDurably(series.lastBackupFile, JSON.stringify({ version: LAST_BACKUP_VERSION, mark }));
+    await saveWriter(memoryFile, withMarks({ ...memory, made }, [mark]));
+    unsavedMarks.clear();
+  } catch {
+    // The next backup saves the marks.
+  }
   return memory;
 }
 
-/** Ignores a twin's backups, and those from the future, so that a clock that was set back suspends nothing. */
+/** Adopts the backups of an earlier release at the start, before a clone of this computer can add its own. */
+async function adoptBackups(series: BackupSeries): Promise<void> {
+  if (!series.memoryFile || existsSync(series.memoryFile)) return;
+  const { own, memory } = await recallFiles(series);
+  // An empty directory may be a share that is not mounted yet.
+  if (own.length > 0) await saveWriter(series.memoryFile, memory!).catch(() => {});
+}
+
+function readLastMark({ memoryFile, lastBackupFile }: BackupSeries): string | undefined {
+  const saved = memoryFile && orElse(undefined, () => JSON.parse(readFileSync(lastBackupFile, 'utf8')));
+  return saved?.version === LAST_BACKUP_VERSION ? saved.mark : undefined;
+}
+
+/**
+ * Ignores backups from the future, so that a clock that was set back suspends nothing. An adopted backup can be a
+ * twin's, so it counts only until this computer has recorded one of its own.
+ */
 export async function latestBackup(series: BackupSeries, now: number): Promise<BackupFile | undefined> {
-  return (await recallFiles(series)).own.find(({ takenAt }) => takenAt <= now);
+  const last = readLastMark(series);
+  for (const file of (await recallFiles(series)).own) {
+    if (file.takenAt > now) continue;
+    if (last === undefined) return file;
+    const mark = await markOf(file.path);
+    if (mark && (mark === last || series.unsavedMarks.has(mark))) return file;
+  }
+  return undefined;
 }
 
 export interface ScheduleOptions {
@@ -164,6 +205,7 @@ export async function runBackupSchedule(
   { clock, signal, log, backUp }: ScheduleOptions,
 ): Promise<void> {
   const maxPauseMs = Math.min(series.intervalMs, MAX_PAUSE_MS);
+  await adoptBackups(series);
   // Not retry(): it is a schedule, which goes on after a success.
   for (let pauseMs = maxPauseMs; ; ) {
     await clock.sleep(pauseMs, signal);
@@ -178,14 +220,13 @@ export async function runBackupSchedule(
     series.inUse.add(file);
     try {
       await createDirectory(series.directory);
-      await remember(series, file);
-      const warnings = await backUp(file);
-      const memory = await remember(series, file);
+      const warnings = await withClaim(series, file, () => remember(series, file).then(() => backUp(file)));
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
+      const memory = await remember(series, file);
       await giveToFolderOwner(file);
       log(`saved a backup to ${file}`);
-      const twin = series.memoryFile && twoWriters(series.memoryFile);
+      const twin = series.memoryFile && twoWriters(series.memoryFile, 'directory');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
       else if (memory?.twinName === undefined) await prune(series, file);
     } catch (error) {
@@ -193,6 +234,25 @@ export async function runBackupSchedule(
     }
     series.inUse.delete(file);
     series.unsavedMarks.delete(basename(file));
+  }
+}
+
+/**
+ * Twins are due in the same second, and so choose the same name. Only the one that creates the claim writes the file.
+ * A claim has the name of an unfinished backup, so the retention removes one that a crash has left.
+ */
+async function withClaim<T>(series: BackupSeries, file: string, write: () => Promise<T>): Promise<T> {
+  if (!series.memoryFile) return write();
+  const claim = `${file}.0.new`;
+  const conflict = new Error(`another machine has taken the name ${file}`);
+  await writeFile(claim, '', { flag: 'wx', mode: 0o600 }).catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'EEXIST' ? conflict : error;
+  });
+  try {
+    if (existsSync(file)) throw conflict;
+    return await write();
+  } finally {
+    await rm(claim, { force: true });
   }
 }
 
@@ -262,7 +322,7 @@ export function backUpInChildProcess(
         { env, signal, timeout: BACKUP_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES },
         (error, _stdout, stderr) => {
           const output = stderr.replace(PROGRESS_LINE, '').trim();
-          if (error) return reject(new Error(output || error.message));
+          if (error) return reject(new Error(output.replace(/^error: /m, '') || error.message));
           resolve(output.split('\n').filter(Boolean));
         },
       );

@@ -2,13 +2,17 @@
 import { readWriter } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
 import { shellWord } from '../printed-command.ts';
 
-/** Undefined unless the memory in `file` has a twin. */
-export function twoWriters(file: string): { readonly found: string; readonly remedy: string } | undefined {
+/** Undefined unless the memory in `file` has a twin. Only backups in a repository have their writer's name. */
+export function twoWriters(
+  file: string,
+  location: 'directory' | 'repository',
+): { readonly found: string; readonly remedy: string } | undefined {
   const { place, twinName } = readWriter(file) ?? {};
   if (twinName === undefined) return undefined;
+  const writer = location === 'repository' ? `this machine (${twinName})` : 'this machine';
   return {
     found:
-      `${place} has two writers, so no backup in it is deleted: this machine (${twinName}) has not made all backups ` +
+      `${place} has two writers, so no backup in it is deleted: ${writer} has not made all backups ` +
       'with its cluster and node name, as after a machine is cloned, moved or renamed',
     remedy:
       'stop the other machine, or give it another place for its backups. ' +

@@ -3,10 +3,16 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import {
+  readWriter,
+  recallWriter,
+  saveWriter,
+  withTwin,
+} from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
-import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
+import { type ClusterPlan, readPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
-import { backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
+import { type BackupSeries, backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
 import {
   backupsIn,
@@ -299,5 +305,73 @@ describe('a cloned machine', () => {
     fs.writeFileSync(join(directory, 'backups/dev@n1-upload.json'), JSON.stringify({ uploaded }));
     await upload(directory, 12, 13);
     expect(minutes()).toEqual(left);
+  });
+
+  test.each([
+    ['deleted', (file: string) => fs.rmSync(file), /has been deleted, or another machine has written it$/],
+    ['damaged', (file: string) => fs.writeFileSync(file, 'x'), /^cannot read .*: it is not a Troupe backup$/],
+  ])('does not speak of a restore when it uploads a %s file', async (_title, change, message) => {
+    const paths = statePaths(machine());
+    const file = join(paths.backups, nameAt(10));
+    fs.writeFileSync(file, '');
+    jest.spyOn(BackupRepository.prototype, 'list').mockImplementation(async () => {
+      change(file);
+      return { backups: [], unreadable: [] };
+    });
+    await expect(uploadScheduled(paths, file, {} as never)).rejects.toThrow(message);
+  });
+
+  describe('with a shared directory', () => {
+    function sharing(count: number) {
+      const directory = fs.mkdtempSync(join(root, 'shared-'));
+      fs.writeFileSync(join(directory, nameAt(10)), '');
+      return Array.from({ length: count }, () => {
+        const paths = statePaths(machine());
+        const plan = readPlan(paths)!;
+        writePlan(paths, { ...plan, backups: { ...plan.backups!, directory } });
+        return { paths, series: backupSeries(paths, readPlan(paths)!)! };
+      });
+    }
+
+    /** Resolves to the number of attempts. */
+    async function poll(series: BackupSeries, outcome: () => Promise<string[]>): Promise<number> {
+      const stop = new AbortController();
+      const sleep = jest.fn(async () => stop.abort()).mockResolvedValueOnce();
+      const clock = { now: () => HOUR_MS, sleep } as unknown as Clock;
+      const attempt = jest.fn(outcome);
+      await runUploads(series, { clock, signal: stop.signal, log: () => {}, upload: attempt });
+      return attempt.mock.calls.length;
+    }
+
+    test('does not hide a failed upload of its original', async () => {
+      const [original, clone] = sharing(2);
+      await poll(original!.series, () => Promise.reject(new Error('connection refused')));
+      await poll(clone!.series, async () => []);
+      expect(await said(original!.paths.directory)).toContain('connection refused');
+      expect(await said(clone!.paths.directory)).toContain('the latest in the repository');
+    });
+
+    test('does not repeat the last upload of 0.9, or of an erased cluster', async () => {
+      const [erased, next] = sharing(2);
+      expect([await poll(erased!.series, async () => []), await poll(next!.series, async () => [])]).toEqual([
+        1, 0,
+      ]);
+    });
+
+    test('refuses to upload a file that it has not made', async () => {
+      const { paths, series } = sharing(1)[0]!;
+      await saveWriter(series.memoryFile!, recallWriter(series.memoryFile!, series.directory, []));
+      await expect(uploadScheduled(paths, join(series.directory, nameAt(10)), {} as never)).rejects.toThrow(
+        'another machine has written it',
+      );
+    });
+
+    test('has one name in its warnings, which is that of its uploads', async () => {
+      const { paths, series } = sharing(1)[0]!;
+      for (const file of [series.memoryFile!, series.uploadsMemoryFile])
+        await saveWriter(file, withTwin(recallWriter(file, series.directory, [])));
+      const names = (await said(paths.directory)).match(/this machine \(.*?\)/g);
+      expect(names).toEqual([`this machine (${readWriter(series.uploadsMemoryFile)!.twinName})`]);
+    });
   });
 });

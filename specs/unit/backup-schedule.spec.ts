@@ -1,11 +1,17 @@
 // When scheduled backups are taken, which files are deleted, and what `troupe doctor` says about them.
+import childProcess from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { parseBackupFlags } from '../../cli/up/backup-flags.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
-import { backupSeries, runBackupSchedule } from '../../daemon/store/backup-schedule.ts';
+import {
+  backUpInChildProcess,
+  backupSeries,
+  latestBackup,
+  runBackupSchedule,
+} from '../../daemon/store/backup-schedule.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -31,7 +37,12 @@ afterEach(() => fs.rmSync(paths.directory, { recursive: true }));
 async function run(
   from: number,
   to: number,
-  { fails = false, warnings = [] as string[], series = backupSeries(paths, plan)! } = {},
+  {
+    fails = false,
+    warnings = [] as string[],
+    series = backupSeries(paths, plan)!,
+    meanwhile = async () => {},
+  } = {},
 ): Promise<number[]> {
   let now = START + from * MINUTE_MS;
   const stop = new AbortController();
@@ -43,6 +54,7 @@ async function run(
   const backUp = async (file: string) => {
     attempts.push((now - START) / MINUTE_MS);
     if (fails) throw new Error('no space left');
+    await meanwhile();
     fs.writeFileSync(file, CONTENT);
     return warnings;
   };
@@ -59,27 +71,78 @@ test('keeps the interval across restarts, and only the newest backups', async ()
   expect(files()).toEqual([nameAt(21), nameAt(31)]);
 });
 
-test('a clone and its original delete nothing from a shared directory, and say how to resume', async () => {
-  const shared = { ...plan, backups: { ...plan.backups!, directory: join(paths.directory, 'shared') } };
-  const clone = statePaths(join(paths.directory, 'clone'));
-  const on = (where: typeof paths) => ({ series: backupSeries(where, shared)! });
-  const names = () => fs.readdirSync(shared.backups.directory).sort();
-  writePlan(paths, shared);
-  await run(0, 25, on(paths));
-  fs.mkdirSync(clone.directory);
-  for (const name of ['up.json', 'made-backups.json'])
-    fs.copyFileSync(join(paths.directory, name), join(clone.directory, name));
-  expect(await run(26, 31, on(paths))).toEqual([31]);
-  expect(await run(31, 35, on(clone))).toEqual([32]);
-  expect(await run(36, 41, on(paths))).toEqual([41]);
-  expect(names()).toEqual([21, 31, 32, 41].map(nameAt));
-  for (const { directory } of [paths, clone])
-    expect(JSON.stringify(await backupChecks(directory, START))).toMatch(
-      new RegExp(`has two writers.*delete ${directory}/made-backups.json`),
-    );
-  fs.rmSync(join(paths.directory, 'made-backups.json'));
-  await run(42, 55, on(paths));
-  expect(names()).toEqual([41, 51].map(nameAt));
+describe('a clone and its original with a shared directory', () => {
+  const shared = () => ({
+    ...plan,
+    backups: { ...plan.backups!, directory: join(paths.directory, 'shared') },
+  });
+  const on = (where: typeof paths) => ({ series: backupSeries(where, shared())! });
+  const names = () => fs.readdirSync(shared().backups.directory).sort();
+  const latestOf = async (where: typeof paths) =>
+    basename((await latestBackup(on(where).series, START + 60 * MINUTE_MS))?.path ?? '');
+
+  function copyMachine(): typeof paths {
+    const clone = statePaths(join(paths.directory, 'clone'));
+    writePlan(paths, shared());
+    fs.mkdirSync(clone.directory);
+    for (const name of fs.readdirSync(paths.directory).filter((one) => one.endsWith('.json')))
+      fs.copyFileSync(join(paths.directory, name), join(clone.directory, name));
+    return clone;
+  }
+
+  test('delete nothing from it, and say how to resume', async () => {
+    await run(0, 25, on(paths));
+    const clone = copyMachine();
+    expect(await run(26, 31, on(paths))).toEqual([31]);
+    expect(await run(31, 35, on(clone))).toEqual([32]);
+    expect(await run(36, 41, on(paths))).toEqual([41]);
+    expect(names()).toEqual([21, 31, 32, 41].map(nameAt));
+    for (const { directory } of [paths, clone])
+      expect(JSON.stringify(await backupChecks(directory, START))).toMatch(
+        new RegExp(`has two writers.*delete ${directory}/made-backups.json`),
+      );
+    fs.rmSync(join(paths.directory, 'made-backups.json'));
+    await run(42, 55, on(paths));
+    expect(names()).toEqual([41, 51].map(nameAt));
+  });
+
+  test('each have their own latest backup, also once rotation is resumed', async () => {
+    await run(0, 5, on(paths));
+    const clone = copyMachine();
+    await run(6, 11, on(paths));
+    await run(11, 15, on(clone));
+    fs.rmSync(join(paths.directory, 'made-backups.json'));
+    expect([await latestOf(paths), await latestOf(clone)]).toEqual([11, 12].map(nameAt));
+  });
+
+  test('own the backups of 0.9, but not those that the other makes after the upgrade', async () => {
+    fs.mkdirSync(shared().backups.directory);
+    fs.writeFileSync(join(shared().backups.directory, nameAt(1)), CONTENT);
+    expect(await latestOf(paths)).toBe(nameAt(1));
+    expect(await run(2, 5, on(paths))).toEqual([]);
+    const clone = copyMachine();
+    await run(6, 11, on(clone));
+    expect([await latestOf(paths), await latestOf(clone)]).toEqual([1, 11].map(nameAt));
+  });
+
+  test.each(['during', 'after'])('do not both write the file of one second, %s its backup', async (when) => {
+    await run(0, 5, on(paths));
+    const clone = copyMachine();
+    const runClone = async () => expect(await run(10, 11, on(clone))).toEqual([]);
+    await run(6, 11, { ...on(paths), ...(when === 'during' && { meanwhile: runClone }) });
+    await runClone();
+    expect(await run(11, 12, on(clone))).toEqual([12]);
+    expect([await latestOf(paths), await latestOf(clone)]).toEqual([11, 12].map(nameAt));
+    expect(names()).toEqual([1, 11, 12].map(nameAt));
+  });
+});
+
+test('the failure of a child process is its message, without the prefix of the command line', async () => {
+  const fail = (...args: any[]) => args.at(-1)(new Error('exit code 1'), '', 'error: no space left\n');
+  const spy = jest.spyOn(childProcess, 'execFile').mockImplementation(fail);
+  const result = backUpInChildProcess(paths, [], new AbortController())('file');
+  spy.mockRestore();
+  await expect(result).rejects.toThrow(/^no space left$/);
 });
 
 test('backups to another disk are taken and rotated while the state directory cannot be written', async () => {

@@ -18,9 +18,9 @@ import { readBackup } from '../backup-file.ts';
 import {
   type BackupSeries,
   backupSeries,
-  filesOf,
   latestBackup,
   omissionsPath,
+  recallFiles,
   type ScheduleOptions,
 } from '../backup-schedule.ts';
 import type { Transfer } from '../saved-stream.ts';
@@ -47,13 +47,23 @@ export interface UploadStatus {
   readonly problem?: string;
 }
 
-const statusPath = ({ directory, prefix }: BackupSeries): string => join(directory, `${prefix}upload.json`);
+/**
+ * A twin can write the file beside the backups too. So that file counts only until this computer has its own, as after
+ * an upgrade or in a new state directory.
+ */
+function statusPaths({ directory, prefix, memoryFile, lastUploadFile }: BackupSeries): string[] {
+  return [...(memoryFile ? [lastUploadFile] : []), join(directory, `${prefix}upload.json`)];
+}
 
-/** Without the file, the upload is repeated, and finds its snapshot. */
-export function readUploadStatus(series: BackupSeries): Promise<UploadStatus> {
-  return readFile(statusPath(series), 'utf8')
-    .then((text) => ({ ...JSON.parse(text) }))
-    .catch(() => ({}));
+/** Without a file, the upload is repeated, and finds its snapshot. */
+export async function readUploadStatus(series: BackupSeries): Promise<UploadStatus> {
+  for (const path of statusPaths(series)) {
+    const status = await readFile(path, 'utf8')
+      .then(JSON.parse)
+      .catch(() => undefined);
+    if (status) return status;
+  }
+  return {};
 }
 
 export interface UploadOptions extends Omit<ScheduleOptions, 'backUp'> {
@@ -79,7 +89,7 @@ export async function runUploads(
     try {
       const warnings = await upload(path).finally(() => series.inUse.delete(path));
       log(`uploaded ${path}`);
-      const twin = twoWriters(series.uploadsMemoryFile);
+      const twin = twoWriters(series.uploadsMemoryFile, 'repository');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
       status = { uploaded: { path, takenAt }, problem: warnings.join(' ') || undefined };
     } catch (error) {
@@ -88,9 +98,10 @@ export async function runUploads(
       pauseMs = RETRY_MS;
     }
     if (status.problem) log(status.problem);
-    await writeDurably(statusPath(series), JSON.stringify(status)).catch((error: Error) =>
-      log(`cannot record the upload: ${error.message}`),
-    );
+    for (const file of statusPaths(series))
+      await writeDurably(file, JSON.stringify(status)).catch((error: Error) =>
+        log(`cannot record the upload: ${error.message}`),
+      );
   }
 }
 
@@ -105,14 +116,17 @@ export async function uploadScheduled(
 ): Promise<void> {
   const plan = readPlan(paths);
   const series = plan && backupSeries(paths, plan);
-  const local = series ? await filesOf(series) : [];
-  const takenAt = local.find(({ path }) => path === file)?.takenAt;
-  if (!plan || !series?.repositoryConfig || !takenAt)
+  if (!plan || !series?.repositoryConfig)
     throw new TroupeError('SETUP', `${file} is not a backup of a schedule with a repository`);
   const config = readRepositoryConfig(series.repositoryConfig);
   const repository = new BackupRepository(config, transfer);
   const { backups } = await repository.list();
-  const backup = await readBackup(file, storeKey(paths.nats));
+  const { own: local } = await recallFiles(series);
+  const takenAt = local.find(({ path }) => path === file)?.takenAt;
+  if (!takenAt) throw new TroupeError('SETUP', `${file} has been deleted, or another machine has written it`);
+  const backup = await readBackup(file, storeKey(paths.nats)).catch(({ message }: Error) => {
+    throw new TroupeError('SETUP', message.replace(/^cannot restore/, 'cannot read'));
+  });
   checkIsPrivate(config, backup);
   const isIncomplete = existsSync(omissionsPath(file));
   const labels = { ...clusterLabels(backup), schedule: plan.node, isIncomplete, takenAt };

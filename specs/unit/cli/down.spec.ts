@@ -17,6 +17,10 @@ afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 const VOLUME = 'node/persistent/local-path/pvc-1/file';
 const TROUPE_FILES = [
   'host.log',
+  'made-backups.json',
+  'made-uploads.json.12.new',
+  'last-backup.json',
+  'last-upload.json',
   'up.log.1',
   'nats/nats-server.log.2026.01.02.03.04.05.6',
   'api.port.12.new',
