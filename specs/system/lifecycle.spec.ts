@@ -98,22 +98,25 @@ test('a joined node remembers its flags', async () => {
   }
 });
 
-test('stop removes containers and keeps images', async () => {
+test('stop removes containers and keeps images, and even a pod that never restarts starts again', async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
-  const runPod = async (name: string) => {
-    await cluster.client.create(busybox(name, ['sleep', '3600']));
+  const runPod = async (name: string, spec = {}) => {
+    await cluster.client.create(busybox(name, ['sleep', '3600'], spec));
     await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
   };
   try {
     await runPod('before');
+    await runPod('once', { restartPolicy: 'Never' });
     await troupe(['stop', '--directory', cluster.directory]);
     expect(await leftovers(cluster.directory)).toEqual([`directory ${cluster.directory}`]);
     expect((await troupe(['up', '-d', '--directory', cluster.directory])).code).toBe(0);
     await runPod('after');
-    await until(
-      'the first pod runs again',
-      async () => (await cluster.troupe('exec', 'before', '--', 'true')).code === 0 || undefined,
-    );
+    for (const name of ['before', 'once'])
+      await until(
+        `pod ${name} runs again`,
+        async () => (await cluster.troupe('exec', name, '--', 'true')).code === 0 || undefined,
+      );
+    expect((await cluster.client.pod('once').get()).status?.phase).toBe('Running');
     await troupe(['stop', '--directory', cluster.directory]);
     const blobs = join(
       cluster.directory,
