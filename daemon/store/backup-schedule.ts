@@ -144,7 +144,11 @@ export async function recallFiles(
 }
 
 /** Until the file is complete, its mark is only its name. A state directory that is full must not stop the backups. */
-async function remember(series: BackupSeries, file: string): Promise<WriterMemory | undefined> {
+async function remember(
+  series: BackupSeries,
+  file: string,
+  log?: ScheduleOptions['log'],
+): Promise<WriterMemory | undefined> {
   const { memory } = await recallFiles(series);
   const { memoryFile, unsavedMarks } = series;
   if (!memory || !memoryFile) return undefined;
@@ -157,10 +161,17 @@ async function remember(series: BackupSeries, file: string): Promise<WriterMemor
       await writeDurably(series.lastBackupFile, JSON.stringify({ version: LAST_BACKUP_VERSION, mark }));
     await saveWriter(memoryFile, withMarks({ ...memory, made }, [mark]));
     unsavedMarks.clear();
-  } catch {
-    // The next backup saves the marks.
+  } catch (error) {
+    log?.(`cannot record the backup in the state directory, and will try again: ${(error as Error).message}`);
   }
   return memory;
+}
+
+/** After a restart, a backup without its mark would pass for a twin's. */
+async function saveUnsavedMarks(series: BackupSeries): Promise<void> {
+  if (series.unsavedMarks.size === 0) return;
+  const [newest] = (await recallFiles(series)).own;
+  if (newest) await remember(series, newest.path);
 }
 
 /** Adopts the backups of an earlier release at the start, before a clone of this computer can add its own. */
@@ -209,6 +220,7 @@ export async function runBackupSchedule(
   // Not retry(): it is a schedule, which goes on after a success.
   for (let pauseMs = maxPauseMs; ; ) {
     await clock.sleep(pauseMs, signal);
+    await saveUnsavedMarks(series);
     if (signal.aborted) return;
     const now = clock.now();
     const latest = await latestBackup(series, now);
@@ -223,7 +235,7 @@ export async function runBackupSchedule(
       const warnings = await withClaim(series, file, () => remember(series, file).then(() => backUp(file)));
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
-      const memory = await remember(series, file);
+      const memory = await remember(series, file, log);
       await giveToFolderOwner(file);
       log(`saved a backup to ${file}`);
       const twin = series.memoryFile && twoWriters(series.memoryFile, 'directory');

@@ -42,6 +42,7 @@ async function run(
     warnings = [] as string[],
     series = backupSeries(paths, plan)!,
     meanwhile = async () => {},
+    log = (_line: string) => {},
   } = {},
 ): Promise<number[]> {
   let now = START + from * MINUTE_MS;
@@ -59,7 +60,7 @@ async function run(
     return warnings;
   };
   const clock = { now: () => now, sleep } as unknown as Clock;
-  await runBackupSchedule(series, { clock, signal: stop.signal, log: () => {}, backUp });
+  await runBackupSchedule(series, { clock, signal: stop.signal, log, backUp });
   return attempts;
 }
 
@@ -156,6 +157,24 @@ test('backups to another disk are taken and rotated while the state directory ca
   await run(36, 45, { series });
   expect(fs.readdirSync(directory).sort()).toEqual([31, 41].map(nameAt));
   expect(fs.readFileSync(series.memoryFile!, 'utf8')).toContain(nameAt(31));
+});
+
+test('a mark that could not be saved is saved before the next backup, so that a restart sees no twin', async () => {
+  const directory = join(paths.directory, 'other-disk');
+  const newSeries = () => backupSeries(paths, { ...plan, backups: { ...plan.backups!, directory } })!;
+  const series = newSeries();
+  await run(0, 5, { series });
+  const draft = `${series.memoryFile}.${process.pid}.new`;
+  fs.mkdirSync(draft);
+  const log = jest.fn();
+  expect(await run(6, 15, { series, log })).toEqual([11]);
+  expect(log).toHaveBeenCalledWith(
+    expect.stringContaining('cannot record the backup in the state directory'),
+  );
+  fs.rmdirSync(draft);
+  expect(await run(16, 18, { series })).toEqual([]);
+  await run(19, 35, { series: newSeries() });
+  expect(fs.readdirSync(directory).sort()).toEqual([21, 31].map(nameAt));
 });
 
 test('a backup that is being uploaded outlasts the retention', async () => {
