@@ -9,6 +9,8 @@ const OWN_OPTIONS = [
   ...['--rm', '--restart', '--log-driver', '--tty', '-t', '--help'],
 ];
 const NETWORK_OPTION = /^--net(?:work)?=(?:name=)?([^,]*)/;
+/** `-v` can follow short options that take no value. */
+const VOLUME_OPTION = /^(?:--volume=|-[diPq]*v=?)(.*)/;
 const WITHOUT_OWN_NETWORK = /^(host|none|container:.*|ns:.*)$/;
 const DEFAULT_NETWORKS = { docker: 'bridge', podman: 'podman' } as const;
 const HOST_NAME = 'host.docker.internal';
@@ -24,12 +26,31 @@ export function parseEngineArguments(words: readonly string[]): string[] {
     else throw invalid('give one option of "docker create" at a time, as in --docker-arg=--memory=4g');
   }
   for (const option of options) {
-    const name = option.startsWith('--') ? option.split('=')[0]! : option.slice(0, 2);
+    const name = nameOf(option);
     if (OWN_OPTIONS.includes(name)) throw invalid(`Troupe needs its own setting of ${name}`);
     if (WITHOUT_OWN_NETWORK.test(NETWORK_OPTION.exec(option)?.[1] ?? ''))
       throw invalid('the node needs a network of its own, such as one from "docker network create"');
+    if (isAnonymousVolume(option))
+      throw invalid(
+        'each start would erase an anonymous volume: ' +
+          'name it, as in --docker-arg=--volume=NAME:PATH, or use --mount LOCAL:PATH',
+      );
   }
   return options;
+}
+
+function nameOf(option: string): string {
+  return option.startsWith('--') ? option.split('=')[0]! : option.slice(0, 2);
+}
+
+/** Such a volume belongs to its container, and each start replaces that. */
+function isAnonymousVolume(option: string): boolean {
+  const volume = VOLUME_OPTION.exec(option)?.[1];
+  if (volume !== undefined) return !/^.+:\//.test(volume);
+  if (nameOf(option) !== '--mount') return false;
+  const fields = `,${option.slice('--mount='.length).replaceAll('"', '')},`;
+  // The default type is `volume`.
+  return !/,type=(?!volume,)|,(source|src)=[^,]/i.test(fields);
 }
 
 /** Docker on Linux knows the name only with this option. Podman, and an engine in a virtual machine, always do. */
