@@ -2,6 +2,7 @@
 
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import { AlreadyReportedError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -9,6 +10,7 @@ import { parseGracePeriod } from '../up/grace-period-flag.ts';
 import { withInterrupt } from '../up/signals.ts';
 import type { DockerCluster } from './cluster.ts';
 import { innerFlags } from './flags.ts';
+import { ensureImage } from './image.ts';
 import { type DockerInvocation, NODE_ROOT, VOLUME_PATH } from './locations.ts';
 import { localPathOf } from './mounts.ts';
 import { moveFilesToVolume, removeContainerKeepingFiles } from './node-root.ts';
@@ -107,9 +109,13 @@ async function eraseWithoutImage(
 ): Promise<boolean> {
   const { progress } = cluster.options;
   if (!volumes) {
-    progress.log(
-      `keeping persistent volumes needs an image, whereas "troupe down --volumes${cluster.location}" needs none`,
-    );
+    const offline =
+      `"troupe down --volumes${cluster.location}" works offline, ` +
+      'but also erases the data of persistent volumes and hostPath volumes.';
+    progress.log(`erasing only a part of the volume needs an image. ${offline}`);
+    await ensureImage(cluster.engine, cluster.options).catch((cause: Error) => {
+      throw new TroupeError('SETUP', `${cause.message}\n${offline}`, { cause });
+    });
     return erase(session, cluster, volumes);
   }
   const folder = await copyKeptFiles(cluster);
