@@ -45,6 +45,7 @@ import { declareNodeSettings, TAINTS_UNCHANGED } from '../up/node-flags.ts';
 import { Progress } from '../up/progress.ts';
 import {
   declareSavedFlags,
+  droppedLine,
   type ForgetFlags,
   inheritedLine,
   mergeFlags,
@@ -173,6 +174,7 @@ export const command: CommandDefinition<UpFlags> = {
     session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
+    if (!up.wasAlreadyUp && merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
     const tracing = tracingSettings(env);
     logWarnings(progress, [...up.warnings, ...scheduleWarnings(up.plan.backups), ...tracing.warnings]);
     if (wasRunning && tracing.exporter)

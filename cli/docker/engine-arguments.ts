@@ -8,6 +8,11 @@ const OWN_OPTIONS = [
   ...['--name', '--hostname', '-h', '--uts', '--entrypoint', '--privileged', '--cgroupns', '--read-only'],
   ...['--rm', '--restart', '--log-driver', '--tty', '-t', '--help'],
 ];
+/** Their values are names, paths, addresses and sizes. */
+const SHOWN_OPTIONS = [
+  ...['--network', '--net', '--add-host', '--dns', '--publish', '-p'],
+  ...['--volume', '-v', '--device', '--memory', '-m', '--cpus'],
+];
 const NETWORK_OPTION = /^--net(?:work)?=(?:name=)?([^,]*)/;
 /** `-v` can follow short options that take no value. */
 const VOLUME_OPTION = /^(?:--volume=|-[diPq]*v=?)(.*)/;
@@ -37,6 +42,15 @@ export function parseEngineArguments(words: readonly string[]): string[] {
       );
   }
   return options;
+}
+
+/** The option with `***` in place of a value that may be a secret. */
+export function shownEngineArgument(option: string): string {
+  const name = nameOf(option);
+  const value = option.slice(name.length).replace(/^=/, '');
+  if (value === '' || (SHOWN_OPTIONS.includes(name) && /^[\w./:-]+$/.test(value))) return option;
+  const variable = ['--env', '-e'].includes(name) ? /^\w+=/.exec(value)?.[0] : undefined;
+  return `${name}=${variable ?? ''}***`;
 }
 
 function nameOf(option: string): string {

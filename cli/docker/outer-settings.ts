@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { hashOf } from '../../messaging/identity.ts';
 import { UsageError } from '../errors.ts';
 import { flagName } from '../up/remembered-flags.ts';
-import { parseEngineArguments } from './engine-arguments.ts';
+import { parseEngineArguments, shownEngineArgument } from './engine-arguments.ts';
 import { checkIsReadable } from './files.ts';
 import {
   CONTAINER_FLAGS,
@@ -21,6 +21,7 @@ import { type DockerRecord, readRecord, type StartSettings } from './record.ts';
 
 type Options = DockerInvocation['options'];
 type Paths = Readonly<Record<string, string>>;
+type Values = readonly (string | Mount)[];
 
 const FIELDS = { publish: 'publish', mount: 'mounts', dockerArg: 'engineArguments' } as const;
 
@@ -29,6 +30,8 @@ interface OuterSettings extends Required<Omit<StartSettings, 'image' | 'defaultP
   readonly flags: Options;
   /** The remembered flags that were not given again. */
   readonly inherited: readonly string[];
+  /** The values of repeatable flags that new ones replace. They have no secret. */
+  readonly dropped: readonly string[];
 }
 
 const isKept = ({ forget }: Options, flag: string) => !(forget as string[] | undefined)?.includes(flag);
@@ -57,7 +60,19 @@ export function outerSettings({ directory, options }: DockerInvocation): OuterSe
     ...CONTAINER_FLAGS.filter((flag) => settings[FIELDS[flag]].length > 0),
   ];
   const inherited = used.filter((flag) => !(flag in options)).map(flagName);
-  return { ...settings, flags: { ...options, ...given }, inherited };
+  const dropped = CONTAINER_FLAGS.filter((flag) => isKept(options, flag)).flatMap((flag) =>
+    droppedValues(flag, record?.[FIELDS[flag]], settings[FIELDS[flag]]),
+  );
+  return { ...settings, flags: { ...options, ...given }, inherited, dropped };
+}
+
+function droppedValues(flag: string, before: Values = [], now: Values = []): string[] {
+  const textOf = (value: Values[number]) =>
+    typeof value === 'string' ? value : `${value.local}:${value.path}${value.isReadOnly ? ':ro' : ''}`;
+  return before
+    .map(textOf)
+    .filter((text) => !now.map(textOf).includes(text))
+    .map((text) => `${flagName(flag)}=${flag === 'dockerArg' ? shownEngineArgument(text) : text}`);
 }
 
 /** The files that only the node has, below a mount. */

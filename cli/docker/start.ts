@@ -3,6 +3,7 @@ import { IN_DOCKER_VARIABLE, type InDocker } from '../../actors/node/drivers/net
 import { logWarnings } from '../../daemon/reporting.ts';
 import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { DROPPED } from '../up/remembered-flags.ts';
 import { FOREGROUND_HINT } from '../up/summary.ts';
 import { choosePorts, copyCredentials, INNER_PORTS, LOOPBACK, natsResponds, type Ports } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
@@ -39,7 +40,8 @@ export function upFlags({ hostname }: DockerCluster, settings: ContainerSettings
 }
 
 /** The lines of the summary of `troupe up` that also hold outside the container. */
-export const isSummaryLine = (line: string): boolean => /^(node |durability: )/.test(line);
+export const isSummaryLine = (line: string): boolean =>
+  /^(node |durability: )/.test(line) || line.startsWith(DROPPED);
 
 /** Replaces any earlier container with one that runs `troupe up`. Resolves to its summary. Errors: `SETUP`. */
 export async function startContainer(cluster: DockerCluster, settings: ContainerSettings): Promise<string[]> {

@@ -10,7 +10,7 @@ import { AlreadyReportedError, UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { namesServer } from '../shared-flags/uses.ts';
-import { inheritedLine } from '../up/remembered-flags.ts';
+import { DROPPED, droppedLine, inheritedLine } from '../up/remembered-flags.ts';
 import { guardCleanup, withInterrupt } from '../up/signals.ts';
 import { commandName, FOREGROUND_HINT, nextStepHints } from '../up/summary.ts';
 import { copyCredentials, natsResponds } from './access.ts';
@@ -33,9 +33,12 @@ import {
 
 const POLL_MS = 300;
 
+/** The command in the container lists the values that it has dropped of its own flags. */
+const isDroppedLine = (text: string): boolean => text.startsWith(DROPPED);
+
 export async function up(session: Session, line: DockerInvocation): Promise<number> {
   const { directory, env } = line;
-  const { inherited, flags, ...outer } = outerSettings(line);
+  const { inherited, dropped, flags, ...outer } = outerSettings(line);
   const server = givenConnectionFlag(line.globals) ?? (namesServer(line) && '--server or TROUPE_SERVER');
   if (server) throw refusal(server, OWN_NATS);
   const withinMs = parseDuration(String(flags.wait));
@@ -53,12 +56,14 @@ export async function up(session: Session, line: DockerInvocation): Promise<numb
   const { cluster, wasUp, summary } = await withCluster(session, line, startOrDescribe, outer.mounts);
   session.print(`cluster "${cluster.record.cluster}" is ${wasUp ? 'already up' : 'up'}: ${directory}`);
   session.print(`${cluster.engine.program}: privileged container and volume ${cluster.name}`);
-  for (const text of summary) session.print(text);
+  for (const text of summary) if (!isDroppedLine(text)) session.print(text);
   for (const port of cluster.record.publish ?? [])
     session.print(`published: ${port.replace(/:(?=\d+\/)/, ' to port ')}`);
   for (const { local, path, isReadOnly } of cluster.record.mounts ?? [])
     session.print(`mounted: ${local} at ${path}${isReadOnly ? ', read-only' : ''}`);
   if (wasUp) return 0;
+  const allDropped = [...dropped, ...summary.filter(isDroppedLine).map((text) => text.slice(DROPPED.length))];
+  if (allDropped.length > 0) session.print(droppedLine(allDropped));
   const command = commandName(process.argv, process.cwd());
   const hints = nextStepHints(command, contextFlag(directory, env), statePaths(directory), cluster.location);
   for (const text of hints) session.print(text);
@@ -91,11 +96,11 @@ async function start(cluster: DockerCluster, settings: ContainerSettings): Promi
   const { image: previous } = cluster.record;
   const { acceptDataLoss, encryptionKeyFile, ...flags } = settings.flags;
   // Docker repeats a container's command at each restart. The user has accepted only this loss, and may rotate the key.
-  if (acceptDataLoss || encryptionKeyFile) await startContainer(cluster, settings);
+  const first = acceptDataLoss || encryptionKeyFile ? await startContainer(cluster, settings) : [];
   const summary = await startContainer(cluster, { ...settings, flags });
   // The engine refuses while the container of another cluster has the image.
   if (previous !== settings.image) await cluster.engine.call(['image', 'rm', previous]).catch(() => {});
-  return summary;
+  return [...summary, ...first.filter(isDroppedLine)];
 }
 
 /** Changes nothing in the container, and warns about each setting that would. */

@@ -13,7 +13,7 @@ import { forgetTlsSans } from '../gateway/forget-names.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { TAINTS_UNCHANGED } from '../up/node-flags.ts';
-import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
+import { droppedLine, inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
 import { givenNodeConnection } from './connection.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
@@ -86,6 +86,7 @@ export async function runJoinCommand(
   for (const warning of tracingSettings(io.env).warnings) session.warn(`WARNING: ${warning}`);
   const how = started.isRejoin ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
+  if (merged.dropped.length > 0) session.print(droppedLine(merged.dropped));
   session.print(`It runs in the background; troupe stop --directory ${shellWord(directory)} stops it.`);
   return 0;
 }

@@ -53,6 +53,8 @@ export interface MergedFlags<Flags> {
   readonly inherited: readonly string[];
   /** Names of the flags whose value differs from the previous plan's. */
   readonly changed: readonly string[];
+  /** The values of repeatable flags that new ones replace, as in `--tls-san=a`. They have no secret. */
+  readonly dropped: readonly string[];
 }
 
 export function mergeFlags<Flags extends ForgetFlags>(
@@ -78,7 +80,37 @@ export function mergeFlags<Flags extends ForgetFlags>(
     (name) => JSON.stringify(inEffect[name]) !== JSON.stringify(saved[name]),
   );
   const spelled = (name: string) => flagName(saved[name] === false ? `no-${name}` : name);
-  return { flags, saved, inherited: kept.map(([name]) => spelled(name)), changed: changed.map(spelled) };
+  const dropped = changed
+    .filter((name) => !given.forget?.includes(name))
+    .flatMap((name) => droppedValues(name, before[name], saved[name]));
+  const inherited = kept.map(([name]) => spelled(name));
+  return { flags, saved, inherited, changed: changed.map(spelled), dropped };
+}
+
+function droppedValues(name: string, before: unknown, now: unknown): string[] {
+  if (!Array.isArray(before) || !Array.isArray(now)) return [];
+  const isMirror = name === 'registryMirror';
+  // A value of the other flags can be a list with commas.
+  const itemsOf = (values: string[]) => (isMirror ? values : values.flatMap((value) => value.split(',')));
+  return itemsOf(before)
+    .filter((item) => !itemsOf(now).includes(item))
+    .map((item) => `${flagName(name)}=${isMirror ? shownMirror(item) : item}`);
+}
+
+/** Any part of a URL but its scheme and host can have a credential. */
+function shownMirror(mirror: string): string {
+  const [, name = '', url = ''] = /^([^=/]+=)?(.*)$/s.exec(mirror)!;
+  if (!URL.canParse(url)) return '***';
+  const { protocol, username, password, host, pathname, search, hash } = new URL(url);
+  const rest = pathname + search + hash === '/' ? '' : '/***';
+  return `${name}${protocol}//${username || password ? '***@' : ''}${host}${rest}`;
+}
+
+/** The start of the line that lists the dropped values. */
+export const DROPPED = 'dropped remembered values: ';
+
+export function droppedLine(values: readonly string[]): string {
+  return DROPPED + values.join(', ');
 }
 
 export function inheritedLine(names: readonly string[]): string {

@@ -113,7 +113,9 @@ test('the node pulls an image that was pushed to a local registry', async () => 
     'docker build -t app:1 -',
     'FROM base:1\nCMD ["sh", "-c", "trap exit TERM; sleep 9999 & wait"]',
   );
-  await user.run(recipe('Push to a local registry'));
+  expect(await user.run(recipe('Push to a local registry'))).toMatch(
+    /^dropped remembered values: --docker-arg=--network=shop_default$/m,
+  );
   await user.run('troupe rollout status deployment/app');
 });
 
@@ -173,8 +175,10 @@ test('flags that name a path work below a mount, and the user can read the backu
 });
 
 test('a container whose only network is internal is still reachable', async () => {
-  expect(await user.run(`${UP} --docker-arg=--network=closed 2>&1`)).toContain(
-    'also joins the network bridge',
+  const output = await user.run(`${UP} --docker-arg=--network=closed ${MIRROR_FLAGS} 2>&1`);
+  expect(output).toContain('also joins the network bridge');
+  expect(output).toMatch(
+    /^dropped remembered values: .*--memory=4g, --registry-mirror=localhost:5001=http:\/\/registry:5000$/m,
   );
   expect(await user.eventually(PAGE)).toBe('edited');
 });

@@ -171,9 +171,39 @@ test.each([
   ['up --docker-arg=--', /give one option/],
   ['up --docker-arg=--name=secret', /needs its own setting of --name\n/],
   ['up --docker-arg --network --docker-arg host', /the node needs a network of its own/],
+  ...[
+    ...['--volume=/x', '-v/x', '-iv/x', '-v --docker-arg /x', '--volume=/x:ro', '--volume=:/x'],
+    ...['--mount=type=volume,target=/x', '--mount=dst=/x', '--mount=Type=volume,src=,dst=/x'],
+  ].map((option): [string, RegExp] => [
+    `up --docker-arg=${option}`,
+    /each start would erase an anonymous volume: .*--volume=NAME:PATH, or use --mount LOCAL:PATH/,
+  ]),
   ['restore ~/absent --docker --cluster new', /cannot read ~\/absent/],
 ])('%s is refused before the engine is used', async (line, error) => {
   expect(await attempt(line)).toMatch(error);
+});
+
+test.each([
+  ...['--volume=data:/x', '-v/srv:/x:ro', '--mount=src=data,dst=/x', '--mount=type=tmpfs,dst=/x'],
+  ...['--mount=type=volume,"source=data",target=/x', '--volume-driver=local'],
+])('--docker-arg=%s is accepted', async (option) => {
+  expect(await attempt(`up --docker-arg=${option}`)).toBe('container');
+});
+
+test('if down cannot build the image, its error ends with the command that needs none', async () => {
+  write(
+    'offline/docker',
+    `#!/bin/sh
+    case "$1 $2" in
+      version*) ;;
+      'volume inspect') echo '[{"Labels":{"dev.troupe.owner":"troupe-dev-1"}}]' ;;
+      *inspect) echo 'no such object' >&2; exit 1 ;;
+      *) echo 'no network' >&2; exit 1 ;;
+    esac`,
+  );
+  expect(await attempt('down --yes', join(home, 'offline'))).toMatch(
+    /error: the image could not be built.*\n"troupe down --volumes" works offline, but also erases .*\n$/s,
+  );
 });
 
 test.each([
@@ -247,6 +277,27 @@ describe('with --mount', () => {
       mounts: [],
       inherited: [],
     });
+  });
+
+  test('new values name those that they replace, without a secret', () => {
+    const engineArguments = [
+      ...['--init', '--network=shop', '--memory=4g', '--env=TOKEN=secret', '-eKEY=secret', '--label=secret'],
+      ...['--mount=src=a,dst=/a,volume-opt=password=secret', '--network=name=a,driver-opt=secret'],
+    ];
+    const publish = ['127.0.0.1:8080:30080/tcp', '127.0.0.1:81:81/tcp'];
+    const record = { cluster: 'dev', program: 'docker', name: 'a', image: 'a' } as const;
+    writeRecord(join(home, 'replaced'), { ...record, publish, mounts, engineArguments });
+    const dropped = (options: Record<string, unknown>) =>
+      outerSettings({ directory: join(home, 'replaced'), options } as DockerInvocation).dropped;
+    expect(dropped({ forget: ['mount'] })).toEqual([]);
+    expect(dropped({ publish: ['81'], mount: [`${home}:/src`], dockerArg: ['--memory', '4g'] })).toEqual([
+      '--publish=127.0.0.1:8080:30080/tcp',
+      `--mount=${home}/troupe:/data`,
+      ...[
+        ...['--init', '--network=shop', '--env=TOKEN=***', '-e=KEY=***', '--label=***'],
+        ...['--mount=***', '--network=***'],
+      ].map((option) => `--docker-arg=${option}`),
+    ]);
   });
 
   test("a folder's name cannot add an option to the mount", () => {

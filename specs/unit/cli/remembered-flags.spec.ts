@@ -29,6 +29,19 @@ test('--no-sync-always is a change for a cluster that syncs by default, and --sy
   expect(['', '--sync-always', '--no-sync-always'].map(changed)).toEqual([[], [], ['--sync-always']]);
 });
 
+test.each([
+  ['--node-label a=1,b=2 --tls-san x', '--node-label b=2 --node-label c=3', ['--node-label=a=1']],
+  ['--node-label a=1 --node a', '--node b', []],
+  ['--node-label a=1', '--forget node-label --node-label b=2', []],
+  [
+    '--registry-mirror _default=http://m:5000 --registry-mirror https://ada:se,cret@n/secret?secret',
+    '--registry-mirror localhost:5001=http://registry:5000',
+    ['--registry-mirror=_default=http://m:5000', '--registry-mirror=https://***@n/***'],
+  ],
+])('after "%s", "%s" drops %j', (first, second, dropped) => {
+  expect(mergeFlags(parse(second), { flags: savedAfter(first) } as ClusterPlan).dropped).toEqual(dropped);
+});
+
 test('one-shot flags, secrets and defaults are not saved', () => {
   expect(savedAfter('-d --wait 1s --accept-data-loss --encryption-key-file k --directory d')).toEqual({});
   for (const role of [host, node]) expect(mergeFlags(parse('join --token t', role)).saved).toEqual({});
