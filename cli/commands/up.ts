@@ -4,6 +4,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { realProbe } from '../../daemon/checks/probe.ts';
 import {
   type Context,
   DEFAULT_CLUSTER,
@@ -30,6 +31,7 @@ import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { declareDocker } from '../docker/flags.ts';
+import { mountChecks } from '../doctor/mount-checks.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
 import { forgetTlsSans } from '../gateway/forget-names.ts';
@@ -181,6 +183,8 @@ export const command: CommandDefinition<UpFlags> = {
       progress.log(
         `OTEL_* variables apply only to new processes: to change them, run "troupe stop${locationFlag}" first`,
       );
+    for (const { found, cure } of await mountChecks(realProbe(), directory))
+      logWarnings(progress, [`${found}. To fix: ${cure}`]);
     if (up.wasAlreadyUp) return 0;
     const hints = token
       ? memberHints(command, locationFlag, hasInstalledUnit(directory))

@@ -114,9 +114,9 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
   }
 }
 
-function innerSettings({ defaultPool, publish = [] }: StartSettings): InDocker {
+function innerSettings({ defaultPool, publish = [], mounts }: StartSettings): InDocker {
   const ports = publish.map((port) => port.split(':').at(-1)!).filter((port) => !NODE_PORTS.includes(port));
-  return defaultPool === undefined ? {} : { defaultPool, balancedPorts: ports };
+  return defaultPool === undefined ? { mounts } : { mounts, defaultPool, balancedPorts: ports };
 }
 
 /** Only the engine can tell that a port is taken, since it may bind ports that this user cannot. */

@@ -11,6 +11,7 @@ import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';
 import { leftoverChecks } from './leftovers.ts';
+import { mountChecks } from './mount-checks.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
 import { socketCheck } from './socket-check.ts';
 
@@ -47,6 +48,7 @@ export async function runDoctorChecks(
   const local = [...computer.filter(({ name }) => name !== 'nats-server'), await socketCheck(directory)];
   const checks = [
     ...local,
+    ...(await mountChecks(probe, directory)),
     ...(await natsChecks(probe, input)),
     ...(await backupChecks(directory, clock.now())),
     ...(await leftoverChecks(probe, [dirname(directory), tmpdir()], isRoot)),

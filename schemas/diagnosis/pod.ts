@@ -123,8 +123,11 @@ function problemOf(pod: Pod, container: Container, status: ContainerStatus, obje
     const text = limit ? `it exceeded its memory limit of ${limit}` : 'its node ran out of memory';
     return failure('OOMKilled', text, 'resources.limits.memory');
   }
+  const startError = exit?.reason === 'StartError' && exit.message;
   const killed =
-    exit && /failed (liveness|startup) probe/.exec(probeEvent(['Killing'], /failed \w+ probe/) ?? '');
+    exit &&
+    !startError &&
+    /failed (liveness|startup) probe/.exec(probeEvent(['Killing'], /failed \w+ probe/) ?? '');
   if (killed) {
     const probe = killed[1]!;
     const detail = probeEvent(['Unhealthy'], new RegExp(`^${probe} probe`, 'i'));
@@ -135,11 +138,10 @@ function problemOf(pod: Pod, container: Container, status: ContainerStatus, obje
       `${probe}Probe`,
     );
   }
-  if (exit && !status.state?.running)
-    return failure(
-      'ContainerExited',
-      `it exited with code ${exit.exitCode}, after ${status.restartCount} restarts`,
-    );
+  if (exit && !status.state?.running) {
+    const text = `it exited with code ${exit.exitCode}, after ${status.restartCount} restarts`;
+    return failure('ContainerExited', startError ? `${text}: ${startError}` : text);
+  }
   const isStarting = status.started === false && container.startupProbe;
   const failed = status.state?.running && probeEvent(['Unhealthy'], isStarting ? /^Startup/ : /^Readiness/);
   if (!failed) return undefined;

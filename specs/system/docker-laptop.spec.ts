@@ -85,6 +85,14 @@ test('a pod serves the code of a mounted folder through a LoadBalancer, and cann
   expect(removal.stderr).toContain('Read-only file system');
 });
 
+test('doctor and up name a mounted folder that was replaced, and the next start repairs it', async () => {
+  await user.run('rm -r site; mkdir site; echo edited >site/index.html');
+  const warning = /\/home\/user\/site was deleted .* run "troupe stop" and "troupe up --detach"/;
+  expect((await user.attempt('troupe doctor')).stdout).toMatch(warning);
+  expect(await user.run(`${UP} 2>&1`)).toMatch(warning);
+  // The next test starts the cluster again, and reads the page.
+});
+
 test('a pod reaches a database on the laptop, and one in a Compose project', async () => {
   const before = await address();
   await user.run(

@@ -106,6 +106,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
   '`specs/unit/volume/namespace-restore.long.spec.ts` runs it.': ['cli/namespace-restore/'],
   'It needs a container engine, as in `specs/system/docker-up.spec.ts`.': [
     'cli/docker/',
+    'cli/doctor/mount-checks.ts',
     'cli/up/settings.ts: up --docker',
   ],
   'It needs real containers.': [

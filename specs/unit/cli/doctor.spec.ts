@@ -1,4 +1,5 @@
 // What `troupe doctor` reports to each user of a computer that has none of the programs for containers.
+import { IN_DOCKER_VARIABLE } from '../../../actors/node/drivers/network/in-docker.ts';
 import { runDoctorChecks } from '../../../cli/doctor/doctor.ts';
 import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { cachedServerPath } from '../../../messaging/nats-server/binary.ts';
@@ -18,7 +19,7 @@ const probe: ComputerProbe = {
   isPortTaken: async () => false,
 };
 
-function doctor(platform: string, uid: number, fix = false) {
+function doctor(platform: string, uid: number, fix = false, read = probe.read) {
   const { signal } = new AbortController();
   const input = {
     cluster: 'dev',
@@ -28,7 +29,7 @@ function doctor(platform: string, uid: number, fix = false) {
     signal,
     fix,
   };
-  return runDoctorChecks(probe, input, { platform, uid });
+  return runDoctorChecks({ ...probe, read }, input, { platform, uid });
 }
 
 test.each([
@@ -54,6 +55,26 @@ test('root gets one row for nats-server, no apt-get without apt, and no modprobe
   expect(fixes('nftables')).toEqual([
     "install this system's equivalent of the Debian package nftables",
     'run as root, with CAP_NET_ADMIN',
+  ]);
+});
+
+test('in Docker, a mounted folder that was deleted is named with the remedy', async () => {
+  const mountinfo = `1 0 0:1 / / rw - overlay overlay rw
+2 1 8:1 /home/my\\040site//deleted /my\\040site ro - ext4 /dev/sda1 rw
+3 1 8:1 /home/data /data rw - ext4 /dev/sda1 rw
+4 1 8:1 /volume/file//deleted /var/lib/troupe/subpath rw - ext4 /dev/sda1 rw`;
+  const mounts = ['/my site', '/data'].map((path) => ({ local: `/home${path}`, path }));
+  process.env[IN_DOCKER_VARIABLE] = JSON.stringify({ mounts });
+  const read = async (path: string) => (path.endsWith('mountinfo') ? mountinfo : undefined);
+  const checks = await doctor('linux', 0, false, read).finally(() => delete process.env[IN_DOCKER_VARIABLE]);
+  expect(checks.filter(({ name }) => name === 'mounts')).toMatchObject([
+    {
+      verdict: 'warning',
+      found: expect.stringMatching(/^\/home\/my site was deleted.* at \/my site$/),
+      cure: expect.stringContaining(
+        '"troupe stop --directory /none" and "troupe up --detach --directory /none"',
+      ),
+    },
   ]);
 });
 

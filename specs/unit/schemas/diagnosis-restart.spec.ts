@@ -1,4 +1,4 @@
-// The cause for a pod whose container has run before, and cannot be created again.
+// The cause for a pod whose container has exited, and cannot be created or started again.
 import { diagnoseLive } from '../../../schemas/diagnosis/diagnose.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -17,4 +17,21 @@ test.each([
   const event: KubeObject = { apiVersion: 'v1', kind: 'Event', metadata: { name: 'web.1' }, ...about };
   const causes = await diagnoseLive(pod, async (kind) => (kind === 'Event' ? [event] : undefined));
   expect(causes).toMatchObject([{ reason: cause }]);
+});
+
+test.each([
+  ['StartError', ': no such file'],
+  ['Error', ''],
+])('an exit with the reason %s adds "%s"', async (reason, detail) => {
+  const terminated = { exitCode: 128, reason, message: 'no such file' };
+  const state = { waiting: { reason: 'CrashLoopBackOff' } };
+  const containerStatuses = [{ name: 'web', restartCount: 2, state, lastState: { terminated } }];
+  const spec = { nodeName: 'n1', containers: [{ name: 'web' }] };
+  const pod: KubeObject = { apiVersion: 'v1', kind: 'Pod', metadata, spec, status: { containerStatuses } };
+  expect(await diagnoseLive(pod, async () => undefined)).toMatchObject([
+    {
+      reason: 'ContainerExited',
+      message: `container web: it exited with code 128, after 2 restarts${detail}`,
+    },
+  ]);
 });

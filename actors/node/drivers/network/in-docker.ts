@@ -8,6 +8,8 @@ export interface InDocker {
   readonly defaultPool?: string;
   /** The node serves load balancers on these ports of its own addresses, each as in `80/tcp`. */
   readonly balancedPorts?: readonly string[];
+  /** The folders of `--mount`, with their paths outside and inside the container. */
+  readonly mounts?: readonly { readonly local: string; readonly path: string }[];
 }
 
 /** Undefined outside such a container. */

@@ -14,6 +14,8 @@ export interface MountEntry {
   readonly type: string;
   /** The device, or a name such as `tmpfs`. */
   readonly source: string;
+  /** Set for a bind mount whose file or folder was deleted. */
+  readonly isDeleted?: true;
 }
 
 /** All mounts, including hidden ones, in the order of the table. */
@@ -31,6 +33,7 @@ export function parseMounts(mountinfo: string): MountEntry[] {
       isShared: fields.slice(6, separator).some((tag) => tag.startsWith('shared:')),
       type,
       source: unescaped(source),
+      ...(fields[3]!.endsWith('//deleted') && { isDeleted: true as const }),
     };
   });
 }
