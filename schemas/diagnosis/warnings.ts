@@ -4,9 +4,12 @@ import { ageOf } from '../columns/age.ts';
 import { byLastSeen, lastSeen } from '../columns/events.ts';
 import type { Event } from '../event.ts';
 import { BUILT_IN } from '../kinds.ts';
+import { DNS_UNAVAILABLE } from '../node.ts';
 import type { KubeObject } from '../object.ts';
+import { RESIZE_IN_PROGRESS, RESIZE_PENDING } from '../pod/resize.ts';
 import { ADDRESS_MOVED } from '../service/address-moves.ts';
-import type { Cause } from './cause.ts';
+import type { Service } from '../service/kind.ts';
+import { type Cause, conditionOf } from './cause.ts';
 
 /** As long as an Event is kept. */
 const CURRENT_MS = 3_600_000;
@@ -28,7 +31,14 @@ const SETTLED_BY_STATUS: Readonly<Record<string, readonly string[]>> = {
     'StartInterrupted',
     'Unhealthy',
   ],
-  Node: ['EvictionThresholdMet', 'NodeLate', 'NodeReplaced', 'PodsUnreachable', 'Rebooted'],
+  Node: [
+    'EvictionThresholdMet',
+    'NodeLate',
+    'NodeReplaced',
+    'PodsUnreachable',
+    'Rebooted',
+    'ServiceRulesRestored',
+  ],
   Service: [ADDRESS_MOVED],
   PersistentVolumeClaim: ['ClaimLost', 'FailedBinding', 'ProvisioningFailed', 'VolumeMismatch'],
   ReplicaSet: ['FailedCreate'],
@@ -36,6 +46,11 @@ const SETTLED_BY_STATUS: Readonly<Record<string, readonly string[]>> = {
   StatefulSet: ['FailedCreate'],
   DaemonSet: ['FailedCreate'],
   Job: ['FailedCreate'],
+};
+/** By kind, the reasons that hold only while the object has this condition. */
+const HELD_BY_CONDITION: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  Pod: { ResizeDeferred: RESIZE_PENDING, ResizeInfeasible: RESIZE_PENDING, ResizeError: RESIZE_IN_PROGRESS },
+  Node: { NameServerFailed: DNS_UNAVAILABLE, ServiceRulesFailed: 'ServicesUnavailable' },
 };
 /** One failed message or attempt of an actor. What lasts of it is a condition, a dead letter or a wait. */
 const ACTOR_FAILURES = [
@@ -57,7 +72,9 @@ export function currentWarnings(object: KubeObject, events: readonly Event[], no
   const { namespace, name, uid } = metadata;
   const builtInKind = BUILT_IN.of(object) ? kind : '';
   const skipped = new Set([...ACTOR_FAILURES, ...(SETTLED_BY_STATUS[builtInKind] ?? [])]);
-  if (isServiceWithoutBalancer(object)) skipped.add('SyncLoadBalancerFailed');
+  for (const [reason, type] of Object.entries(HELD_BY_CONDITION[builtInKind] ?? {}))
+    if (!conditionOf(object, type)) skipped.add(reason);
+  if (builtInKind === 'Service') for (const reason of endedBySpec(object as Service)) skipped.add(reason);
   // An agent does not know the UID of its Node.
   const own = events.filter(({ involvedObject: about }) =>
     about?.uid ? about.uid === uid : about?.kind === kind && about.name === name,
@@ -67,7 +84,8 @@ export function currentWarnings(object: KubeObject, events: readonly Event[], no
   for (const event of own.sort(byLastSeen).reverse()) {
     const { type, reason = 'Warning', message = reason } = event;
     const source = event.source?.component ?? event.reportingComponent;
-    if (type === 'Normal' && !REPORTED_BY_AGENT.includes(builtInKind)) recovered.add(source);
+    if (reason === 'PortConflictResolved') skipped.add('PortConflict');
+    else if (type === 'Normal' && !REPORTED_BY_AGENT.includes(builtInKind)) recovered.add(source);
     if (type !== 'Warning' || skipped.has(reason) || recovered.has(source)) continue;
     const seenAt = lastSeen(event);
     if (nowMs - Date.parse(seenAt ?? '') > CURRENT_MS) break;
@@ -78,6 +96,9 @@ export function currentWarnings(object: KubeObject, events: readonly Event[], no
   return warnings.slice(0, MAX_WARNINGS);
 }
 
-function isServiceWithoutBalancer({ kind, spec }: KubeObject): boolean {
-  return kind === 'Service' && spec?.type !== 'LoadBalancer';
+function endedBySpec({ spec }: Service): string[] {
+  return [
+    ...(spec?.type === 'LoadBalancer' ? [] : ['SyncLoadBalancerFailed']),
+    ...(spec?.ports?.some(({ protocol }) => protocol === 'SCTP') ? [] : ['PortNotLed']),
+  ];
 }

@@ -85,6 +85,12 @@ test('a pod serves the code of a mounted folder through a LoadBalancer, and cann
   expect(removal.stderr).toContain('Read-only file system');
 });
 
+test('why names the Service that keeps a published port from a newer one', async () => {
+  await user.run('troupe expose deployment site --name=second --port=80 --type=LoadBalancer');
+  await user.eventually('troupe why service/second | grep "PortConflict: .* Service default/site"');
+  await user.run('troupe delete service second');
+});
+
 test('doctor and up name a mounted folder that was replaced, and the next start repairs it', async () => {
   await user.run('rm -r site; mkdir site; echo edited >site/index.html');
   const warning = /\/home\/user\/site was deleted .* run "troupe stop" and "troupe up --detach"/;

@@ -29,7 +29,7 @@ import { ApiConnections } from './proxy/api-connections.ts';
 import { ServiceDrainer } from './proxy/drain.ts';
 import { NodeZone } from './proxy/node-zone.ts';
 import { waitUntilAccepted } from './proxy/pending-connections.ts';
-import { ServiceProxy } from './proxy/proxy.ts';
+import { type PortConflicts, ServiceProxy } from './proxy/proxy.ts';
 import { RouteMonitor } from './route-monitor.ts';
 import { SavedRoutes } from './saved-routes.ts';
 
@@ -39,6 +39,7 @@ export interface RealNetworkDrivers {
   readonly connectDns?: ConnectDns;
   /** Each write of `packetRules` starts a program. */
   readonly hasCostlyRules?: boolean;
+  readonly portConflicts?: PortConflicts;
 }
 
 export interface NodeNetworkingOptions {
@@ -101,6 +102,7 @@ export class NodeNetworking {
         scope,
         rules: packetRules,
         batchesGrowth: drivers.hasCostlyRules,
+        conflictsOf: drivers.portConflicts,
         onApplied: (applied) => apiConnections.onRoutes(applied),
         onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });

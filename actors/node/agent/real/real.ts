@@ -21,7 +21,7 @@ import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
-import { withPublishedPorts } from '../../drivers/network/published-ports.ts';
+import { publishedPortConflicts, withPublishedPorts } from '../../drivers/network/published-ports.ts';
 import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
 import { realPendingConnections } from '../../drivers/network/real-pending-connections.ts';
@@ -47,6 +47,7 @@ import { dataFolder } from '../../drivers/storage/real-locations.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
 import type { Cgroups, ComputerLevels, Signal } from '../../ports/computer.ts';
 import { UNMANAGED_FIREWALL } from '../../ports/firewall.ts';
+import type { PortRoutes } from '../../ports/proxy.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { startManagedAgent } from '../agent.ts';
 import type { ManagedAgent } from '../agent-handle.ts';
@@ -311,9 +312,11 @@ async function openNetworkDrivers(
   rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch(
     (error) => trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
   );
+  const published = inDocker()?.balancedPorts;
   const parts = {
     podRoutes: network,
-    packetRules: new NodeRules(withPublishedPorts(rules, inDocker()?.balancedPorts), network.masquerade),
+    packetRules: new NodeRules(withPublishedPorts(rules, published), network.masquerade),
+    portConflicts: published && ((routes: PortRoutes) => publishedPortConflicts(routes, published)),
     hasCostlyRules: true,
     firewall: new RealFirewall(bridge),
     pendingConnections: realPendingConnections(),

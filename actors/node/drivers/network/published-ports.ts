@@ -11,12 +11,9 @@ export function withPublishedPorts(rules: PacketRules, ports: readonly string[] 
   // The rules are written only for routes whose identity has changed.
   const copies = new WeakMap<PortRoute, PortRoute>();
   const withCopies = (routes: PortRoutes): PortRoutes => {
-    const free = new Set(ports);
-    for (const { nodePort, protocol } of routes.values()) free.delete(`${nodePort}/${protocol}`);
     const all = new Map(routes);
-    const balanced = [...routes.values()].filter((one) => one.balancerIPs.length > 0 && !one.isRestricted);
-    for (const route of balanced.sort(byAge)) {
-      if (!free.delete(`${route.port}/${route.protocol}`)) continue;
+    for (const { route, holder } of claimsOn(ports, routes)) {
+      if (holder) continue;
       const copy = copies.get(route) ?? onNodePort(route);
       copies.set(route, copy);
       all.set(copy.id, copy);
@@ -27,6 +24,39 @@ export function withPublishedPorts(rules: PacketRules, ports: readonly string[] 
     reconcile: (ownCIDR, routes) => rules.reconcile(ownCIDR, withCopies(routes)),
     isIntact: () => rules.isIntact(),
   };
+}
+
+/** By `namespace/name`, a message for each load balancer that does not get a published port because another has it. */
+export function publishedPortConflicts(routes: PortRoutes, ports: readonly string[]): Map<string, string> {
+  const serviceOf = ({ id }: PortRoute) => id.split('/', 2).join('/');
+  const conflicts = new Map<string, string>();
+  for (const { route, holder } of claimsOn(ports, routes)) {
+    if (!holder || serviceOf(holder) === serviceOf(route)) continue;
+    conflicts.set(
+      serviceOf(route),
+      `the published port ${route.port}/${route.protocol} leads to Service ${serviceOf(holder)}: ` +
+        'give this Service another port and --publish that, or --publish its node port',
+    );
+  }
+  return conflicts;
+}
+
+interface Claim {
+  readonly route: PortRoute;
+  /** The route that already has the port. */
+  readonly holder: PortRoute | undefined;
+}
+
+/** The routes of load balancers whose port is published, oldest first. */
+function claimsOn(ports: readonly string[], routes: PortRoutes): Claim[] {
+  const holders = new Map([...routes.values()].map((one) => [`${one.nodePort}/${one.protocol}`, one]));
+  const balanced = [...routes.values()].filter((one) => one.balancerIPs.length > 0 && !one.isRestricted);
+  return balanced.sort(byAge).flatMap((route) => {
+    const port = `${route.port}/${route.protocol}`;
+    const holder = holders.get(port);
+    if (!holder) holders.set(port, route);
+    return ports.includes(port) ? { route, holder } : [];
+  });
 }
 
 function byAge({ createdAt: left = '' }: PortRoute, { createdAt: right = '' }: PortRoute): number {

@@ -1,7 +1,7 @@
 // The Service proxy syncs packet rules with the node's view of Services: what it writes, when, and how it reports
 // failures.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { ServiceProxy } from '../../../../actors/node/agent/network/proxy/proxy.ts';
+import { type PortConflicts, ServiceProxy } from '../../../../actors/node/agent/network/proxy/proxy.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
@@ -26,7 +26,7 @@ const newRules = (clock: ManualClock) =>
 const targetsIn = (rules: MemoryPacketRules) =>
   Object.fromEntries([...rules.routes].map(([id, { targets }]) => [id, targets.map(({ ip }) => ip)]));
 
-function setup() {
+function setup(conflictsOf?: PortConflicts) {
   const clock = new ManualClock();
   const services = new FakeServiceView();
   const rules = newRules(clock);
@@ -47,6 +47,7 @@ function setup() {
     },
     rules,
     batchesGrowth: true,
+    conflictsOf,
     onFailure: (failure) => errors.push(failure),
   });
   const stop = () => {
@@ -248,6 +249,24 @@ test('records one Event on a Service with an unsupported port', async () => {
   expect(events).toEqual([
     'Service web: PortNotLed: spec.ports: port 9/SCTP is not routed to any pod: not supported',
   ]);
+  stop();
+});
+
+test('records a port conflict on its Service, again before that Event expires, and then its end', async () => {
+  const { clock, services, events, proxy, stop } = setup(
+    (routes) => new Map(routes.size > 1 ? [['default/new', 'web has it']] : []),
+  );
+  const warning = 'Service new: PortConflict: web has it';
+  services.service('web', WEB);
+  services.service('new', { ...WEB, clusterIP: '10.96.0.8' });
+  proxy.open(OWN);
+  await clock.advance(60_000);
+  expect(events).toEqual([warning]);
+  await clock.advance(1_800_000);
+  expect(events).toEqual([warning, warning]);
+  services.service('web', undefined);
+  await clock.advance(60_000);
+  expect(events.slice(2)).toEqual([expect.stringMatching(/^Service new: PortConflictResolved: /)]);
   stop();
 });
 

@@ -1,5 +1,8 @@
 // The ports that a node's container publishes lead to load balancers.
-import { withPublishedPorts } from '../../../../actors/node/drivers/network/published-ports.ts';
+import {
+  publishedPortConflicts,
+  withPublishedPorts,
+} from '../../../../actors/node/drivers/network/published-ports.ts';
 import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
 import { route, routesOf } from '../../../support/packet-rules.ts';
 
@@ -47,4 +50,20 @@ test.each<[string, PortRoute[]]>([
   ['a port that is a node port', [balanced('a'), balanced('b', { port: 81, nodePort: 80 })]],
 ])('a Service with %s gets no published port', async (_case, routes) => {
   expect(await nodeWith(['80/tcp'])(...routes)).toEqual([]);
+});
+
+test('each load balancer that another Service keeps from a published port is told which', () => {
+  const old = balanced('site', { createdAt: '2027-01-01T00:00:00Z', nodePort: 30080 });
+  const createdAt = '2027-01-02T00:00:00Z';
+  const routes = routesOf(
+    balanced('aaa', { createdAt }),
+    old,
+    balanced('b', { id: 'shop/b/tcp/30080', port: 30080 }),
+    balanced('own', { id: 'default/own/tcp/30081', port: 30081, nodePort: 30081 }),
+  );
+  expect(Object.fromEntries(publishedPortConflicts(routes, ['80/tcp', '30080/tcp', '30081/tcp']))).toEqual({
+    'default/aaa': expect.stringMatching(/^the published port 80\/tcp leads to Service default\/site: /),
+    'shop/b': expect.stringMatching(/^the published port 30080\/tcp leads to Service default\/site: /),
+  });
+  expect(publishedPortConflicts(routes, ['443/tcp']).size).toBe(0);
 });

@@ -24,13 +24,19 @@ const CHECK_INTERVAL_FACTOR = 50;
  * start nft on every node for each pod. kube-proxy delays every change like this.
  */
 const GROWTH_BATCH_MS = 1_000;
+/** An Event is kept for an hour, and a conflict can last longer. */
+const CONFLICT_REPEAT_MS = 1_800_000;
 const API_SERVICE = 'default/kubernetes';
+
+/** By Service key, why it does not get a port of the node that another Service has. */
+export type PortConflicts = (routes: PortRoutes) => ReadonlyMap<string, string>;
 
 export interface ServiceProxyOptions {
   readonly scope: ProxyScope;
   readonly rules: PacketRules;
   /** Whether further endpoints of a large Service may wait for one write. */
   readonly batchesGrowth?: boolean;
+  readonly conflictsOf?: PortConflicts;
   /** Called with the reason why Services are not proxied correctly, or with undefined when they are again. */
   readonly onFailure: (failure: string | undefined) => void;
   /** Called after each write of the rules. */
@@ -59,6 +65,8 @@ export class ServiceProxy {
   private isApplied = false;
   private failure: string | undefined;
   private lastWarnings = '';
+  /** By Service key, the conflict that was last recorded. */
+  private readonly conflicts = new Map<string, { readonly message: string; readonly at: number }>();
 
   constructor(options: ServiceProxyOptions) {
     const { clock, limits } = options.scope;
@@ -140,11 +148,12 @@ export class ServiceProxy {
       throw error;
     }
     this.reportFailure(undefined);
+    this.reportConflicts();
     for (const resolve of waiting) resolve();
   }
 
   private compile(): void {
-    const { services, node, recordEvent } = this.options.scope;
+    const { services, node } = this.options.scope;
     for (const key of this.changed) {
       const service = services.service(key);
       const compiled = service
@@ -158,11 +167,8 @@ export class ServiceProxy {
         : { routes: [], problems: [] };
       const before = this.table.problems(key);
       if (this.table.set(key, compiled)) this.isWriteDue = true;
-      for (const message of compiled.problems.filter((problem) => !before.includes(problem))) {
-        const { name, namespace = 'default', uid = '' } = service!.metadata;
-        const involvedObject = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
-        recordEvent(involvedObject, { type: 'Warning', reason: 'PortNotLed', message });
-      }
+      for (const message of compiled.problems.filter((problem) => !before.includes(problem)))
+        this.recordOnService(key, 'Warning', 'PortNotLed', message);
     }
     this.changed.clear();
   }
@@ -203,6 +209,33 @@ export class ServiceProxy {
     if (unapplied !== '' && unapplied !== this.lastWarnings)
       this.recordWarning('ServiceRulesIncomplete', unapplied);
     this.lastWarnings = unapplied;
+  }
+
+  private reportConflicts(): void {
+    const { conflictsOf, scope } = this.options;
+    if (!conflictsOf) return;
+    const current = conflictsOf(this.table.routes());
+    const now = scope.clock.now();
+    for (const [key, message] of current) {
+      const last = this.conflicts.get(key);
+      if (last?.message === message && now - last.at < CONFLICT_REPEAT_MS) continue;
+      this.conflicts.set(key, { message, at: now });
+      this.recordOnService(key, 'Warning', 'PortConflict', message);
+    }
+    for (const key of this.conflicts.keys()) {
+      if (current.has(key)) continue;
+      this.conflicts.delete(key);
+      this.recordOnService(key, 'Normal', 'PortConflictResolved', 'No other Service has its published ports');
+    }
+  }
+
+  /** Does nothing if the Service was deleted. */
+  private recordOnService(key: string, type: 'Normal' | 'Warning', reason: string, message: string): void {
+    const { services, recordEvent } = this.options.scope;
+    const service = services.service(key);
+    if (!service) return;
+    const { name, namespace = 'default', uid = '' } = service.metadata;
+    recordEvent({ kind: 'Service', apiVersion: 'v1', namespace, name, uid }, { type, reason, message });
   }
 
   private reportFailure(failure: string | undefined): void {
