@@ -31,7 +31,8 @@ export function publishedPortConflicts(routes: PortRoutes, ports: readonly strin
   const serviceOf = ({ id }: PortRoute) => id.split('/', 2).join('/');
   const conflicts = new Map<string, string>();
   for (const { route, holder } of claimsOn(ports, routes)) {
-    if (!holder || serviceOf(holder) === serviceOf(route)) continue;
+    const isReachable = ports.includes(`${route.nodePort}/${route.protocol}`);
+    if (!holder || isReachable || serviceOf(holder) === serviceOf(route)) continue;
     conflicts.set(
       serviceOf(route),
       `the published port ${route.port}/${route.protocol} leads to Service ${serviceOf(holder)}: ` +

@@ -66,4 +66,6 @@ test('each load balancer that another Service keeps from a published port is tol
     'shop/b': expect.stringMatching(/^the published port 30080\/tcp leads to Service default\/site: /),
   });
   expect(publishedPortConflicts(routes, ['443/tcp']).size).toBe(0);
+  const advised = routesOf(old, balanced('aaa', { createdAt, nodePort: 30082 }));
+  expect(publishedPortConflicts(advised, ['80/tcp', '30082/tcp']).size).toBe(0);
 });
