@@ -189,13 +189,14 @@ function readLastMark({ memoryFile, lastBackupFile }: BackupSeries): string | un
 
 /**
  * Ignores backups from the future, so that a clock that was set back suspends nothing. An adopted backup can be a
- * twin's, so it counts only until this computer has recorded one of its own.
+ * twin's, so none counts that is newer than the last one that this computer has recorded.
  */
 export async function latestBackup(series: BackupSeries, now: number): Promise<BackupFile | undefined> {
   const last = readLastMark(series);
   for (const file of (await recallFiles(series)).own) {
     if (file.takenAt > now) continue;
-    if (last === undefined) return file;
+    // A mark begins with the file's name, and names sort by time.
+    if (last === undefined || basename(file.path) < last.split(' ')[0]!) return file;
     const mark = await markOf(file.path);
     if (mark && (mark === last || series.unsavedMarks.has(mark))) return file;
   }

@@ -351,6 +351,16 @@ describe('a cloned machine', () => {
       expect(await said(clone!.paths.directory)).toContain('the latest in the repository');
     });
 
+    test('waits with an upload until the state directory has recorded the backup', async () => {
+      const [{ paths, series }] = sharing(1) as [ReturnType<typeof sharing>[0]];
+      series.unsavedMarks.add(`${nameAt(10)} 0`);
+      expect(await poll(series, async () => [])).toBe(0);
+      expect(await said(paths.directory)).toContain('the state directory cannot be written');
+      series.unsavedMarks.clear();
+      expect(await poll(series, async () => [])).toBe(1);
+      expect(JSON.parse(fs.readFileSync(series.lastUploadFile, 'utf8'))).toMatchObject({ version: 1 });
+    });
+
     test('does not repeat the last upload of 0.9, or of an erased cluster', async () => {
       const [erased, next] = sharing(2);
       expect([await poll(erased!.series, async () => []), await poll(next!.series, async () => [])]).toEqual([

@@ -116,6 +116,12 @@ describe('a clone and its original with a shared directory', () => {
     expect([await latestOf(paths), await latestOf(clone)]).toEqual([11, 12].map(nameAt));
   });
 
+  test('fall back to their previous backup if the last one is deleted', async () => {
+    await run(0, 15, on(paths));
+    fs.rmSync(join(shared().backups.directory, nameAt(11)));
+    expect(await latestOf(paths)).toBe(nameAt(1));
+  });
+
   test('own the backups of 0.9, but not those that the other makes after the upgrade', async () => {
     fs.mkdirSync(shared().backups.directory);
     fs.writeFileSync(join(shared().backups.directory, nameAt(1)), CONTENT);

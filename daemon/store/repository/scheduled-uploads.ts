@@ -39,6 +39,8 @@ import { checkIsPrivate, clusterLabels } from './transfers.ts';
 
 const POLL_MS = 5_000;
 const RETRY_MS = 60_000;
+/** The status of 0.9 has this format, without a version. */
+const STATUS_VERSION = 1;
 
 export interface UploadStatus {
   /** The last file that was uploaded. */
@@ -61,7 +63,8 @@ export async function readUploadStatus(series: BackupSeries): Promise<UploadStat
     const status = await readFile(path, 'utf8')
       .then(JSON.parse)
       .catch(() => undefined);
-    if (status) return status;
+    const { version = STATUS_VERSION, ...fields } = status ?? {};
+    if (status && version === STATUS_VERSION) return fields;
   }
   return {};
 }
@@ -77,6 +80,12 @@ export async function runUploads(
   { clock, signal, log, upload }: UploadOptions,
 ): Promise<void> {
   let status = await readUploadStatus(series);
+  /** The upload is another process, which knows only the marks that are in the state directory. */
+  async function uploadRecorded(path: string): Promise<readonly string[]> {
+    if ([...series.unsavedMarks].some((mark) => mark.startsWith(`${basename(path)} `)))
+      throw new TroupeError('SETUP', 'the state directory cannot be written, so the backup is not recorded');
+    return upload(path);
+  }
   // Not retry(): it is a schedule, which goes on after a success.
   for (let pauseMs = POLL_MS; ; ) {
     await clock.sleep(Math.min(pauseMs, series.intervalMs), signal);
@@ -87,7 +96,7 @@ export async function runUploads(
     const { path, takenAt } = latest;
     series.inUse.add(path);
     try {
-      const warnings = await upload(path).finally(() => series.inUse.delete(path));
+      const warnings = await uploadRecorded(path).finally(() => series.inUse.delete(path));
       log(`uploaded ${path}`);
       const twin = twoWriters(series.uploadsMemoryFile, 'repository');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
@@ -99,7 +108,7 @@ export async function runUploads(
     }
     if (status.problem) log(status.problem);
     for (const file of statusPaths(series))
-      await writeDurably(file, JSON.stringify(status)).catch((error: Error) =>
+      await writeDurably(file, JSON.stringify({ version: STATUS_VERSION, ...status })).catch((error: Error) =>
         log(`cannot record the upload: ${error.message}`),
       );
   }
