@@ -31,7 +31,8 @@ test('after a power cut, the container is the same node with the same pods', asy
   // The kernel of this computer goes on running, so the container's next start gives itself another boot ID.
   const newBoot = `cat /proc/sys/kernel/random/uuid >/dev/boot_id; mount --bind /dev/boot_id ${BOOT_ID}`;
   writeFileSync(`${directory}/entry`, `${newBoot}\n${readFileSync(`${CHECKOUT}/${ENTRY_POINT}`, 'utf8')}`);
-  const bootId = () => run('troupe get nodes -o jsonpath={.items[0].status.nodeInfo.bootID}');
+  const bootId = async () =>
+    JSON.parse(await run('troupe get nodes -o json')).items[0].status.nodeInfo.bootID;
   const before = await bootId();
   await run(`docker cp entry ${name}:/usr/local/lib/node_modules/troupe/${ENTRY_POINT}
     kill -KILL $(docker inspect --format '{{.State.Pid}}' ${name})`);
