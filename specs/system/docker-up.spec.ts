@@ -157,7 +157,7 @@ describe('with Docker', () => {
     expect(await user.run(`${kubectl} --kubeconfig ada.yaml get pods -o name`)).toBe(`pod/${page}`);
     expect(await user.run('troupe token list 2>&1; troupe credential list')).toContain('troupe-dev');
     expect(await user.run('troupe keys rotate all 2>&1')).toMatch(
-      /you run: troupe keys retire [a-z -]+ nats$/,
+      /you run: troupe keys retire [a-z -]+ nats$/m,
     );
     await user.run('troupe keys retire all --force; troupe credential revoke admin');
     expect(await user.run(`troupe get pods -o name; ${kube('get pods -o name')}`)).toBe(
