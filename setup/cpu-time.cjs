@@ -18,4 +18,14 @@ function cpuMs() {
   return ownMs + (Number(childUser) + Number(childSystem)) * TICK_MS;
 }
 
-module.exports = { cpuMs };
+/**
+ * Like `cpuMs`, without the threads that compile code and mark the heap. They work for all files that the worker has run,
+ * whichever spec is running. Node.js 20 cannot tell them apart.
+ */
+function specCpuMs() {
+  const all = process.cpuUsage();
+  const own = process.threadCpuUsage?.() ?? all;
+  return cpuMs() - (all.user + all.system - own.user - own.system) / 1000;
+}
+
+module.exports = { cpuMs, specCpuMs };

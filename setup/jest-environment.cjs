@@ -4,7 +4,7 @@
 const { AsyncLocalStorage } = require('node:async_hooks');
 const { resolve } = require('node:path');
 const { ModuleMocker } = require('jest-mock');
-const { cpuMs } = require('./cpu-time.cjs');
+const { specCpuMs } = require('./cpu-time.cjs');
 const { hasLongSpecs, keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
 const { startSteadyTime } = require('./steady-clock.cjs');
 
@@ -50,9 +50,9 @@ module.exports = class WorkerEnvironment {
   }
 
   handleTestEvent({ name, test }, state) {
-    if (name === 'test_started') this.#cpuAtStartMs = cpuMs();
+    if (name === 'test_started') this.#cpuAtStartMs = specCpuMs();
     if (name === 'test_done')
-      this.specCosts.push({ title: test.name, cpuMs: Math.round(cpuMs() - this.#cpuAtStartMs) });
+      this.specCosts.push({ title: test.name, cpuMs: Math.round(specCpuMs() - this.#cpuAtStartMs) });
     const length = this.#before.env.TROUPE_SPEC_LENGTH;
     if (name === 'setup' && CPU_BOUND.test(this.#path)) state.testTimeout = HANG_MS;
     // A tag that is not in the file's own text has no effect, or its spec would be in neither suite.

@@ -14,7 +14,7 @@ import { TOOLS } from './build.mjs';
 import { costTable, jestPart, slowSpecs, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
 import { runOnGateMachine } from './gate-machine.mjs';
-import { hasLongSpecs, LONG_SUFFIX } from './long-specs.cjs';
+import { hasLongSpecs, LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
 import { ensureNewerPrograms, ensureStableServer } from './newer-programs.mjs';
 import { filesOfPart, PART_NAMES, VERSIONS_PART } from './parts.mjs';
 import { print, step } from './progress.mjs';
@@ -82,9 +82,13 @@ export async function runChecks(root, args) {
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
   const specs = await quickSpecs(root, args);
+  const parts = [];
   // In a filtered run, a few specs would pay for warming up the whole product.
-  for (const line of slowSpecs(args.length === 0 ? (specs.files ?? []) : [])) print(line);
-  return report([], [specs], args);
+  const { lines, failed } = slowSpecs(args.length === 0 ? (specs.files ?? []) : []);
+  for (const line of lines) print(line);
+  if (failed > 0)
+    parts.push({ name: 'short specs', failed, why: `too slow, so add ${LONG_TAG} to their titles` });
+  return report(parts, [specs], args);
 }
 
 /** The suites that need a built tree and system packages. They are called like `runNodeSuite`. */

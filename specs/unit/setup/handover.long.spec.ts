@@ -269,15 +269,18 @@ test.each([
   expect(bootstrap('test:system')).toMatchObject({ status, stderr: expect.stringContaining(text) });
 });
 
-test('`npm test` lists a slow short spec, and still passes', async () => {
-  const specs = [
-    { title: 'usual', cpuMs: 900 },
-    { title: 'big', cpuMs: 2_500 },
-  ];
-  const files = [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }];
-  await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
-  const { status, stderr } = bootstrap('test');
-  expect([status, stderr.match(/^slow: .*/gm)]).toEqual([0, ['slow: 0.0 s of CPU time in a.spec.ts: big']]);
+test('`npm test` fails for a slow short spec, unless it is near the limit or the whole run is slow', async () => {
+  const runWith = async (usualMs: number, slowMs: number) => {
+    const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs: slowMs }];
+    const files = [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }];
+    await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
+    const { status, stderr } = bootstrap('test');
+    return [status, /^.*: big$/m.exec(stderr)?.[0]];
+  };
+  expect(await runWith(20, 900)).toEqual([0, undefined]);
+  expect(await runWith(20, 1_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
+  expect(await runWith(20, 2_500)).toEqual([1, 'too slow: 0.0 s of CPU time in a.spec.ts: big']);
+  expect(await runWith(60, 2_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
 });
 
 test('`--part` runs only the files of that part, and refuses an unknown one', async () => {
