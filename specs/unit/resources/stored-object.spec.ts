@@ -31,7 +31,12 @@ const word = fc.oneof(
     '}',
     '\\"',
   ),
-  fc.string({ unit: 'binary', maxLength: 5 }),
+  fc
+    .array(
+      fc.nat(0x10ffff).filter((point) => point < 0xd800 || point > 0xdfff),
+      { maxLength: 5 },
+    )
+    .map((points) => String.fromCodePoint(...points)),
 );
 const { json } = fc.letrec((tie) => ({
   json: fc.oneof(

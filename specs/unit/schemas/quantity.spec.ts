@@ -78,9 +78,9 @@ test('adding and comparing agree with the exact values', () => {
 });
 
 test('parsing never throws, for any string', () => {
-  fc.assert(
-    fc.property(fc.string({ unit: 'binary' }), (text) => typeof parseQuantity(text).ok === 'boolean'),
-  );
+  // fc.string({ unit: 'binary' }) takes over a second of CPU time for these 100 strings.
+  const anyText = fc.array(fc.nat(0x10ffff)).map((points) => String.fromCodePoint(...points));
+  fc.assert(fc.property(anyText, (text) => typeof parseQuantity(text).ok === 'boolean'));
 });
 
 test('a number of bytes round-trips through formatting and parsing', () => {
