@@ -10,7 +10,14 @@ import {
   saveWriter,
   withTwin,
 } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
-import { type WriterMemory, withMarks } from '../../actors/node/ports/writer-memory.ts';
+import { predatesCopy, readBootId } from '../../actors/node/drivers/storage/real-snapshots/writer-origin.ts';
+import {
+  isHeld,
+  type WriterMemory,
+  type WriterSchedule,
+  withMarks,
+  withSchedule,
+} from '../../actors/node/ports/writer-memory.ts';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { orElse } from '../../schemas/errors.ts';
@@ -61,6 +68,10 @@ export function scheduleWarnings(schedule: BackupSchedule | undefined): string[]
   return warnings;
 }
 
+export function writerSchedule({ intervalMs, retention }: BackupSchedule): WriterSchedule {
+  return { bootId: readBootId(), intervalMs, retention };
+}
+
 /** The backups of one computer. Other computers and clusters can share the directory. */
 export interface BackupSeries extends BackupSchedule {
   readonly directory: string;
@@ -103,6 +114,8 @@ interface BackupFile {
   readonly isComplete: boolean;
 }
 
+const timeOf = (suffix: string): number => Date.parse(suffix.replace(NAME, '$1-$2-$3T$4:$5:$6Z'));
+
 /** Newest first. */
 async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[]> {
   const names = await readdir(directory).catch(() => []);
@@ -112,8 +125,7 @@ async function filesOf({ directory, prefix }: BackupSeries): Promise<BackupFile[
     .flatMap((name) => {
       const match = name.startsWith(prefix) ? NAME.exec(name.slice(prefix.length)) : null;
       if (!match) return [];
-      const takenAt = Date.parse(match[0].replace(NAME, '$1-$2-$3T$4:$5:$6Z'));
-      return [{ path: join(directory, name), takenAt, isComplete: match[7] === undefined }];
+      return [{ path: join(directory, name), takenAt: timeOf(match[0]), isComplete: match[7] === undefined }];
     });
 }
 
@@ -135,9 +147,13 @@ export async function recallFiles(
     if (mark) marks.set(file, mark);
   }
   const present = [...marks].flatMap(([{ path }, mark]) => [mark, basename(path)]);
-  const memory = withMarks(recallWriter(series.memoryFile, series.directory, present), [
-    ...series.unsavedMarks,
-  ]);
+  const times = complete.map(({ takenAt }) => takenAt);
+  // COMPAT(0.9.0): it leaves no memory that would show a copy.
+  const isInherited =
+    ![series.memoryFile, series.lastBackupFile].some((file) => existsSync(file)) &&
+    predatesCopy(dirname(series.memoryFile), times);
+  const recalled = recallWriter(series.memoryFile, series.directory, isInherited ? [] : present);
+  const memory = withMarks(recalled, [...series.unsavedMarks]);
   const made = new Set(memory.made);
   const own = [...marks.keys()].filter((one) => made.has(marks.get(one)!) || made.has(basename(one.path)));
   return { own, memory: own.length < marks.size ? withTwin(memory) : memory };
@@ -149,10 +165,11 @@ async function remember(
   file: string,
   log?: ScheduleOptions['log'],
 ): Promise<WriterMemory | undefined> {
-  const { memory } = await recallFiles(series);
+  const { memory: recalled } = await recallFiles(series);
   const { memoryFile, unsavedMarks } = series;
-  if (!memory || !memoryFile) return undefined;
+  if (!recalled || !memoryFile) return undefined;
   const name = basename(file);
+  const memory = withSchedule(recalled, writerSchedule(series), timeOf(name.slice(series.prefix.length)));
   const made = memory.made.filter((mark) => mark !== name);
   const mark = (await markOf(file)) ?? name;
   unsavedMarks.add(mark);
@@ -241,7 +258,7 @@ export async function runBackupSchedule(
       log(`saved a backup to ${file}`);
       const twin = series.memoryFile && twoWriters(series.memoryFile, 'directory');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
-      else if (memory?.twinName === undefined) await prune(series, file);
+      else if (memory?.twinName === undefined) await prune(series, file, memory);
     } catch (error) {
       if (!signal.aborted) log(`the scheduled backup failed: ${(error as Error).message}`);
     }
@@ -301,16 +318,16 @@ async function remove(backup: string): Promise<void> {
 }
 
 /** Keeps the newest backup that has all streams, even beyond the retention. Removes what interrupted backups left. */
-async function prune(series: BackupSeries, newest: string): Promise<void> {
+async function prune(series: BackupSeries, newest: string, memory?: WriterMemory): Promise<void> {
   const isWhole = (path: string) => !existsSync(omissionsPath(path));
   let kept = 1;
   let hasWhole = isWhole(newest);
-  for (const { path, isComplete } of await filesOf(series)) {
+  for (const { path, takenAt, isComplete } of await filesOf(series)) {
     if (path === newest || (isComplete && !(await isBackup(path)))) continue;
     if (isComplete && (kept < series.retention || (!hasWhole && isWhole(path)))) {
       kept += 1;
       hasWhole ||= isWhole(path);
-    } else if (!series.inUse.has(path)) await remove(path);
+    } else if (!series.inUse.has(path) && !isHeld(memory, takenAt)) await remove(path);
   }
 }
 

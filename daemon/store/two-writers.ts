@@ -13,7 +13,7 @@ export function twoWriters(
   return {
     found:
       `${place} has two writers, so no backup in it is deleted: ${writer} has not made all backups ` +
-      'with its cluster and node name, as after a machine is cloned, moved or renamed',
+      'with its cluster and node name, as after a machine or its state directory is cloned, moved or renamed',
     remedy:
       'stop the other machine, or give it another place for its backups. ' +
       `Then delete ${shellWord(file)} to resume rotation, which also deletes the other machine's old backups`,

@@ -42,6 +42,14 @@ export function snapshotScheduleOf({ metadata }: KubeObject): SnapshotSchedule |
   return { schedule, keep: Number(keep), daily, weekly, monthly, className };
 }
 
+/** The annotations that say when snapshots are taken and how many are kept. */
+export function rotationAnnotationsOf({
+  metadata: { annotations = {} },
+}: KubeObject): Record<string, string> {
+  const keys = [SCHEDULE, KEEP, ...PERIOD_KEYS].filter((key) => annotations[key] !== undefined);
+  return Object.fromEntries(keys.map((key) => [key, annotations[key]!]));
+}
+
 export function checkSnapshotSchedule({ metadata }: KubeObject, findings: Findings): void {
   const { annotations = {} } = metadata;
   const rules = {

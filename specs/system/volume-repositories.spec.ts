@@ -19,10 +19,13 @@ import {
   workOf,
 } from '../../actors/node/drivers/storage/real-locations.ts';
 import { COPY_LIMITS, DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
+import { ResticSnapshots } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
+import { pauseNothing } from '../../actors/node/ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../actors/node/ports/storage.ts';
 import { expiredOf } from '../../actors/volume/claim/snapshot-retention.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
+import { systemClock } from '../../messaging/system/index.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { injectLimits } from '../support/limits.ts';
 import { until } from '../support/real-cluster.ts';
@@ -204,6 +207,36 @@ test('a node reports a snapshot of its volume that it has not taken, once', asyn
   await first.storage.unprovision({ name: 'cloned', provisioner: LOCAL_PATH } as never);
   expect(readdirSync(dirname(path)).filter((name) => name.includes('cloned'))).toEqual([]);
 });
+
+test.each([
+  ['with its memory', true],
+  ['from 0.9', false],
+])(
+  'a copy of a directory %s reports the snapshots of its original, which takes no more',
+  async (_title, hasMemory) => {
+    const repository = join(root, `copies-${hasMemory}`);
+    await restic(repository, ['init']);
+    const volume = `copied-${hasMemory}`;
+    const [from, to] = [
+      dirname(await provision(first, volume)),
+      join(root, `copy-${hasMemory}`, 'local-path'),
+    ];
+    const parameters = { repository, secret: 'default/restic' };
+    const request = {
+      driver: LOCAL_PATH,
+      source: { volumeHandle: volume },
+      parameters,
+      secrets: PASSWORD,
+      tags: [`volume=${volume}`],
+    };
+    await first.storage.snapshot({ ...request, name: 'original' });
+    shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
+    if (!hasMemory) shell(to, `rm -r .taken-${volume}`);
+    const copy = new ResticSnapshots(dirname(to), systemClock());
+    expect(await copy.take({ ...request, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
+    expect(await copy.take({ ...request, name: 'resumed' }, pauseNothing)).not.toHaveProperty('hasTwin');
+  },
+);
 
 test('a deletion removes the lock of a killed restic, no command line has the password, and damage restores nothing', async () => {
   const path = await provision(first, 'damaged');

@@ -29,6 +29,7 @@ import { runUploads, uploadScheduled } from '../../daemon/store/repository/sched
 import { encode } from '../../messaging/envelope.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { CHANGES_OF_MACHINE, disguiseCopy, fakeMachine } from '../support/fake-machine.ts';
 
 const root = fs.mkdtempSync(join(tmpdir(), 'troupe-repository-'));
 afterAll(() => fs.rmSync(root, { recursive: true }));
@@ -253,6 +254,7 @@ describe('a cloned machine', () => {
     writePlan(statePaths(directory), { cluster: 'dev', node: 'n1', bridge: 'b', backups } as ClusterPlan);
     fs.mkdirSync(join(directory, 'backups'));
     if (original) fs.cpSync(original, directory, { recursive: true });
+    disguiseCopy(join(directory, 'made-uploads.json'));
     return directory;
   }
 
@@ -283,17 +285,45 @@ describe('a cloned machine', () => {
     expect([minutes(), chooseBackup(all, 'latest')]).toEqual([[17, 18], all[0]]);
   });
 
-  test('with another machine ID keeps the backups from before the copy', async () => {
-    const original = machine();
-    await upload(original, 10, 11);
-    const file = join(machine(original), 'made-uploads.json');
-    fs.writeFileSync(
-      file,
-      JSON.stringify({ ...JSON.parse(fs.readFileSync(file, 'utf8')), computer: 'other' }),
-    );
-    await upload(join(file, '..'), 12, 13);
-    expect(minutes()).toEqual([10, 11, 12, 13]);
+  test.each(CHANGES_OF_MACHINE)('after $title, while no other machine writes', async ({ change, isCopy }) => {
+    const directory = machine();
+    const fake = fakeMachine(directory);
+    await upload(directory, 10, 11);
+    change(fake);
+    await upload(directory, 12, 13);
+    expect(minutes()).toEqual(isCopy ? [10, 11, 12, 13] : [12, 13]);
+    expect((await said(directory)).includes('two writers')).toBe(isCopy);
   });
+
+  test('with a lower retention keeps the backups of an earlier boot until its original must have written', async () => {
+    const directory = machine();
+    const fake = fakeMachine(directory);
+    await upload(directory, 10, 11);
+    fake.reboot();
+    const plan = readPlan(statePaths(directory))!;
+    writePlan(statePaths(directory), { ...plan, backups: { ...plan.backups!, retention: 1 } });
+    await upload(directory, 12, 13);
+    expect(minutes()).toEqual([10, 11, 13]);
+    await upload(directory, 14);
+    expect(minutes()).toEqual([14]);
+  });
+
+  test.each(['copyDirectory', 'newMachineId'] as const)(
+    'that is upgraded from 0.9 after %s keeps the backups of its original, until it is told to resume',
+    async (change) => {
+      const directory = machine();
+      const fake = fakeMachine(directory);
+      all = [11, 10].map((minute) => stored(nameAt(minute), { takenAt: minute * 60_000 }));
+      const uploaded = { path: nameAt(11), takenAt: 11 * 60_000 };
+      fs.writeFileSync(join(directory, 'backups/dev@n1-upload.json'), JSON.stringify({ uploaded }));
+      fake[change]();
+      await upload(directory, 12, 13);
+      expect(minutes()).toEqual([10, 11, 12, 13]);
+      fs.rmSync(join(directory, 'made-uploads.json'));
+      await upload(directory, 14);
+      expect(minutes()).toEqual([13, 14]);
+    },
+  );
 
   test.each([
     ['rotates the backups that it made with 0.9', 11, [12, 13]],

@@ -15,6 +15,7 @@ import {
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { CHANGES_OF_MACHINE, disguiseCopy, fakeMachine } from '../support/fake-machine.ts';
 
 const MINUTE_MS = 60_000;
 const START = Date.parse('2030-01-01T00:00:00Z');
@@ -78,6 +79,7 @@ describe('a clone and its original with a shared directory', () => {
     backups: { ...plan.backups!, directory: join(paths.directory, 'shared') },
   });
   const on = (where: typeof paths) => ({ series: backupSeries(where, shared())! });
+  afterEach(() => jest.restoreAllMocks());
   const names = () => fs.readdirSync(shared().backups.directory).sort();
   const latestOf = async (where: typeof paths) =>
     basename((await latestBackup(on(where).series, START + 60 * MINUTE_MS))?.path ?? '');
@@ -88,6 +90,7 @@ describe('a clone and its original with a shared directory', () => {
     fs.mkdirSync(clone.directory);
     for (const name of fs.readdirSync(paths.directory).filter((one) => one.endsWith('.json')))
       fs.copyFileSync(join(paths.directory, name), join(clone.directory, name));
+    disguiseCopy(join(clone.directory, 'made-backups.json'));
     return clone;
   }
 
@@ -105,6 +108,55 @@ describe('a clone and its original with a shared directory', () => {
     fs.rmSync(join(paths.directory, 'made-backups.json'));
     await run(42, 55, on(paths));
     expect(names()).toEqual([41, 51].map(nameAt));
+  });
+
+  test.each(CHANGES_OF_MACHINE)('after $title, while no other machine writes', async ({ change, isCopy }) => {
+    const machine = fakeMachine(paths.directory);
+    await run(0, 15, on(paths));
+    change(machine);
+    const lines: string[] = [];
+    await run(16, 35, { ...on(paths), log: (line) => lines.push(line) });
+    expect(names()).toEqual((isCopy ? [1, 11, 17, 27] : [21, 31]).map(nameAt));
+    expect(lines.some((line) => line.includes('two writers'))).toBe(isCopy);
+  });
+
+  test('a copy from 0.9 keeps the backups of its original, until it is told to resume', async () => {
+    const machine = fakeMachine(paths.directory);
+    writePlan(paths, shared());
+    fs.mkdirSync(shared().backups.directory);
+    const old = join(shared().backups.directory, 'dev@n1-20200101T000000Z.backup');
+    fs.writeFileSync(old, CONTENT);
+    machine.copyDirectory();
+    await run(0, 25, on(paths));
+    expect(names()).toEqual([basename(old), ...[1, 11, 21].map(nameAt)]);
+    fs.rmSync(join(paths.directory, 'made-backups.json'));
+    await run(26, 35, on(paths));
+    expect(names()).toEqual([21, 31].map(nameAt));
+  });
+
+  describe.each([
+    ['a shorter interval', { intervalMs: MINUTE_MS }, [30, 31], [40, 41]],
+    ['a lower retention', { retention: 1 }, [31], [41]],
+  ])('with %s', (_title, change, soon, later) => {
+    const faster = () => ({ series: { ...on(paths).series, ...change } });
+
+    test('a new boot keeps the earlier backups for two of their intervals', async () => {
+      const machine = fakeMachine(paths.directory);
+      await run(0, 15, on(paths));
+      machine.reboot();
+      await run(20, 25, faster());
+      machine.reboot();
+      await run(26, 31, faster());
+      expect(names()).toEqual([1, 11, ...soon].map(nameAt));
+      await run(31, 41, faster());
+      expect(names()).toEqual(later.map(nameAt));
+    });
+
+    test('the same boot deletes them at once', async () => {
+      await run(0, 15, on(paths));
+      await run(20, 31, faster());
+      expect(names()).toEqual(soon.map(nameAt));
+    });
   });
 
   test('each have their own latest backup, also once rotation is resumed', async () => {

@@ -4,12 +4,18 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import { groupBy } from '../../../schemas/group-by.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import { SNAPSHOT_API, type VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import { type SnapshotSchedule, snapshotScheduleOf } from '../../../schemas/volume/snapshot-schedule.ts';
+import {
+  rotationAnnotationsOf,
+  type SnapshotSchedule,
+  snapshotScheduleOf,
+} from '../../../schemas/volume/snapshot-schedule.ts';
 import { nextTime } from '../../../schemas/workload/schedule.ts';
 import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import type { ObserveScope } from '../../resources/index.ts';
@@ -26,6 +32,9 @@ const RETRY_MS = 30_000;
 const MAX_WAIT_MS = 3_600_000;
 /** Leaves room for the time in a name of 253 characters. */
 const MAX_PREFIX_LENGTH = 230;
+
+/** When this host first planned a schedule, in whole seconds like a creation time. */
+const startTimes = new WeakMap<StorageTable, number>();
 
 export const createdAt = ({ metadata }: KubeObject): number => Date.parse(metadata.creationTimestamp ?? '');
 
@@ -60,8 +69,26 @@ export function contentOf(
   return snapshots.content(contentNameFor(snapshot))?.object;
 }
 
+/**
+ * A host that starts may be on a clone, whose snapshots are the original's too. A node looks for a twin only when it
+ * takes a snapshot, so none expires before that. After a change of the schedule, which the original does not have, they
+ * wait until a running original must have taken one. `good` is newest first.
+ */
+function heldSnapshots(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number): VolumeSnapshot[] {
+  const rotationOf = (object: KubeObject) => JSON.stringify(rotationAnnotationsOf(object));
+  return [...groupBy(good, rotationOf)].flatMap(([rotation, snapshots]) => {
+    const last = snapshots[0]!;
+    if (createdAt(last) >= startedAt) return [];
+    const former = rotation === rotationOf(claim) ? undefined : snapshotScheduleOf(last);
+    // The second time is for the original's upload.
+    const until = former && nextTime(former, dueAfter(last, claim, former), createdAt(claim));
+    return createdAt(good[0]!) < Math.max(startedAt, until ?? 0) ? snapshots : [];
+  });
+}
+
 /** Only ready snapshots in a repository without known damage count, so failures never delete a good one. */
-function planFor(key: string, table: StorageTable) {
+function planFor(key: string, table: StorageTable, nowMs: number) {
+  if (!startTimes.has(table)) startTimes.set(table, nowMs - (nowMs % 1_000));
   const claim = table.claim(key);
   const schedule = activeSchedule(claim);
   if (!claim || !schedule) return undefined;
@@ -77,19 +104,21 @@ function planFor(key: string, table: StorageTable) {
     const content = contentOf(snapshot, table);
     return content && twoWritersOf(content, table);
   };
+  const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
+  const held = new Set(heldSnapshots(local, claim.object, startTimes.get(table)!));
   return {
     twoWriters: good[0] && twinOf(good[0]),
     className: schedule.className,
     dueAt: isRunning ? Number.POSITIVE_INFINITY : dueAfter(newest, claim.object, schedule),
     expired: [
-      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot)),
+      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot) && !held.has(snapshot)),
       ...older.filter(({ status }) => !status?.readyToUse && status?.error),
     ],
   };
 }
 
 export function observeSchedule({ self, view, nowMs, requeueIn }: ObserveScope) {
-  const plan = planFor(keyOf(self), storageTableOf(view));
+  const plan = planFor(keyOf(self), storageTableOf(view), nowMs);
   if (!plan) return undefined;
   const waitMs = plan.dueAt - nowMs;
   const hasWork = waitMs <= 0 || plan.expired.length > 0;
@@ -102,7 +131,7 @@ export const syncSnapshots: PerformEffect<VolumeClaim> = async (_params, scope) 
   await catchUp(scope);
   const { self, world, view } = scope;
   const table = storageTableOf(view);
-  const plan = planFor(keyOf(self), table);
+  const plan = planFor(keyOf(self), table, world.clock.now());
   if (!plan) return undefined;
   const report =
     (verb: 'create' | 'delete', { metadata }: VolumeSnapshot) =>
@@ -141,18 +170,19 @@ async function expire(snapshot: VolumeSnapshot, scope: EffectScope<VolumeClaim>)
   });
 }
 
-function buildSnapshot(
-  { metadata }: VolumeClaim,
-  className: string | undefined,
-  nowMs: number,
-): VolumeSnapshot {
-  const { namespace, name, uid = '' } = metadata;
+function buildSnapshot(claim: VolumeClaim, className: string | undefined, nowMs: number): VolumeSnapshot {
+  const { namespace, name, uid = '' } = claim.metadata;
   const prefix = name.slice(0, MAX_PREFIX_LENGTH).replace(/\.$/, '');
   const time = timestamp(nowMs).replaceAll(/[-:Z]/g, '').replace('T', '-');
   return {
     apiVersion: SNAPSHOT_API,
     kind: 'VolumeSnapshot',
-    metadata: { namespace, name: `${prefix}-${time}`, labels: { [SCHEDULED_FOR]: uid } },
+    metadata: {
+      namespace,
+      name: `${prefix}-${time}`,
+      labels: { [SCHEDULED_FOR]: uid },
+      annotations: rotationAnnotationsOf(claim),
+    },
     spec: {
       source: { persistentVolumeClaimName: name },
       ...(className && { volumeSnapshotClassName: className }),

@@ -5,11 +5,13 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import {
+  readWriter,
   recallWriter,
   saveWriter,
   withTwin,
 } from '../../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
-import { withMarks } from '../../../actors/node/ports/writer-memory.ts';
+import { predatesCopy } from '../../../actors/node/drivers/storage/real-snapshots/writer-origin.ts';
+import { isHeld, withMarks, withSchedule } from '../../../actors/node/ports/writer-memory.ts';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { storeKey } from '../../nats-server/encryption.ts';
@@ -22,6 +24,7 @@ import {
   omissionsPath,
   recallFiles,
   type ScheduleOptions,
+  writerSchedule,
 } from '../backup-schedule.ts';
 import type { Transfer } from '../saved-stream.ts';
 import { twoWriters } from '../two-writers.ts';
@@ -151,21 +154,27 @@ export async function uploadScheduled(
   const stored = backupsOfSchedule(backups, labels, own);
   const memoryFile = series.uploadsMemoryFile;
   const marks = stored.flatMap(({ mark }) => mark ?? []);
-  const known = recallWriter(memoryFile, config.repository, marks);
+  const times = stored.map((one) => one.takenAt);
+  // COMPAT(0.9.0): it leaves no memory that would show a copy. After a twin's name, a user has deleted the memory.
+  const isInherited =
+    !readWriter(memoryFile) && !stored.some((one) => one.twinName) && predatesCopy(paths.directory, times);
+  const recalled = recallWriter(memoryFile, config.repository, isInherited ? [] : marks);
+  const known = withSchedule(recalled, writerSchedule(series), takenAt);
   const made = new Set(known.made);
   // COMPAT(0.9.0): its uploads have no mark, and it remembers only the last one.
   const isMadeHere = (one: StoredBackup) =>
     one.mark === undefined
       ? !uploaded || one.takenAt <= uploaded.takenAt || local.some(({ path }) => basename(path) === one.name)
       : made.has(one.mark);
-  const memory = stored.every(isMadeHere) ? known : withTwin(known);
+  const memory = !isInherited && stored.every(isMadeHere) ? known : withTwin(known);
   const earlier = backups.find((one) => isThisFile(one) && isMadeHere(one));
   const mark = randomUUID();
   await saveWriter(memoryFile, withMarks(memory, earlier ? [] : [mark]));
   const added = earlier ?? (await repository.upload(file, { ...labels, mark, twinName: memory.twinName }));
   if (memory.twinName !== undefined) return;
   try {
-    await repository.expire(expiredBackups(backups, added, series.retention, own));
+    const expired = expiredBackups(backups, added, series.retention, own);
+    await repository.expire(expired.filter((one) => !isHeld(memory, one.takenAt)));
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
     transfer.warn(`old backups are not being deleted from ${config.repository}: ${error.message}`);

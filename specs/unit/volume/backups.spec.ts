@@ -198,6 +198,31 @@ test('[long] the daily check finds damage, and a check without a result does not
   expect(health(world)).toEqual({ damaged: 1, check_failed: 1 });
 });
 
+describe('a host that has started', () => {
+  const SLOW = { 'troupe.dev/snapshot-schedule': '@every 5m', 'troupe.dev/snapshot-keep': '2' };
+  const ids = async (world: SnapshotWorld) => (await list(world)).snapshots.map(({ id }) => id);
+
+  test.each([
+    ['a lower retention', { 'troupe.dev/snapshot-keep': '1' }, 1],
+    ['a shorter interval', { 'troupe.dev/snapshot-schedule': '@every 1m' }, 2],
+  ])(
+    '[long] keeps earlier snapshots despite %s, until an original must have taken one',
+    async (_title, annotations, kept) => {
+      const world = await new SnapshotWorld().open(SLOW);
+      await world.advanceSeconds(610);
+      const before = await ids(world);
+      expect(before).toHaveLength(2);
+      await world.clock.until(world.firstHost.stop());
+      await world.host('h2');
+      await world.patch('persistentvolumeclaims', CLAIM, { metadata: { annotations } });
+      await world.advanceSeconds(550);
+      expect(await ids(world)).toEqual(expect.arrayContaining(before));
+      await world.advanceSeconds(60);
+      expect(await ids(world)).toHaveLength(kept);
+    },
+  );
+});
+
 test("[long] after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
   const world = await new SnapshotWorld().open(SCHEDULE);
   await world.save('manual');

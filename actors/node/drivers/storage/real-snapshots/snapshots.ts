@@ -4,7 +4,7 @@
 
 import { constants } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
@@ -58,7 +58,8 @@ import {
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
-import { recallWriter, saveWriter } from './writer-file.ts';
+import { readWriter, recallWriter, saveWriter } from './writer-file.ts';
+import { predatesCopy } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
 const DATA = 'data';
@@ -101,11 +102,9 @@ export class ResticSnapshots {
     // This also fails for an unusable repository, before any pod is paused.
     const catalogue = await restic.list();
     const [earlier] = matching(catalogue, nameTag(name));
-    const entry = entryOf(this.directory, { name: source.volumeHandle, provisioner: LOCAL_PATH });
-    const present = marksOf(catalogue, source.volumeHandle);
     const copyPercent = earlier
       ? undefined
-      : await this.inTurn(() => this.store(entry, present, request, pausePods));
+      : await this.inTurn(() => this.store(source.volumeHandle, catalogue, request, pausePods));
     const stored = earlier ?? matching(await restic.list(), nameTag(name))[0];
     if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
     const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
@@ -191,20 +190,25 @@ export class ResticSnapshots {
         await rm(join(cache, name), { recursive: true, force: true, maxRetries: 3 });
   }
 
-  /** `present` has the marks of the volume's snapshots. Resolves as {@link upload} does. */
+  /** Resolves as {@link upload} does. */
   private async store(
-    entry: string,
-    present: string[],
+    volume: string,
+    catalogue: Catalogue,
     request: TakeSnapshot,
     pausePods: PausePods,
   ): Promise<number> {
+    const entry = entryOf(this.directory, { name: volume, provisioner: LOCAL_PATH });
     const path = dataOf(entry);
     if (!(await isPresent(path))) throw missingPath(path);
     const { repository } = resticParameters(request.parameters);
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
     const file = join(takenSnapshotsOf(entry), `${sha256(repository)}.json`);
     const save = (memory: WriterMemory) => saveWriter(file, memory);
-    const writer = { memory: recallWriter(file, repository, present), present, save };
+    const present = marksOf(catalogue, volume);
+    const times = matching(catalogue, `volume=${volume}`).map(({ takenAt }) => takenAt);
+    // COMPAT(0.9.0): it leaves no memory that would show a copy.
+    const isInherited = !readWriter(file) && predatesCopy(dirname(entry), times);
+    const writer = { memory: recallWriter(file, repository, isInherited ? [] : present), present, save };
     return storeAsWriter(request, writer, (tagged) => this.upload(path, tagged, pausePods));
   }
 

@@ -2,18 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { dirname } from 'node:path';
 import { writeDurably } from '../../../../../messaging/nats-server/durable-file.ts';
-import { sha256 } from '../../../../../messaging/system/digest.ts';
 import { orElse } from '../../../../../schemas/errors.ts';
 import { recall, type WriterMemory } from '../../../ports/writer-memory.ts';
+import { originOf } from './writer-origin.ts';
 
 const VERSION = 1;
-
-/** Empty without a machine ID, as in a container, whose host name can change at each start. */
-function thisComputer(): string {
-  const id = orElse('', () => readFileSync('/etc/machine-id', 'utf8').trim());
-  return id && sha256(`${id} ${hostname()}`);
-}
 
 /** Undefined if the file is missing or unreadable. */
 export function readWriter(file: string): WriterMemory | undefined {
@@ -23,7 +18,7 @@ export function readWriter(file: string): WriterMemory | undefined {
 
 /** See {@link recall}. */
 export function recallWriter(file: string, place: string, present: readonly string[]): WriterMemory {
-  return recall(readWriter(file), { place, computer: thisComputer() }, present);
+  return recall(readWriter(file), { place, ...originOf(dirname(file)) }, present);
 }
 
 export function saveWriter(file: string, memory: WriterMemory): Promise<void> {
