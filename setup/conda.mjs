@@ -2,7 +2,7 @@
 // An environment variable such as HELM or KUBE_APISERVER selects your own. Otherwise micromamba installs it from
 // conda-forge into node_modules/.cache.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const KUBERNETES = 'kubernetes-server=1.34';
@@ -52,11 +52,18 @@ function install(spec, prefix) {
       timeout: TIMEOUT_MS,
     });
     if (status !== 0) return error?.message ?? (stderr.trim() || `exit code ${status}`);
+    if (spec.startsWith('nodejs=')) keepOnlyNode(join(draft, 'bin'));
     if (!existsSync(prefix)) renameSync(draft, prefix);
     return undefined;
   } finally {
     rmSync(draft, { recursive: true, force: true });
   }
+}
+
+/** This folder goes first on PATH. Its openssl would hide the system's, and fails once the prefix is renamed. */
+function keepOnlyNode(folder) {
+  for (const name of readdirSync(folder))
+    if (!['node', 'npm', 'npx'].includes(name)) rmSync(join(folder, name));
 }
 
 try {
