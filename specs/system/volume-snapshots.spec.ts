@@ -173,7 +173,10 @@ test('a cluster that is restored on a new machine gets the snapshot that was tak
       (await cluster.troupe('why', 'db-0')).stdout.includes('volume restore --node n1') || undefined,
   );
   const stdout = expect.stringMatching(/default\/data +n1 no longer has the data +restic-\w+ +\d/);
-  expect(await cluster.troupe('volume', 'restore', '--yes')).toEqual({ code: 0, stdout, stderr: '' });
+  const stderr = expect.stringMatching(
+    /^Warning: .* snapshot restic-\w+, which may be newer .* password .*\n$/,
+  );
+  expect(await cluster.troupe('volume', 'restore', '--yes')).toEqual({ code: 0, stdout, stderr });
   expect(await linesAtStart('db-0')).toBeGreaterThanOrEqual(written);
   await cluster.client.apply(claim('data', '1Gi', { storageClassName: 'troupe-local-path' }));
 });
