@@ -6,11 +6,12 @@ import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { inDocker } from '../../actors/node/drivers/network/in-docker.ts';
 import {
+  readWriter,
   recallWriter,
   saveWriter,
   withTwin,
 } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
-import { predatesCopy, readBootId } from '../../actors/node/drivers/storage/real-snapshots/writer-origin.ts';
+import { readBootId } from '../../actors/node/drivers/storage/real-snapshots/writer-origin.ts';
 import {
   isHeld,
   type WriterMemory,
@@ -24,8 +25,9 @@ import { orElse } from '../../schemas/errors.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 import { programPath } from '../supervision/roles.ts';
 import { isBackup } from './backup-file.ts';
+import { isInherited, memoryFilesOf } from './former-schedule.ts';
 import { readRepositoryConfig } from './repository/config.ts';
-import { twoWriters } from './two-writers.ts';
+import { holdNotice, twoWriters } from './two-writers.ts';
 
 /** The longest wait before the first backup, between looks at the clock, and before a retry. */
 const MAX_PAUSE_MS = 60_000;
@@ -97,12 +99,12 @@ export function backupSeries(
   if (!backups) return undefined;
   const prefix = `${encodeURIComponent(cluster)}@${encodeURIComponent(node)}-`;
   const directory = backups.directory ?? paths.backups;
-  const memoryFile = directory === paths.backups ? undefined : join(paths.directory, 'made-backups.json');
+  const memoryFile = directory === paths.backups ? undefined : memoryFilesOf(paths).backups;
   const memory = {
     memoryFile,
     lastBackupFile: join(paths.directory, 'last-backup.json'),
     unsavedMarks: new Set<string>(),
-    uploadsMemoryFile: join(paths.directory, 'made-uploads.json'),
+    uploadsMemoryFile: memoryFilesOf(paths).uploads,
     lastUploadFile: join(paths.directory, 'last-upload.json'),
   };
   return { ...backups, directory, prefix, inUse: new Set(), ...memory };
@@ -148,11 +150,8 @@ export async function recallFiles(
   }
   const present = [...marks].flatMap(([{ path }, mark]) => [mark, basename(path)]);
   const times = complete.map(({ takenAt }) => takenAt);
-  // COMPAT(0.9.0): it leaves no memory that would show a copy.
-  const isInherited =
-    ![series.memoryFile, series.lastBackupFile].some((file) => existsSync(file)) &&
-    predatesCopy(dirname(series.memoryFile), times);
-  const recalled = recallWriter(series.memoryFile, series.directory, isInherited ? [] : present);
+  const adopted = isInherited(series.memoryFile, times) ? [] : present;
+  const recalled = recallWriter(series.memoryFile, series.directory, adopted);
   const memory = withMarks(recalled, [...series.unsavedMarks]);
   const made = new Set(memory.made);
   const own = [...marks.keys()].filter((one) => made.has(marks.get(one)!) || made.has(basename(one.path)));
@@ -193,7 +192,7 @@ async function saveUnsavedMarks(series: BackupSeries): Promise<void> {
 
 /** Adopts the backups of an earlier release at the start, before a clone of this computer can add its own. */
 async function adoptBackups(series: BackupSeries): Promise<void> {
-  if (!series.memoryFile || existsSync(series.memoryFile)) return;
+  if (!series.memoryFile || readWriter(series.memoryFile)?.place) return;
   const { own, memory } = await recallFiles(series);
   // An empty directory may be a share that is not mounted yet.
   if (own.length > 0) await saveWriter(series.memoryFile, memory!).catch(() => {});
@@ -256,6 +255,8 @@ export async function runBackupSchedule(
       const memory = await remember(series, file, log);
       await giveToFolderOwner(file);
       log(`saved a backup to ${file}`);
+      const notice = holdNotice(memory);
+      if (notice) log(notice);
       const twin = series.memoryFile && twoWriters(series.memoryFile, 'directory');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
       else if (memory?.twinName === undefined) await prune(series, file, memory);

@@ -1,6 +1,16 @@
-// The warning of a backup schedule that has found a twin.
+// What a backup schedule says when it has found a twin, or waits for one.
 import { readWriter } from '../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
+import type { WriterMemory } from '../../actors/node/ports/writer-memory.ts';
+import { timestamp } from '../../schemas/time.ts';
 import { shellWord } from '../printed-command.ts';
+
+export function holdNotice(memory: WriterMemory | undefined): string | undefined {
+  if (!memory?.hold || memory.twinName !== undefined) return undefined;
+  return (
+    `the schedule has changed after a reboot or an upgrade, so the earlier backups in ${memory.place} ` +
+    `stay until ${timestamp(memory.hold.until)}, in case this machine is a clone`
+  );
+}
 
 /** Undefined unless the memory in `file` has a twin. Only backups in a repository have their writer's name. */
 export function twoWriters(

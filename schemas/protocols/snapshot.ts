@@ -58,7 +58,16 @@ export type SnapshotAnswer = t.TypeOf<typeof SnapshotAnswer>;
 
 /** `unsnapshot`: deletes a snapshot. Succeeds if the snapshot no longer exists. */
 export const RemoveSnapshot = t.intersection(
-  [t.type({ name: t.string, driver: t.string, handle: t.string }), t.partial({ secrets })],
+  [
+    t.type({ name: t.string, driver: t.string, handle: t.string }),
+    t.partial({
+      secrets,
+      adopts: meta(
+        t.boolean,
+        'The cluster has recorded a second writer. The node adopts its snapshots of the volume, and deletes nothing.',
+      ),
+    }),
+  ],
   'RemoveSnapshot',
 );
 export type RemoveSnapshot = t.TypeOf<typeof RemoveSnapshot>;

@@ -8,6 +8,8 @@ const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 const UUID = '/sys/class/dmi/id/product_uuid';
 const SERIAL = '/sys/firmware/devicetree/base/serial-number';
 
+const { readFileSync, statSync } = fs;
+
 export function fakeMachine(directory: string) {
   const texts: Record<string, string> = {
     [MACHINE_ID]: 'one',
@@ -16,7 +18,6 @@ export function fakeMachine(directory: string) {
     [SERIAL]: '',
   };
   const times: Record<string, object> = { [MACHINE_ID]: { mtimeMs: 1 }, [directory]: { birthtimeMs: 2 } };
-  const { readFileSync, statSync } = fs;
   jest
     .spyOn(fs, 'readFileSync')
     .mockImplementation((path: any, options) => texts[path] ?? readFileSync(path, options));

@@ -212,7 +212,7 @@ test.each([
   ['with its memory', true],
   ['from 0.9', false],
 ])(
-  'a copy of a directory %s reports the snapshots of its original, which takes no more',
+  'a copy of a directory %s deletes no snapshot of its original, and both report the other',
   async (_title, hasMemory) => {
     const repository = join(root, `copies-${hasMemory}`);
     await restic(repository, ['init']);
@@ -229,12 +229,20 @@ test.each([
       secrets: PASSWORD,
       tags: [`volume=${volume}`],
     };
-    await first.storage.snapshot({ ...request, name: 'original' });
+    const { handle } = (await first.storage.snapshot({ ...request, name: 'original' })) as any;
     shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
     if (!hasMemory) shell(to, `rm -r .taken-${volume}`);
     const copy = new ResticSnapshots(dirname(to), systemClock());
+    const removal = { name: 'original', driver: LOCAL_PATH, handle, secrets: PASSWORD };
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
     expect(await copy.take({ ...request, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
     expect(await copy.take({ ...request, name: 'resumed' }, pauseNothing)).not.toHaveProperty('hasTwin');
+    const count = () => readdirSync(join(repository, 'snapshots')).length;
+    await expect(first.storage.unsnapshot(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    await first.storage.unsnapshot({ ...removal, adopts: true });
+    expect(count()).toBe(3);
+    await first.storage.unsnapshot(removal);
+    expect(count()).toBe(2);
   },
 );
 

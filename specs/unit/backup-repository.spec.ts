@@ -13,6 +13,7 @@ import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { type ClusterPlan, readPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { type BackupSeries, backupSeries, scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
+import { recordFormerSchedule } from '../../daemon/store/former-schedule.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
 import {
   backupsIn,
@@ -308,22 +309,40 @@ describe('a cloned machine', () => {
     expect(minutes()).toEqual([14]);
   });
 
-  test.each(['copyDirectory', 'newMachineId'] as const)(
-    'that is upgraded from 0.9 after %s keeps the backups of its original, until it is told to resume',
-    async (change) => {
+  describe('that is upgraded from 0.9', () => {
+    async function upgrade(change: 'reboot' | 'copyDirectory' | 'newMachineId'): Promise<string> {
       const directory = machine();
-      const fake = fakeMachine(directory);
-      all = [11, 10].map((minute) => stored(nameAt(minute), { takenAt: minute * 60_000 }));
       const uploaded = { path: nameAt(11), takenAt: 11 * 60_000 };
       fs.writeFileSync(join(directory, 'backups/dev@n1-upload.json'), JSON.stringify({ uploaded }));
-      fake[change]();
-      await upload(directory, 12, 13);
-      expect(minutes()).toEqual([10, 11, 12, 13]);
-      fs.rmSync(join(directory, 'made-uploads.json'));
-      await upload(directory, 14);
-      expect(minutes()).toEqual([13, 14]);
-    },
-  );
+      fakeMachine(directory)[change]();
+      await start(directory);
+      return directory;
+    }
+    const start = (directory: string, paths = statePaths(directory)) =>
+      recordFormerSchedule(paths, readPlan(paths), readPlan(paths));
+    beforeEach(() => {
+      all = [11, 10].map((minute) => stored(nameAt(minute), { takenAt: minute * 60_000 }));
+    });
+
+    test('after a reboot rotates its backups', async () => {
+      await upload(await upgrade('reboot'), 12, 13);
+      expect(minutes()).toEqual([12, 13]);
+    });
+
+    test.each(['copyDirectory', 'newMachineId'] as const)(
+      'after %s deletes nothing in any trial, until it is told to resume',
+      async (change) => {
+        await upload(await upgrade(change), 12, 13);
+        const directory = await upgrade(change);
+        await upload(directory, 14);
+        expect(minutes()).toEqual([10, 11, 12, 13, 14]);
+        fs.rmSync(join(directory, 'made-uploads.json'));
+        await start(directory);
+        await upload(directory, 15);
+        expect(minutes()).toEqual([14, 15]);
+      },
+    );
+  });
 
   test.each([
     ['rotates the backups that it made with 0.9', 11, [12, 13]],

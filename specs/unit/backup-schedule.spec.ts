@@ -13,6 +13,7 @@ import {
   runBackupSchedule,
 } from '../../daemon/store/backup-schedule.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
+import { recordFormerSchedule } from '../../daemon/store/former-schedule.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { CHANGES_OF_MACHINE, disguiseCopy, fakeMachine } from '../support/fake-machine.ts';
@@ -122,14 +123,15 @@ describe('a clone and its original with a shared directory', () => {
 
   test('a copy from 0.9 keeps the backups of its original, until it is told to resume', async () => {
     const machine = fakeMachine(paths.directory);
-    writePlan(paths, shared());
     fs.mkdirSync(shared().backups.directory);
     const old = join(shared().backups.directory, 'dev@n1-20200101T000000Z.backup');
     fs.writeFileSync(old, CONTENT);
     machine.copyDirectory();
+    await recordFormerSchedule(paths, shared(), shared());
     await run(0, 25, on(paths));
     expect(names()).toEqual([basename(old), ...[1, 11, 21].map(nameAt)]);
     fs.rmSync(join(paths.directory, 'made-backups.json'));
+    await recordFormerSchedule(paths, shared(), shared());
     await run(26, 35, on(paths));
     expect(names()).toEqual([21, 31].map(nameAt));
   });
@@ -146,7 +148,23 @@ describe('a clone and its original with a shared directory', () => {
       machine.reboot();
       await run(20, 25, faster());
       machine.reboot();
-      await run(26, 31, faster());
+      const lines: string[] = [];
+      await run(26, 31, { ...faster(), log: (line) => lines.push(line) });
+      expect(lines).toContainEqual(
+        expect.stringMatching(/earlier backups .* stay until 2030-01-01T00:41:00Z/),
+      );
+      expect(names()).toEqual([1, 11, ...soon].map(nameAt));
+      await run(31, 41, faster());
+      expect(names()).toEqual(later.map(nameAt));
+    });
+
+    test('an upgrade from 0.9 keeps them for that time too', async () => {
+      fakeMachine(paths.directory);
+      fs.mkdirSync(shared().backups.directory);
+      for (const name of [1, 11].map(nameAt))
+        fs.writeFileSync(join(shared().backups.directory, name), CONTENT);
+      await recordFormerSchedule(paths, shared(), shared());
+      await run(20, 31, faster());
       expect(names()).toEqual([1, 11, ...soon].map(nameAt));
       await run(31, 41, faster());
       expect(names()).toEqual(later.map(nameAt));

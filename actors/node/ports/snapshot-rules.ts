@@ -57,13 +57,31 @@ export function marksOf(catalogue: Catalogue, volume: string): string[] {
   return matching(catalogue, `volume=${volume}`).flatMap(({ tags }) => tagValue(tags, 'name') ?? []);
 }
 
+export interface VolumeWriter {
+  readonly memory: WriterMemory;
+  /** The marks of the volume's snapshots in the repository. */
+  readonly present: string[];
+  save(memory: WriterMemory): unknown;
+}
+
+/** Call before a deletion. Errors: `REFUSED` with `hasTwin`, until the cluster has asked for {@link adoptSnapshots}. */
+export function checkSoleWriter({ memory, present }: VolumeWriter): void {
+  if (!hasForeign(memory, present)) return;
+  const message = 'the repository has two writers: this node has not taken all snapshots of the volume';
+  throw new TroupeError('REFUSED', message, { details: { hasTwin: true } });
+}
+
+export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {
+  await save(withMarks(memory, present));
+}
+
 /**
  * Runs `store` with the request, which gets a tag if the volume has a twin. The tag reports the twin to the cluster,
  * also if an answer is lost, so the node then adopts the twin's snapshots. Only a later one is reported again.
  */
 export async function storeAsWriter<T>(
   request: TakeSnapshot,
-  { memory, present, save }: { memory: WriterMemory; present: string[]; save(memory: WriterMemory): unknown },
+  { memory, present, save }: VolumeWriter,
   store: (request: TakeSnapshot) => Promise<T>,
 ): Promise<T> {
   await save(withMarks(memory, [request.name]));

@@ -43,7 +43,8 @@ export function recall(
   present: readonly string[],
 ): WriterMemory {
   if (saved && isCopy(saved, writer)) return { ...writer, made: [] };
-  if (saved?.place !== writer.place) return { ...writer, made: present };
+  if (saved?.place !== writer.place)
+    return { ...writer, made: present, schedule: saved?.schedule, hold: saved?.hold };
   const stored = new Set(present);
   const firstRecent = saved.made.length - RECENT_MARKS;
   return {

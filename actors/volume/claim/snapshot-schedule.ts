@@ -70,19 +70,22 @@ export function contentOf(
 }
 
 /**
- * A host that starts may be on a clone, whose snapshots are the original's too. A node looks for a twin only when it
- * takes a snapshot, so none expires before that. After a change of the schedule, which the original does not have, they
- * wait until a running original must have taken one. `good` is newest first.
+ * A host that starts may be on a clone with all identifiers of its original, which shows only when that takes a
+ * snapshot. On the same schedule, the clone deletes only what the original deletes too. After a change, the snapshots
+ * up to `before` wait until a running original must have taken one. `good` is newest first.
  */
-function heldSnapshots(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number): VolumeSnapshot[] {
+function holdsOf(
+  good: VolumeSnapshot[],
+  claim: VolumeClaim,
+  startedAt: number,
+): { before: number; until: number }[] {
   const rotationOf = (object: KubeObject) => JSON.stringify(rotationAnnotationsOf(object));
-  return [...groupBy(good, rotationOf)].flatMap(([rotation, snapshots]) => {
-    const last = snapshots[0]!;
-    if (createdAt(last) >= startedAt) return [];
-    const former = rotation === rotationOf(claim) ? undefined : snapshotScheduleOf(last);
+  return [...groupBy(good, rotationOf)].flatMap(([rotation, [last]]) => {
+    const former = snapshotScheduleOf(last!);
+    if (!former || rotation === rotationOf(claim) || createdAt(last!) >= startedAt) return [];
     // The second time is for the original's upload.
-    const until = former && nextTime(former, dueAfter(last, claim, former), createdAt(claim));
-    return createdAt(good[0]!) < Math.max(startedAt, until ?? 0) ? snapshots : [];
+    const until = nextTime(former, dueAfter(last, claim, former), createdAt(claim)) ?? 0;
+    return [{ before: createdAt(last!), until }];
   });
 }
 
@@ -105,13 +108,17 @@ function planFor(key: string, table: StorageTable, nowMs: number) {
     return content && twoWritersOf(content, table);
   };
   const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
-  const held = new Set(heldSnapshots(local, claim.object, startTimes.get(table)!));
+  const holds = holdsOf(local, claim.object, startTimes.get(table)!).filter(({ until }) => until > nowMs);
+  const isHeld = (snapshot: VolumeSnapshot) => holds.some(({ before }) => createdAt(snapshot) <= before);
   return {
     twoWriters: good[0] && twinOf(good[0]),
+    heldUntil: holds.length > 0 ? Math.max(...holds.map(({ until }) => until)) : undefined,
+    // COMPAT(0.9.0): its snapshots do not record their schedule.
+    unrecorded: local.slice(0, 1).find((snapshot) => !snapshotScheduleOf(snapshot)),
     className: schedule.className,
     dueAt: isRunning ? Number.POSITIVE_INFINITY : dueAfter(newest, claim.object, schedule),
     expired: [
-      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot) && !held.has(snapshot)),
+      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot) && !isHeld(snapshot)),
       ...older.filter(({ status }) => !status?.readyToUse && status?.error),
     ],
   };
@@ -121,8 +128,9 @@ export function observeSchedule({ self, view, nowMs, requeueIn }: ObserveScope) 
   const plan = planFor(keyOf(self), storageTableOf(view), nowMs);
   if (!plan) return undefined;
   const waitMs = plan.dueAt - nowMs;
-  const hasWork = waitMs <= 0 || plan.expired.length > 0;
-  requeueIn(hasWork ? RETRY_MS : Math.min(waitMs, MAX_WAIT_MS));
+  const hasWork = waitMs <= 0 || plan.expired.length > 0 || plan.unrecorded;
+  const heldMs = (plan.heldUntil ?? Number.POSITIVE_INFINITY) - nowMs;
+  requeueIn(hasWork ? RETRY_MS : Math.min(waitMs, heldMs, MAX_WAIT_MS));
   return hasWork ? { type: 'claim.snapshotsDue' } : undefined;
 }
 
@@ -134,17 +142,29 @@ export const syncSnapshots: PerformEffect<VolumeClaim> = async (_params, scope) 
   const plan = planFor(keyOf(self), table, world.clock.now());
   if (!plan) return undefined;
   const report =
-    (verb: 'create' | 'delete', { metadata }: VolumeSnapshot) =>
+    (verb: 'create' | 'annotate' | 'delete', { metadata }: VolumeSnapshot) =>
     (error: unknown) => {
-      if (verb === 'delete' && hasCode(error, 'NOT_FOUND', 'CONFLICT')) return;
+      if (verb !== 'create' && hasCode(error, 'NOT_FOUND', 'CONFLICT')) return;
       const message = `Failed to ${verb} snapshot ${metadata.name}: ${asTroupeError(error).message}`;
       scope.recordEvent({ type: 'Warning', reason: 'SnapshotScheduleFailed', message });
     };
+  if (plan.unrecorded) {
+    const body = { metadata: { annotations: rotationAnnotationsOf(scope.object) } };
+    await scope
+      .ask(idOf(plan.unrecorded), { type: 'object.patch', body })
+      .catch(report('annotate', plan.unrecorded));
+  }
   for (const snapshot of plan.expired) await expire(snapshot, scope).catch(report('delete', snapshot));
   if (plan.dueAt > world.clock.now()) return undefined;
   const warning = scheduleWarning(scope.object, table);
   if (warning) scope.recordEvent({ type: 'Warning', ...warning });
   if (plan.twoWriters) scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: plan.twoWriters });
+  if (plan.heldUntil) {
+    const message =
+      `the schedule has changed since the host started, ` +
+      `so earlier snapshots stay until ${timestamp(plan.heldUntil)}, in case this machine is a clone`;
+    scope.recordEvent({ type: 'Normal', reason: 'SnapshotsHeld', message });
+  }
   const body = buildSnapshot(scope.object, plan.className, world.clock.now());
   await scope.ask(idOf(body), { type: 'object.create', body }).catch(report('create', body));
   return undefined;

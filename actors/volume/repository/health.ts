@@ -70,10 +70,14 @@ const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
   'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
   `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
 
-/** Call before the snapshot that has found the twin is ready, because that makes an older one expire. */
-export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<void> {
+/**
+ * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to false
+ * if the repository has no class.
+ */
+export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<boolean> {
   const annotations = { [TWO_WRITERS]: timestamp(scope.world.clock.now()) };
-  for (const one of classesOf(repositoryOf(scope.object), storageTableOf(scope.view))) {
+  const classes = classesOf(repositoryOf(scope.object), storageTableOf(scope.view));
+  for (const one of classes) {
     await scope.ask(
       { plural: 'volumesnapshotclasses', namespace: '', name: one.metadata.name },
       { type: 'object.patch', body: { metadata: { annotations } } },
@@ -81,6 +85,7 @@ export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Pro
     );
     scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: twoWritersMessage(one) });
   }
+  return classes.length > 0;
 }
 
 /** Records the failure as damage, and makes a check due. Resolves to false if the repository has no class. */

@@ -15,6 +15,7 @@ import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.t
 import { originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
 import { clusterId, objectBucket, readPlainRecord } from '../../runtime/index.ts';
+import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { claimKey } from '../pod-claims.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
@@ -182,13 +183,25 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
   const refusal =
     readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
-  try {
+  const send = async (fields: { adopts?: true } = {}) => {
     const secrets = await readDriverSecrets(secretOfContent(object), scope);
-    const body = { name: driverNameFor(object), driver, handle, ...secrets };
-    const request = { target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer } as const;
-    return (await callProvisioner(request, scope)).done ? { type: 'content.removed' } : undefined;
+    const body = { name: driverNameFor(object), driver, handle, ...secrets, ...fields };
+    return callProvisioner({ target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer }, scope);
+  };
+  try {
+    return (await send()).done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
+    if (details.hasTwin) {
+      if (!(await recordTwoWriters(scope)))
+        return {
+          type: 'content.stuck',
+          message: `${message}. Create a VolumeSnapshotClass for the repository`,
+        };
+      // From now on only the annotation stops a deletion, so the view must have it.
+      await catchUp(scope);
+      await send({ adopts: true });
+    }
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };

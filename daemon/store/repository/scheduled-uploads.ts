@@ -10,7 +10,6 @@ import {
   saveWriter,
   withTwin,
 } from '../../../actors/node/drivers/storage/real-snapshots/writer-file.ts';
-import { predatesCopy } from '../../../actors/node/drivers/storage/real-snapshots/writer-origin.ts';
 import { isHeld, withMarks, withSchedule } from '../../../actors/node/ports/writer-memory.ts';
 import { writeDurably } from '../../../messaging/nats-server/durable-file.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -26,8 +25,9 @@ import {
   type ScheduleOptions,
   writerSchedule,
 } from '../backup-schedule.ts';
+import { isInherited } from '../former-schedule.ts';
 import type { Transfer } from '../saved-stream.ts';
-import { twoWriters } from '../two-writers.ts';
+import { holdNotice, twoWriters } from '../two-writers.ts';
 import {
   backupsOfSchedule,
   expiredBackups,
@@ -101,6 +101,8 @@ export async function runUploads(
     try {
       const warnings = await uploadRecorded(path).finally(() => series.inUse.delete(path));
       log(`uploaded ${path}`);
+      const notice = holdNotice(readWriter(series.uploadsMemoryFile));
+      if (notice) log(notice);
       const twin = twoWriters(series.uploadsMemoryFile, 'repository');
       if (twin) log(`${twin.found}; ${twin.remedy}`);
       status = { uploaded: { path, takenAt }, problem: warnings.join(' ') || undefined };
@@ -155,10 +157,8 @@ export async function uploadScheduled(
   const memoryFile = series.uploadsMemoryFile;
   const marks = stored.flatMap(({ mark }) => mark ?? []);
   const times = stored.map((one) => one.takenAt);
-  // COMPAT(0.9.0): it leaves no memory that would show a copy. After a twin's name, a user has deleted the memory.
-  const isInherited =
-    !readWriter(memoryFile) && !stored.some((one) => one.twinName) && predatesCopy(paths.directory, times);
-  const recalled = recallWriter(memoryFile, config.repository, isInherited ? [] : marks);
+  const isCopy = isInherited(memoryFile, times);
+  const recalled = recallWriter(memoryFile, config.repository, isCopy ? [] : marks);
   const known = withSchedule(recalled, writerSchedule(series), takenAt);
   const made = new Set(known.made);
   // COMPAT(0.9.0): its uploads have no mark, and it remembers only the last one.
@@ -166,7 +166,7 @@ export async function uploadScheduled(
     one.mark === undefined
       ? !uploaded || one.takenAt <= uploaded.takenAt || local.some(({ path }) => basename(path) === one.name)
       : made.has(one.mark);
-  const memory = !isInherited && stored.every(isMadeHere) ? known : withTwin(known);
+  const memory = !isCopy && stored.every(isMadeHere) ? known : withTwin(known);
   const earlier = backups.find((one) => isThisFile(one) && isMadeHere(one));
   const mark = randomUUID();
   await saveWriter(memoryFile, withMarks(memory, earlier ? [] : [mark]));

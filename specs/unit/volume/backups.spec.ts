@@ -9,6 +9,7 @@ import {
 } from '../../../actors/node/drivers/storage/memory-snapshots.ts';
 import { MemoryTree } from '../../../actors/node/drivers/volumes/memory-tree.ts';
 import { answerForHandle, pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
+import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { expiredOf } from '../../../actors/volume/claim/snapshot-retention.ts';
 import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
 import { listRepository } from '../../../cli/volumes/repository-listing.ts';
@@ -29,6 +30,7 @@ function list({ clock, api }: SnapshotWorld) {
   const session: any = { clock, io: {}, client: async () => api };
   return clock.until(listRepository(session, resticParameters(PARAMETERS)));
 }
+const ids = async (world: SnapshotWorld) => (await list(world)).snapshots.map(({ id }) => id);
 const health = (world: SnapshotWorld) => world.gauges('troupe_volume_repository_');
 const checkNow = (world: SnapshotWorld) =>
   world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/checked-at': null } } });
@@ -198,36 +200,51 @@ test('[long] the daily check finds damage, and a check without a result does not
   expect(health(world)).toEqual({ damaged: 1, check_failed: 1 });
 });
 
-describe('a host that has started', () => {
+describe('[long] a host that has started', () => {
   const SLOW = { 'troupe.dev/snapshot-schedule': '@every 5m', 'troupe.dev/snapshot-keep': '2' };
-  const ids = async (world: SnapshotWorld) => (await list(world)).snapshots.map(({ id }) => id);
+  const LOWER = { 'troupe.dev/snapshot-keep': '1' };
 
   test.each([
-    ['a lower retention', { 'troupe.dev/snapshot-keep': '1' }, 1],
-    ['a shorter interval', { 'troupe.dev/snapshot-schedule': '@every 1m' }, 2],
+    ['a lower retention', LOWER, 1, false],
+    ['a shorter interval', { 'troupe.dev/snapshot-schedule': '@every 1m' }, 2, false],
+    ['a lower retention after an upgrade from 0.9', LOWER, 1, true],
   ])(
-    '[long] keeps earlier snapshots despite %s, until an original must have taken one',
-    async (_title, annotations, kept) => {
+    'keeps earlier snapshots despite %s, until an original must have taken one',
+    async (_title, annotations, kept, isUpgrade) => {
       const world = await new SnapshotWorld().open(SLOW);
       await world.advanceSeconds(610);
-      const before = await ids(world);
-      expect(before).toHaveLength(2);
+      const { snapshots } = await list(world);
+      expect(snapshots).toHaveLength(2);
+      for (const { name } of isUpgrade ? snapshots : [])
+        await world.patch('volumesnapshots', name!, { metadata: { annotations: null } });
       await world.clock.until(world.firstHost.stop());
       await world.host('h2');
+      await world.advanceSeconds(10);
       await world.patch('persistentvolumeclaims', CLAIM, { metadata: { annotations } });
-      await world.advanceSeconds(550);
-      expect(await ids(world)).toEqual(expect.arrayContaining(before));
+      await world.advanceSeconds(540);
+      expect(await ids(world)).toEqual(expect.arrayContaining(snapshots.map(({ id }) => id)));
+      expect(String(await world.eventsOf(CLAIM))).toContain('earlier snapshots stay until');
       await world.advanceSeconds(60);
       expect(await ids(world)).toHaveLength(kept);
     },
   );
+
+  test('applies a lower retention in the end, although no new snapshot succeeds', async () => {
+    const world = await new SnapshotWorld().open(SLOW);
+    await world.advanceSeconds(610);
+    const full = jest
+      .spyOn(MemorySnapshots.prototype, 'take')
+      .mockRejectedValue(new VolumeProblem('no space left'));
+    await world.clock.until(world.firstHost.stop());
+    await world.host('h2');
+    await world.patch('persistentvolumeclaims', CLAIM, { metadata: { annotations: LOWER } });
+    await world.advanceSeconds(610);
+    full.mockRestore();
+    expect(await ids(world)).toHaveLength(1);
+  });
 });
 
-test("[long] after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
-  const world = await new SnapshotWorld().open(SCHEDULE);
-  await world.save('manual');
-  await world.advanceSeconds(125);
-  const before = (await list(world)).snapshots.map(({ id }) => id);
+async function takeOnClone(world: SnapshotWorld): Promise<void> {
   const volume = (await world.claim(CLAIM)).spec!.volumeName!;
   const clone = new MemoryTree();
   shareRepositories(clone, world);
@@ -239,6 +256,26 @@ test("[long] after a clone's snapshot of the same volume nothing is deleted, unt
     tags: originTags({ volume }),
   };
   await new MemorySnapshots(clone, () => 0).take(request as never, `/${volume}`, pauseNothing);
+}
+
+test('[long] a deletion finds a clone before the next snapshot does, and waits until the annotation is removed', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.save('manual');
+  await takeOnClone(world);
+  await world.remove('volumesnapshots', 'manual');
+  await world.advanceSeconds(120);
+  expect(await ids(world)).toHaveLength(2);
+  await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
+  await world.advanceSeconds(305);
+  expect(await ids(world)).toHaveLength(1);
+});
+
+test("[long] after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
+  const world = await new SnapshotWorld().open(SCHEDULE);
+  await world.save('manual');
+  await world.advanceSeconds(125);
+  const before = (await list(world)).snapshots.map(({ id }) => id);
+  await takeOnClone(world);
   await world.advanceSeconds(120);
   await world.remove('volumesnapshots', 'manual');
   await world.advanceSeconds(5);

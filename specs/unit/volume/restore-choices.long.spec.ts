@@ -210,7 +210,9 @@ test.each(['monday', 'unsaved'])(
 
 test('--yes stops if the newest snapshot is gone from the repository', async () => {
   const [, [id]] = (await listed()) as [unknown, string[]];
-  new MemorySnapshots(world.nodes.get('n1')!.machine.volumes.tree, () => 0).remove(`/backups#${id}`);
+  await new MemorySnapshots(world.nodes.get('n1')!.machine.volumes.tree, () => 0).remove({
+    handle: `/backups#${id}`,
+  } as never);
   await expectRefusal(`restore ${CLAIM} ${LATER} --yes`, 'the newer snapshot tuesday');
   await world.startNode('n2');
   await world.loseNode('n1');

@@ -67,7 +67,7 @@ export class StorageRequestHandler {
       }
       case 'unsnapshot': {
         const request = readUnsnapshot(body);
-        return this.runOperation(`unsnapshot ${request.name}`, async () => {
+        return this.runOperation(`${request.adopts ? 'adopt' : 'unsnapshot'} ${request.name}`, async () => {
           await driver.unsnapshot(request);
           return { done: true };
         });

@@ -3,16 +3,19 @@
 import { sha256 } from '../../../../messaging/system/digest.ts';
 import type {
   CheckRepository,
+  RemoveSnapshot,
   SnapshotAnswer,
   TakeSnapshot,
 } from '../../../../schemas/protocols/snapshot.ts';
 import { isTag, PRUNE_FAILED, parseHandle, resticParameters } from '../../../../schemas/volume/restic.ts';
-import type { Catalogue, StoredSnapshot } from '../../../../schemas/volume/snapshot-tags.ts';
+import { type Catalogue, type StoredSnapshot, tagValue } from '../../../../schemas/volume/snapshot-tags.ts';
 import {
+  adoptSnapshots,
   answerFor,
   answerForHandle,
   checkReadable,
   checkRepositorySecret,
+  checkSoleWriter,
   failedPrune,
   failedVerification,
   marksOf,
@@ -21,6 +24,7 @@ import {
   selectSnapshot,
   storeAsWriter,
   tagsOf,
+  type VolumeWriter,
 } from '../../ports/snapshot-rules.ts';
 import type { PausePods } from '../../ports/storage.ts';
 import { missingPath } from '../../ports/storage-rules.ts';
@@ -78,12 +82,16 @@ export class MemorySnapshots {
     const earlier = this.find(repository, nameTag(request.name));
     if (earlier) return answerFor(repository, earlier);
     if (!this.tree.lstat(path)) throw missingPath(path);
-    const present = marksOf(this.catalogue(repository), path.split('/').at(-1)!);
-    const key = `${path} ${repository}`;
+    const writer = this.writerOf(path.split('/').at(-1)!, repository);
+    return storeAsWriter(request, writer, (tagged) => this.store(tagged, path, pausePods));
+  }
+
+  private writerOf(volume: string, repository: string): VolumeWriter {
+    const present = marksOf(this.catalogue(repository), volume);
+    const key = `${volume} ${repository}`;
     const saved = memories.get(this.tree) ?? memories.set(this.tree, new Map()).get(this.tree)!;
     const memory = recall(saved.get(key), { place: repository, computer: '' }, present);
-    const writer = { memory, present, save: (one: WriterMemory) => saved.set(key, one) };
-    return storeAsWriter(request, writer, (tagged) => this.store(tagged, path, pausePods));
+    return { memory, present, save: (one) => saved.set(key, one) };
   }
 
   private async store(request: TakeSnapshot, path: string, pausePods: PausePods): Promise<SnapshotAnswer> {
@@ -120,11 +128,14 @@ export class MemorySnapshots {
     for (const [relative, node] of entries) this.tree.put(path + relative, { ...node });
   }
 
-  remove(handle: string): void {
+  async remove({ handle, adopts }: RemoveSnapshot): Promise<void> {
     const { repository, selector } = parseHandle(handle);
     if (isTag(selector)) return;
     checkReadable(repository, this.catalogue(repository), selector);
     const stored = this.find(repository, selector);
+    const writer = this.writerOf(tagValue(stored?.tags ?? [], 'volume') ?? '', repository);
+    if (adopts) return adoptSnapshots(writer);
+    checkSoleWriter(writer);
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);
     if (damage) throw failedPrune(`${PRUNE_FAILED}: ${damage}`);

@@ -86,9 +86,9 @@ export class MemoryStorage implements Storage {
     return this.snapshots.take(request, path, pausePods);
   }
 
-  async unsnapshot({ driver, handle }: Parameters<Storage['unsnapshot']>[0]): Promise<void> {
-    if (driver !== LOCAL_PATH) throw unknownDriver(driver);
-    this.snapshots.remove(handle);
+  async unsnapshot(request: Parameters<Storage['unsnapshot']>[0]): Promise<void> {
+    if (request.driver !== LOCAL_PATH) throw unknownDriver(request.driver);
+    await this.snapshots.remove(request);
   }
 
   async checkRepository(request: CheckRepository): Promise<string | undefined> {

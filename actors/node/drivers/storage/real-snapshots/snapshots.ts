@@ -2,9 +2,9 @@
 // uploads that copy after the pods continue, so their pause depends on neither restic nor the network. Only a complete
 // copy is uploaded, so every snapshot in the repository is one moment of its volume.
 
-import { constants } from 'node:fs';
+import { constants, lstatSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
@@ -15,11 +15,13 @@ import type {
   TakeSnapshot,
 } from '../../../../../schemas/protocols/snapshot.ts';
 import { isTag, parseHandle, resticParameters } from '../../../../../schemas/volume/restic.ts';
-import type { Catalogue } from '../../../../../schemas/volume/snapshot-tags.ts';
+import { type Catalogue, tagValue } from '../../../../../schemas/volume/snapshot-tags.ts';
 import {
+  adoptSnapshots,
   answerFor,
   answerForHandle,
   checkReadable,
+  checkSoleWriter,
   failedPrune,
   failedVerification,
   marksOf,
@@ -28,11 +30,11 @@ import {
   selectSnapshot,
   storeAsWriter,
   tagsOf,
+  type VolumeWriter,
 } from '../../../ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import type { WriterMemory } from '../../../ports/writer-memory.ts';
 import { whileAnswering } from '../../files/real-shares.ts';
 import {
   copyFile,
@@ -59,7 +61,7 @@ import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
 import { readWriter, recallWriter, saveWriter } from './writer-file.ts';
-import { predatesCopy } from './writer-origin.ts';
+import { predatesOrigin } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
 const DATA = 'data';
@@ -104,7 +106,7 @@ export class ResticSnapshots {
     const [earlier] = matching(catalogue, nameTag(name));
     const copyPercent = earlier
       ? undefined
-      : await this.inTurn(() => this.store(source.volumeHandle, catalogue, request, pausePods));
+      : await this.inTurn(() => this.store(this.entryOf(source.volumeHandle), catalogue, request, pausePods));
     const stored = earlier ?? matching(await restic.list(), nameTag(name))[0];
     if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
     const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
@@ -116,13 +118,17 @@ export class ResticSnapshots {
     throw failedVerification(cause);
   }
 
-  async remove({ handle, secrets }: RemoveSnapshot): Promise<void> {
+  async remove(request: RemoveSnapshot): Promise<void> {
+    const { handle, secrets, adopts } = request;
     const { repository, selector } = parseHandle(handle);
     // A tag was never resolved to a snapshot, and would name another one at each attempt.
     if (isTag(selector)) return;
     const failure = await this.deletions(async () => {
       const catalogue = await this.read(repository, selector, secrets);
       checkReadable(repository, catalogue, selector);
+      const volume = tagValue(matching(catalogue, selector)[0]?.tags ?? [], 'volume');
+      if (volume) await this.checkWriter(volume, request);
+      if (adopts) return undefined;
       for (const { id } of matching(catalogue, selector))
         await this.restic(repository, secrets).forget(id, this.inTurn);
       // If the snapshot is already gone, the prune of an earlier attempt may have failed.
@@ -192,24 +198,42 @@ export class ResticSnapshots {
 
   /** Resolves as {@link upload} does. */
   private async store(
-    volume: string,
+    entry: string,
     catalogue: Catalogue,
     request: TakeSnapshot,
     pausePods: PausePods,
   ): Promise<number> {
-    const entry = entryOf(this.directory, { name: volume, provisioner: LOCAL_PATH });
     const path = dataOf(entry);
     if (!(await isPresent(path))) throw missingPath(path);
-    const { repository } = resticParameters(request.parameters);
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
+    const writer = this.writerOf(entry, resticParameters(request.parameters).repository, catalogue);
+    return storeAsWriter(request, writer, (tagged) => this.upload(path, tagged, pausePods));
+  }
+
+  private entryOf(name: string): string {
+    return entryOf(this.directory, { name, provisioner: LOCAL_PATH });
+  }
+
+  /** Only the node with the volume knows which snapshots of it are its own. */
+  private async checkWriter(volume: string, { handle, secrets, adopts }: RemoveSnapshot): Promise<void> {
+    const { repository } = parseHandle(handle);
+    const entry = this.entryOf(volume);
+    if (!lstatSync(entry, { throwIfNoEntry: false })) return;
+    const catalogue = await this.restic(repository, secrets, cacheOf(this.directory)).list();
+    if (!adopts) return checkSoleWriter(this.writerOf(entry, repository, catalogue));
+    await mkdir(takenSnapshotsOf(entry), { recursive: true });
+    await this.inTurn(() => adoptSnapshots(this.writerOf(entry, repository, catalogue)));
+  }
+
+  private writerOf(entry: string, repository: string, catalogue: Catalogue): VolumeWriter {
+    const volume = basename(entry);
     const file = join(takenSnapshotsOf(entry), `${sha256(repository)}.json`);
-    const save = (memory: WriterMemory) => saveWriter(file, memory);
     const present = marksOf(catalogue, volume);
     const times = matching(catalogue, `volume=${volume}`).map(({ takenAt }) => takenAt);
     // COMPAT(0.9.0): it leaves no memory that would show a copy.
-    const isInherited = !readWriter(file) && predatesCopy(dirname(entry), times);
-    const writer = { memory: recallWriter(file, repository, isInherited ? [] : present), present, save };
-    return storeAsWriter(request, writer, (tagged) => this.upload(path, tagged, pausePods));
+    const isInherited = !readWriter(file) && predatesOrigin(dirname(entry), times);
+    const memory = recallWriter(file, repository, isInherited ? [] : present);
+    return { memory, present, save: (changed) => saveWriter(file, changed) };
   }
 
   /** Resolves to the percentage of its room that the copy took. */

@@ -1,7 +1,6 @@
 // What tells a copy of a writer's computer, or of its directory, from the original.
-import { lstatSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { join } from 'node:path';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
 import { orElse } from '../../../../../schemas/errors.ts';
 import type { WriterOrigin } from '../../../ports/writer-memory.ts';
@@ -32,13 +31,9 @@ export function originOf(directory: string): WriterOrigin {
   };
 }
 
-/**
- * Whether one of `times` is from before `directory` was copied, or its computer cloned. Those events show in a file
- * that is older than the directory, or than the machine ID.
- */
-export function predatesCopy(directory: string, times: readonly number[]): boolean {
-  const clonedAt = readText(MACHINE_ID) ? statSync(MACHINE_ID).mtimeMs : 0;
-  const copiedAt = Math.max(bornAt(directory) ?? 0, clonedAt);
-  const isOlder = (name: string) => orElse(false, () => lstatSync(join(directory, name)).mtimeMs < copiedAt);
-  return times.some((time) => time < copiedAt) && orElse([], () => readdirSync(directory)).some(isOlder);
+/** Whether one of `times` is from before `directory` was created, or before the computer got its machine ID. */
+export function predatesOrigin(directory: string, times: readonly number[]): boolean {
+  const identifiedAt = readText(MACHINE_ID) ? statSync(MACHINE_ID).mtimeMs : 0;
+  const since = Math.max(bornAt(directory) ?? 0, identifiedAt);
+  return times.some((time) => time < since);
 }
