@@ -19,6 +19,7 @@ import {
   contentFlags,
   runBackupSchedule,
 } from '../store/backup-schedule.ts';
+import { recordFormerSchedule } from '../store/former-schedule.ts';
 import { runUploads } from '../store/repository/scheduled-uploads.ts';
 import { keepLogsBounded } from './log-rotation.ts';
 import { keepRunning, type RestartOptions, type SupervisedProcess } from './restart-loop.ts';
@@ -64,6 +65,10 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
   }
   const untilAllowed = () => member.untilStoreIsReady(options.signal);
   for (const child of supervisedRoles(options)) loops.push(keepRunning(child, options, false, untilAllowed));
+  // systemd starts the supervisor without the checks of `troupe up`, so the plan can still be that of 0.9.
+  await recordFormerSchedule(paths, plan, plan).catch(({ message }: Error) =>
+    options.log(`cannot record the backup schedule: ${message}`),
+  );
   const series = backupSeries(paths, plan);
   if (series)
     loops.push(

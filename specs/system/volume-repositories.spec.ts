@@ -199,8 +199,10 @@ test('a node reports a snapshot of its volume that it has not taken, once', asyn
   const reports: string[] = [];
   for (const name of ['a1', 'b1', 'a2', 'a2', 'a3', 'b2']) {
     const { storage } = name.startsWith('a') ? first : second;
-    if ('hasTwin' in (await storage.snapshot({ ...request, name, tags: ['volume=cloned'] })))
-      reports.push(name);
+    const answer: any = await storage.snapshot({ ...request, name, tags: ['volume=cloned'] });
+    if (!answer.hasTwin) continue;
+    reports.push(name);
+    await storage.unsnapshot({ ...request, name, handle: answer.handle, adopts: true });
   }
   // A node without a memory adopts the snapshots that exist, as after an upgrade.
   expect(reports).toEqual(['a2', 'a2', 'b2']);
@@ -236,6 +238,8 @@ test.each([
     const removal = { name: 'original', driver: LOCAL_PATH, handle, secrets: PASSWORD };
     await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
     expect(await copy.take({ ...request, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    await copy.remove({ ...removal, adopts: true });
     expect(await copy.take({ ...request, name: 'resumed' }, pauseNothing)).not.toHaveProperty('hasTwin');
     const count = () => readdirSync(join(repository, 'snapshots')).length;
     await expect(first.storage.unsnapshot(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
@@ -245,6 +249,28 @@ test.each([
     expect(count()).toBe(2);
   },
 );
+
+test('a copy that has deleted a volume still keeps the snapshots of its original', async () => {
+  const repository = join(root, 'deleted-copy');
+  await restic(repository, ['init']);
+  const [from, to] = [dirname(await provision(first, 'gone')), join(root, 'copy-gone/local-path')];
+  const parameters = { repository, secret: 'default/restic' };
+  const request = { name: 'gone', driver: LOCAL_PATH, secrets: PASSWORD };
+  const taken: any = await first.storage.snapshot({
+    ...request,
+    source: { volumeHandle: 'gone' },
+    parameters,
+    tags: ['volume=gone'],
+  });
+  shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}; rm -r ${to}/gone`);
+  const copy = new ResticSnapshots(dirname(to), systemClock());
+  await copy.forgetVolume(join(to, 'gone'));
+  const removal = { ...request, handle: taken.handle };
+  await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+  await copy.remove({ ...removal, adopts: true });
+  expect(existsSync(join(to, '.taken-gone'))).toBe(false);
+  expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(1);
+});
 
 test('a deletion removes the lock of a killed restic, no command line has the password, and damage restores nothing', async () => {
   const path = await provision(first, 'damaged');

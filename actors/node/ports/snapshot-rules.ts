@@ -71,13 +71,14 @@ export function checkSoleWriter({ memory, present }: VolumeWriter): void {
   throw new TroupeError('REFUSED', message, { details: { hasTwin: true } });
 }
 
+/** Call once the cluster has recorded the twin. Only a later snapshot of that is reported again. */
 export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {
   await save(withMarks(memory, present));
 }
 
 /**
  * Runs `store` with the request, which gets a tag if the volume has a twin. The tag reports the twin to the cluster,
- * also if an answer is lost, so the node then adopts the twin's snapshots. Only a later one is reported again.
+ * also if an answer is lost.
  */
 export async function storeAsWriter<T>(
   request: TakeSnapshot,
@@ -85,10 +86,7 @@ export async function storeAsWriter<T>(
   store: (request: TakeSnapshot) => Promise<T>,
 ): Promise<T> {
   await save(withMarks(memory, [request.name]));
-  if (!hasForeign(memory, present)) return store(request);
-  const result = await store({ ...request, tags: [...(request.tags ?? []), TWIN] });
-  await save(withMarks(memory, [...present, request.name]));
-  return result;
+  return store(hasForeign(memory, present) ? { ...request, tags: [...(request.tags ?? []), TWIN] } : request);
 }
 
 export function tagsOf({ name, claim, tags = [] }: TakeSnapshot, pausedMs: number): string[] {

@@ -56,7 +56,7 @@ export function recall(
   };
 }
 
-function isCopy(saved: WriterOrigin, writer: WriterOrigin): boolean {
+export function isCopy(saved: WriterOrigin, writer: WriterOrigin): boolean {
   const differs = (key: keyof WriterOrigin) =>
     saved[key] !== undefined && writer[key] !== undefined && saved[key] !== writer[key];
   const isInPlace = writer.location !== undefined && writer.location === saved.location;

@@ -36,6 +36,14 @@ const MAX_PREFIX_LENGTH = 230;
 /** When this host first planned a schedule, in whole seconds like a creation time. */
 const startTimes = new WeakMap<StorageTable, number>();
 
+/** The last snapshots of the holds that this host has reported. */
+const reported = new WeakSet<VolumeSnapshot>();
+
+interface Hold {
+  readonly last: VolumeSnapshot;
+  readonly until: number;
+}
+
 export const createdAt = ({ metadata }: KubeObject): number => Date.parse(metadata.creationTimestamp ?? '');
 
 /** Undefined unless the claim has a schedule and a volume. */
@@ -72,20 +80,19 @@ export function contentOf(
 /**
  * A host that starts may be on a clone with all identifiers of its original, which shows only when that takes a
  * snapshot. On the same schedule, the clone deletes only what the original deletes too. After a change, the snapshots
- * up to `before` wait until a running original must have taken one. `good` is newest first.
+ * up to `last` wait until a running original must have taken one. `good` is newest first.
  */
-function holdsOf(
-  good: VolumeSnapshot[],
-  claim: VolumeClaim,
-  startedAt: number,
-): { before: number; until: number }[] {
+function holdsOf(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number): Hold[] {
   const rotationOf = (object: KubeObject) => JSON.stringify(rotationAnnotationsOf(object));
   return [...groupBy(good, rotationOf)].flatMap(([rotation, [last]]) => {
     const former = snapshotScheduleOf(last!);
     if (!former || rotation === rotationOf(claim) || createdAt(last!) >= startedAt) return [];
+    const dueFrom = (time: number) => nextTime(former, time, createdAt(claim)) ?? 0;
+    // Once there is a later snapshot, another start does not extend the hold.
+    const later = good[good.indexOf(last!) - 1];
+    const since = Math.min(startedAt, later ? createdAt(later) : startedAt);
     // The second time is for the original's upload.
-    const until = nextTime(former, dueAfter(last, claim, former), createdAt(claim)) ?? 0;
-    return [{ before: createdAt(last!), until }];
+    return [{ last: last!, until: dueFrom(dueFrom(since)) }];
   });
 }
 
@@ -109,16 +116,18 @@ function planFor(key: string, table: StorageTable, nowMs: number) {
   };
   const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
   const holds = holdsOf(local, claim.object, startTimes.get(table)!).filter(({ until }) => until > nowMs);
-  const isHeld = (snapshot: VolumeSnapshot) => holds.some(({ before }) => createdAt(snapshot) <= before);
+  const holdOf = (snapshot: VolumeSnapshot) =>
+    holds.find(({ last }) => createdAt(snapshot) <= createdAt(last));
+  const expired = expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot));
   return {
     twoWriters: good[0] && twinOf(good[0]),
-    heldUntil: holds.length > 0 ? Math.max(...holds.map(({ until }) => until)) : undefined,
+    hold: expired.map(holdOf).find(Boolean),
     // COMPAT(0.9.0): its snapshots do not record their schedule.
     unrecorded: local.slice(0, 1).find((snapshot) => !snapshotScheduleOf(snapshot)),
     className: schedule.className,
     dueAt: isRunning ? Number.POSITIVE_INFINITY : dueAfter(newest, claim.object, schedule),
     expired: [
-      ...expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot) && !isHeld(snapshot)),
+      ...expired.filter((snapshot) => !holdOf(snapshot)),
       ...older.filter(({ status }) => !status?.readyToUse && status?.error),
     ],
   };
@@ -128,8 +137,9 @@ export function observeSchedule({ self, view, nowMs, requeueIn }: ObserveScope) 
   const plan = planFor(keyOf(self), storageTableOf(view), nowMs);
   if (!plan) return undefined;
   const waitMs = plan.dueAt - nowMs;
-  const hasWork = waitMs <= 0 || plan.expired.length > 0 || plan.unrecorded;
-  const heldMs = (plan.heldUntil ?? Number.POSITIVE_INFINITY) - nowMs;
+  const hasWork =
+    waitMs <= 0 || plan.expired.length > 0 || plan.unrecorded || (plan.hold && !reported.has(plan.hold.last));
+  const heldMs = (plan.hold?.until ?? Number.POSITIVE_INFINITY) - nowMs;
   requeueIn(hasWork ? RETRY_MS : Math.min(waitMs, heldMs, MAX_WAIT_MS));
   return hasWork ? { type: 'claim.snapshotsDue' } : undefined;
 }
@@ -155,16 +165,17 @@ export const syncSnapshots: PerformEffect<VolumeClaim> = async (_params, scope) 
       .catch(report('annotate', plan.unrecorded));
   }
   for (const snapshot of plan.expired) await expire(snapshot, scope).catch(report('delete', snapshot));
+  if (plan.hold && !reported.has(plan.hold.last)) {
+    reported.add(plan.hold.last);
+    const message =
+      'the schedule differs from that of the last snapshot before the host started, ' +
+      `so earlier snapshots stay until ${timestamp(plan.hold.until)}, in case this machine is a clone`;
+    scope.recordEvent({ type: 'Normal', reason: 'SnapshotsHeld', message });
+  }
   if (plan.dueAt > world.clock.now()) return undefined;
   const warning = scheduleWarning(scope.object, table);
   if (warning) scope.recordEvent({ type: 'Warning', ...warning });
   if (plan.twoWriters) scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: plan.twoWriters });
-  if (plan.heldUntil) {
-    const message =
-      `the schedule has changed since the host started, ` +
-      `so earlier snapshots stay until ${timestamp(plan.heldUntil)}, in case this machine is a clone`;
-    scope.recordEvent({ type: 'Normal', reason: 'SnapshotsHeld', message });
-  }
   const body = buildSnapshot(scope.object, plan.className, world.clock.now());
   await scope.ask(idOf(body), { type: 'object.create', body }).catch(report('create', body));
   return undefined;

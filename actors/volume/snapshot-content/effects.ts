@@ -108,6 +108,30 @@ function readOnlyMessage(
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
+async function askToRemove(
+  scope: EffectScope<SnapshotContent>,
+  target: string,
+  fields: { handle?: string; adopts?: true },
+) {
+  const { object } = scope;
+  const secrets = await readDriverSecrets(secretOfContent(object), scope);
+  const body = { name: driverNameFor(object), driver: contentSpecOf(object).driver, ...fields, ...secrets };
+  return callProvisioner({ target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer }, scope);
+}
+
+/** Resolves to false if no class can record it. A node that does not get the request reports the twin again. */
+async function acknowledgeTwin(
+  scope: EffectScope<SnapshotContent>,
+  target: string,
+  handle: string | undefined,
+): Promise<boolean> {
+  if (!(await recordTwoWriters(scope))) return false;
+  // From now on only the annotation stops a deletion, so the view must have it.
+  await catchUp(scope);
+  await askToRemove(scope, target, { handle, adopts: true }).catch(() => {});
+  return true;
+}
+
 const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: number }, scope) => {
   const { object } = scope;
   const { driver, source } = contentSpecOf(object);
@@ -144,7 +168,7 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
     const answer = await callProvisioner(request, scope);
     if (!answer.done) return undefined;
     const { done: _done, listing, hasTwin, ...driverStatus } = answer;
-    if (hasTwin && source.volumeHandle) await recordTwoWriters(scope);
+    if (hasTwin && source.volumeHandle) await acknowledgeTwin(scope, target, answer.handle);
     warnOfLittleRoom(answer.copyPercent ?? 0, scope);
     return {
       type: 'content.taken',
@@ -183,25 +207,15 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
   const refusal =
     readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
-  const send = async (fields: { adopts?: true } = {}) => {
-    const secrets = await readDriverSecrets(secretOfContent(object), scope);
-    const body = { name: driverNameFor(object), driver, handle, ...secrets, ...fields };
-    return callProvisioner({ target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer }, scope);
-  };
   try {
-    return (await send()).done ? { type: 'content.removed' } : undefined;
+    return (await askToRemove(scope, target, { handle })).done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
-    if (details.hasTwin) {
-      if (!(await recordTwoWriters(scope)))
-        return {
-          type: 'content.stuck',
-          message: `${message}. Create a VolumeSnapshotClass for the repository`,
-        };
-      // From now on only the annotation stops a deletion, so the view must have it.
-      await catchUp(scope);
-      await send({ adopts: true });
-    }
+    if (details.hasTwin && !(await acknowledgeTwin(scope, target, handle)))
+      return {
+        type: 'content.stuck',
+        message: `${message}. Create a VolumeSnapshotClass for the repository`,
+      };
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };

@@ -221,9 +221,10 @@ describe('[long] a host that has started', () => {
       await world.host('h2');
       await world.advanceSeconds(10);
       await world.patch('persistentvolumeclaims', CLAIM, { metadata: { annotations } });
-      await world.advanceSeconds(540);
-      expect(await ids(world)).toEqual(expect.arrayContaining(snapshots.map(({ id }) => id)));
+      await world.advanceSeconds(70);
       expect(String(await world.eventsOf(CLAIM))).toContain('earlier snapshots stay until');
+      await world.advanceSeconds(470);
+      expect(await ids(world)).toEqual(expect.arrayContaining(snapshots.map(({ id }) => id)));
       await world.advanceSeconds(60);
       expect(await ids(world)).toHaveLength(kept);
     },

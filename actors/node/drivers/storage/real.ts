@@ -59,7 +59,6 @@ import {
   placeVolume,
   removeWorkFolders,
   syncNewVolume,
-  takenSnapshotsOf,
   trashOf,
 } from './real-locations.ts';
 import { limitDirectory, projectQuotaMount } from './real-quota.ts';
@@ -218,7 +217,7 @@ class RealStorage implements InternalStorage {
     });
     await removeUnmounted(trashPath);
     await removeUnmounted(path);
-    await rm(takenSnapshotsOf(entry), { recursive: true, force: true });
+    await this.snapshots.forgetVolume(entry);
     await rm(entry, { force: true });
   }
 

@@ -60,7 +60,7 @@ import {
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
-import { readWriter, recallWriter, saveWriter } from './writer-file.ts';
+import { isCopiedMemory, readWriter, recallWriter, saveWriter } from './writer-file.ts';
 import { predatesOrigin } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
@@ -164,6 +164,14 @@ export class ResticSnapshots {
     await syncFileSystem(path, signal);
   }
 
+  /** Call when a volume is deleted. A copy keeps its memory, so that it still refuses to delete the snapshots. */
+  async forgetVolume(entry: string): Promise<void> {
+    const folder = takenSnapshotsOf(entry);
+    const names: string[] = await readdir(folder).catch(() => []);
+    if (!names.some((name) => isCopiedMemory(join(folder, name))))
+      await rm(folder, { recursive: true, force: true });
+  }
+
   close(): void {
     this.closed.abort();
   }
@@ -218,9 +226,11 @@ export class ResticSnapshots {
   private async checkWriter(volume: string, { handle, secrets, adopts }: RemoveSnapshot): Promise<void> {
     const { repository } = parseHandle(handle);
     const entry = this.entryOf(volume);
-    if (!lstatSync(entry, { throwIfNoEntry: false })) return;
+    const hasVolume = lstatSync(entry, { throwIfNoEntry: false }) !== undefined;
+    if (!hasVolume && !(await isPresent(takenSnapshotsOf(entry)))) return;
     const catalogue = await this.restic(repository, secrets, cacheOf(this.directory)).list();
     if (!adopts) return checkSoleWriter(this.writerOf(entry, repository, catalogue));
+    if (!hasVolume) return rm(takenSnapshotsOf(entry), { recursive: true, force: true });
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
     await this.inTurn(() => adoptSnapshots(this.writerOf(entry, repository, catalogue)));
   }
