@@ -47,15 +47,14 @@ while (1) {
   my $readable = '';
   vec($readable, fileno($_), 1) = 1 for @taps;
   select($readable, undef, undef, $wait);
-  my $now = time;
   open(my $settings, '<', $file) or die "$file: $!\\n";
   my ($delay, $loss) = split ' ', <$settings>;
   for my $side (0, 1) {
     while (sysread($taps[$side], my $frame, 65536)) {
       next if rand(100) < $loss || @{$queues[$side]} >= 10000;
-      push @{$queues[$side]}, [$now + $delay / 1000, $frame];
+      push @{$queues[$side]}, [time() + $delay / 1000, $frame];
     }
-    while (@{$queues[$side]} && $queues[$side][0][0] <= $now) {
+    while (@{$queues[$side]} && $queues[$side][0][0] <= time()) {
       syswrite($taps[1 - $side], (shift @{$queues[$side]})->[1]);
     }
   }
