@@ -37,7 +37,7 @@ export async function openBackup(
   { repositoryConfig, key, paths, liveRevision }: SourceOptions,
 ): Promise<OpenBackup> {
   const read = (path: string, name: string) =>
-    withTransfer(session, `reading ${name}`, () => readBackup(path, key, name));
+    withTransfer(session, `reading ${name}`, () => readBackup(path, key, `cannot restore ${name}`));
   if (repositoryConfig === undefined && SELECTOR.test(source) && !existsSync(source))
     throw new UsageError(
       `there is no file "${source}": for a backup in a repository, pass --repository-config`,

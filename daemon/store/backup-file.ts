@@ -130,7 +130,11 @@ export async function replaceBackup(
 }
 
 /** Validates the whole file. The streams' chunks are read from it again when they are used. Errors: `SETUP`. */
-export async function readBackup(path: string, key?: EncryptionKey, name = path): Promise<Backup> {
+export async function readBackup(
+  path: string,
+  key?: EncryptionKey,
+  failure = `cannot restore ${path}`,
+): Promise<Backup> {
   try {
     if (!(await isBackup(path))) throw new Error('it is not a Troupe backup');
     const line = await verifiedHeader(path);
@@ -149,7 +153,7 @@ export async function readBackup(path: string, key?: EncryptionKey, name = path)
       streams: streams.map(({ segment, ...stream }) => ({ ...stream, chunks: () => reader.read(segment) })),
     };
   } catch (cause) {
-    throw new TroupeError('SETUP', `cannot restore ${name}: ${reasonOf(cause)}`);
+    throw new TroupeError('SETUP', `${failure}: ${reasonOf(cause)}`);
   }
 }
 

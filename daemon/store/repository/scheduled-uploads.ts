@@ -138,9 +138,7 @@ export async function uploadScheduled(
   const { own: local } = await recallFiles(series);
   const takenAt = local.find(({ path }) => path === file)?.takenAt;
   if (!takenAt) throw new TroupeError('SETUP', `${file} has been deleted, or another machine has written it`);
-  const backup = await readBackup(file, storeKey(paths.nats)).catch(({ message }: Error) => {
-    throw new TroupeError('SETUP', message.replace(/^cannot restore/, 'cannot read'));
-  });
+  const backup = await readBackup(file, storeKey(paths.nats), `cannot read ${file}`);
   checkIsPrivate(config, backup);
   const isIncomplete = existsSync(omissionsPath(file));
   const labels = { ...clusterLabels(backup), schedule: plan.node, isIncomplete, takenAt };
