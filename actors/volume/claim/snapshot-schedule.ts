@@ -41,6 +41,8 @@ const reported = new WeakSet<VolumeSnapshot>();
 
 interface Hold {
   readonly last: VolumeSnapshot;
+  /** The first snapshot after `last`. It stays too, so that another start finds the same end. */
+  readonly later?: VolumeSnapshot;
   readonly until: number;
 }
 
@@ -88,11 +90,10 @@ function holdsOf(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number):
     const former = snapshotScheduleOf(last!);
     if (!former || rotation === rotationOf(claim) || createdAt(last!) >= startedAt) return [];
     const dueFrom = (time: number) => nextTime(former, time, createdAt(claim)) ?? 0;
-    // Once there is a later snapshot, another start does not extend the hold.
     const later = good[good.indexOf(last!) - 1];
     const since = Math.min(startedAt, later ? createdAt(later) : startedAt);
     // The second time is for the original's upload.
-    return [{ last: last!, until: dueFrom(dueFrom(since)) }];
+    return [{ last: last!, later, until: dueFrom(dueFrom(since)) }];
   });
 }
 
@@ -117,7 +118,7 @@ function planFor(key: string, table: StorageTable, nowMs: number) {
   const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
   const holds = holdsOf(local, claim.object, startTimes.get(table)!).filter(({ until }) => until > nowMs);
   const holdOf = (snapshot: VolumeSnapshot) =>
-    holds.find(({ last }) => createdAt(snapshot) <= createdAt(last));
+    holds.find(({ last, later = last }) => createdAt(snapshot) <= createdAt(later));
   const expired = expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot));
   return {
     twoWriters: good[0] && twinOf(good[0]),

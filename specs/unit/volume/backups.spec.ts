@@ -230,6 +230,22 @@ describe('[long] a host that has started', () => {
     },
   );
 
+  test('ends a hold in time, although it starts again and again', async () => {
+    const world = await new SnapshotWorld().open(SLOW);
+    await world.advanceSeconds(610);
+    const earlier = await ids(world);
+    let host = world.firstHost;
+    for (let start = 0; start < 4; start += 1) {
+      await world.clock.until(host.stop());
+      host = await world.host(`h${start + 2}`);
+      const annotations = { 'troupe.dev/snapshot-schedule': '@every 1m' };
+      await world.patch('persistentvolumeclaims', CLAIM, { metadata: { annotations } });
+      await world.advanceSeconds(250);
+    }
+    expect((await ids(world)).filter((id) => earlier.includes(id))).toEqual([]);
+    expect(await ids(world)).toHaveLength(2);
+  });
+
   test('applies a lower retention in the end, although no new snapshot succeeds', async () => {
     const world = await new SnapshotWorld().open(SLOW);
     await world.advanceSeconds(610);
