@@ -13,6 +13,8 @@ import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
 
 const VERSION = 1;
 const NO_PLACE = '';
+/** It stays when a user deletes a memory to resume rotation. */
+const MARKER = 'backup-writer.json';
 
 export const memoryFilesOf = ({ directory }: StateDirectory): { backups: string; uploads: string } => ({
   backups: join(directory, 'made-backups.json'),
@@ -25,8 +27,7 @@ export async function recordFormerSchedule(
   plan: ClusterPlan | undefined,
   previous: ClusterPlan | undefined,
 ): Promise<void> {
-  // It stays when a user deletes a memory to resume rotation.
-  const marker = join(paths.directory, 'backup-writer.json');
+  const marker = join(paths.directory, MARKER);
   const former = previous?.backups;
   if (!(former ?? plan?.backups) || existsSync(marker)) return;
   for (const file of Object.values(memoryFilesOf(paths))) {
@@ -39,5 +40,9 @@ export async function recordFormerSchedule(
 
 /** Whether the directory of the memory in `file` is a copy from 0.9, whose original took backups at these times. */
 export function isInherited(file: string, times: readonly number[]): boolean {
-  return readWriter(file)?.place === NO_PLACE && predatesOrigin(dirname(file), times);
+  const directory = dirname(file);
+  const saved = readWriter(file);
+  // A start on a full disk has left neither a memory nor the marker.
+  const isFirst = saved ? saved.place === NO_PLACE : !existsSync(join(directory, MARKER));
+  return isFirst && predatesOrigin(directory, times);
 }

@@ -254,6 +254,7 @@ describe('a cloned machine', () => {
     const backups = { intervalMs: 60_000, retention: 2, keys: false, repositoryConfig: join(root, 'config') };
     writePlan(statePaths(directory), { cluster: 'dev', node: 'n1', bridge: 'b', backups } as ClusterPlan);
     fs.mkdirSync(join(directory, 'backups'));
+    fs.writeFileSync(join(directory, 'backup-writer.json'), '{"version":1}');
     if (original) fs.cpSync(original, directory, { recursive: true });
     disguiseCopy(join(directory, 'made-uploads.json'));
     return directory;
@@ -312,6 +313,7 @@ describe('a cloned machine', () => {
   describe('that is upgraded from 0.9', () => {
     async function upgrade(change: 'reboot' | 'copyDirectory' | 'newMachineId'): Promise<string> {
       const directory = machine();
+      fs.rmSync(join(directory, 'backup-writer.json'));
       const uploaded = { path: nameAt(11), takenAt: 11 * 60_000 };
       fs.writeFileSync(join(directory, 'backups/dev@n1-upload.json'), JSON.stringify({ uploaded }));
       fakeMachine(directory)[change]();

@@ -136,6 +136,16 @@ describe('a clone and its original with a shared directory', () => {
     expect(names()).toEqual([21, 31].map(nameAt));
   });
 
+  test('a copy from 0.9 keeps them too if its start could not record the schedule', async () => {
+    const machine = fakeMachine(paths.directory);
+    fs.mkdirSync(shared().backups.directory);
+    const old = join(shared().backups.directory, 'dev@n1-20200101T000000Z.backup');
+    fs.writeFileSync(old, CONTENT);
+    machine.copyDirectory();
+    await run(0, 25, on(paths));
+    expect(names()).toEqual([basename(old), ...[1, 11, 21].map(nameAt)]);
+  });
+
   describe.each([
     ['a shorter interval', { intervalMs: MINUTE_MS }, [30, 31], [40, 41]],
     ['a lower retention', { retention: 1 }, [31], [41]],
