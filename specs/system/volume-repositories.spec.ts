@@ -250,26 +250,33 @@ test.each([
   },
 );
 
-test('a copy that has deleted a volume still keeps the snapshots of its original', async () => {
-  const repository = join(root, 'deleted-copy');
-  await restic(repository, ['init']);
-  const [from, to] = [dirname(await provision(first, 'gone')), join(root, 'copy-gone/local-path')];
-  const parameters = { repository, secret: 'default/restic' };
-  const request = { name: 'gone', driver: LOCAL_PATH, secrets: PASSWORD };
-  const taken: any = await first.storage.snapshot({
-    ...request,
-    source: { volumeHandle: 'gone' },
-    parameters,
-    tags: ['volume=gone'],
-  });
-  shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}; rm -r ${to}/gone`);
+test.each([
+  ['has deleted a volume', 'gone', false],
+  ['has failed to take a snapshot, and deleted the volume,', 'failed', true],
+])('a copy that %s keeps the snapshots of its original in each repository', async (_title, name, tries) => {
+  const [from, to] = [dirname(await provision(first, name)), join(root, `copy-${name}/local-path`)];
+  const request = { name, driver: LOCAL_PATH, secrets: PASSWORD };
+  const places = [];
+  for (const repository of [1, 2].map((at) => join(root, `${name}-copy-${at}`))) {
+    await restic(repository, ['init']);
+    const parameters = { repository, secret: 'default/restic' };
+    const take = { ...request, source: { volumeHandle: name }, parameters, tags: [`volume=${name}`] };
+    const { handle }: any = await first.storage.snapshot(take);
+    places.push({ repository, take, removal: { ...request, handle } });
+  }
+  shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
   const copy = new ResticSnapshots(dirname(to), systemClock());
-  await copy.forgetVolume(join(to, 'gone'));
-  const removal = { ...request, handle: taken.handle };
-  await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-  await copy.remove({ ...removal, adopts: true });
-  expect(existsSync(join(to, '.taken-gone'))).toBe(false);
-  expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(1);
+  const failToPause = () => Promise.reject(new Error('no pause'));
+  for (const { take } of tries ? places : [])
+    await expect(copy.take({ ...take, name: 'copy' }, failToPause)).rejects.toThrow('no pause');
+  shell(to, `rm -r ${name}`);
+  await copy.forgetVolume(join(to, name));
+  for (const { repository, removal } of places) {
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    await copy.remove({ ...removal, adopts: true });
+    expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(1);
+  }
+  expect(existsSync(join(to, `.taken-${name}`))).toBe(false);
 });
 
 test('a deletion removes the lock of a killed restic, no command line has the password, and damage restores nothing', async () => {

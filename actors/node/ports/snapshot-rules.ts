@@ -73,7 +73,7 @@ export function checkSoleWriter({ memory, present }: VolumeWriter): void {
 
 /** Call once the cluster has recorded the twin. Only a later snapshot of that is reported again. */
 export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {
-  await save(withMarks(memory, present));
+  await save({ ...withMarks(memory, present), hasUnreportedTwin: undefined });
 }
 
 /**
@@ -85,8 +85,9 @@ export async function storeAsWriter<T>(
   { memory, present, save }: VolumeWriter,
   store: (request: TakeSnapshot) => Promise<T>,
 ): Promise<T> {
-  await save(withMarks(memory, [request.name]));
-  return store(hasForeign(memory, present) ? { ...request, tags: [...(request.tags ?? []), TWIN] } : request);
+  const hasTwin = hasForeign(memory, present);
+  await save({ ...withMarks(memory, [request.name]), hasUnreportedTwin: hasTwin || undefined });
+  return store(hasTwin ? { ...request, tags: [...(request.tags ?? []), TWIN] } : request);
 }
 
 export function tagsOf({ name, claim, tags = [] }: TakeSnapshot, pausedMs: number): string[] {

@@ -60,7 +60,7 @@ import {
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
-import { isCopiedMemory, readWriter, recallWriter, saveWriter } from './writer-file.ts';
+import { hasUnreportedTwin, readWriter, recallWriter, saveWriter } from './writer-file.ts';
 import { predatesOrigin } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
@@ -164,11 +164,11 @@ export class ResticSnapshots {
     await syncFileSystem(path, signal);
   }
 
-  /** Call when a volume is deleted. A copy keeps its memory, so that it still refuses to delete the snapshots. */
+  /** Call when a volume is deleted. The memory stays until the cluster has recorded a twin in each repository. */
   async forgetVolume(entry: string): Promise<void> {
     const folder = takenSnapshotsOf(entry);
     const names: string[] = await readdir(folder).catch(() => []);
-    if (!names.some((name) => isCopiedMemory(join(folder, name))))
+    if (!names.some((name) => hasUnreportedTwin(join(folder, name))))
       await rm(folder, { recursive: true, force: true });
   }
 
@@ -230,9 +230,9 @@ export class ResticSnapshots {
     if (!hasVolume && !(await isPresent(takenSnapshotsOf(entry)))) return;
     const catalogue = await this.restic(repository, secrets, cacheOf(this.directory)).list();
     if (!adopts) return checkSoleWriter(this.writerOf(entry, repository, catalogue));
-    if (!hasVolume) return rm(takenSnapshotsOf(entry), { recursive: true, force: true });
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
     await this.inTurn(() => adoptSnapshots(this.writerOf(entry, repository, catalogue)));
+    if (!hasVolume) await this.forgetVolume(entry);
   }
 
   private writerOf(entry: string, repository: string, catalogue: Catalogue): VolumeWriter {

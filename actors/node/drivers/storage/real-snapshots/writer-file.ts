@@ -25,10 +25,10 @@ export function saveWriter(file: string, memory: WriterMemory): Promise<void> {
   return writeDurably(file, JSON.stringify({ version: VERSION, ...memory }));
 }
 
-/** Whether the memory in `file` has come from another machine or directory. */
-export function isCopiedMemory(file: string): boolean {
+/** Whether the memory in `file` has come from another machine or directory, or has found a twin in another way. */
+export function hasUnreportedTwin(file: string): boolean {
   const saved = readWriter(file);
-  return saved !== undefined && isCopy(saved, originOf(dirname(file)));
+  return saved !== undefined && (saved.hasUnreportedTwin ?? isCopy(saved, originOf(dirname(file))));
 }
 
 /** Call when the writer has found a twin. */
