@@ -10,6 +10,7 @@ import {
   latestBackup,
   omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
+import { isUnrecorded } from '../../daemon/store/former-schedule.ts';
 import { readUploadStatus } from '../../daemon/store/repository/scheduled-uploads.ts';
 import { twoWriters } from '../../daemon/store/two-writers.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -45,7 +46,9 @@ async function checkUploads(series: BackupSeries, log: string, now: number): Pro
 }
 
 async function checkLatest(series: BackupSeries, log: string, now: number): Promise<Check> {
-  const latest = await latestBackup(series, now);
+  // COMPAT(0.9.0): its schedule takes all backups for its own.
+  const ownsAll = series.memoryFile !== undefined && isUnrecorded(series.memoryFile);
+  const latest = await latestBackup(ownsAll ? { ...series, memoryFile: undefined } : series, now);
   const fix = `the cluster must be running; see ${log} for errors`;
   if (!latest) return warning('backups', `none in ${series.directory} yet`, fix);
   const found = `the latest is ${latest.path}`;

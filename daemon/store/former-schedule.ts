@@ -38,11 +38,12 @@ export async function recordFormerSchedule(
   await writeDurably(marker, JSON.stringify({ version: VERSION }));
 }
 
+/** Whether no later release than 0.9 has run the schedule with the memory in `file`, or none could write there. */
+export const isUnrecorded = (file: string): boolean =>
+  !existsSync(file) && !existsSync(join(dirname(file), MARKER));
+
 /** Whether the directory of the memory in `file` is a copy from 0.9, whose original took backups at these times. */
 export function isInherited(file: string, times: readonly number[]): boolean {
-  const directory = dirname(file);
-  const saved = readWriter(file);
-  // A start on a full disk has left neither a memory nor the marker.
-  const isFirst = saved ? saved.place === NO_PLACE : !existsSync(join(directory, MARKER));
-  return isFirst && predatesOrigin(directory, times);
+  const isFirst = isUnrecorded(file) || readWriter(file)?.place === NO_PLACE;
+  return isFirst && predatesOrigin(dirname(file), times);
 }

@@ -66,17 +66,19 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
   const untilAllowed = () => member.untilStoreIsReady(options.signal);
   for (const child of supervisedRoles(options)) loops.push(keepRunning(child, options, false, untilAllowed));
   // systemd starts the supervisor without the checks of `troupe up`, so the plan can still be that of 0.9.
-  await recordFormerSchedule(paths, plan, plan).catch(({ message }: Error) =>
-    options.log(`cannot record the backup schedule: ${message}`),
-  );
-  const series = backupSeries(paths, plan);
-  if (series)
-    loops.push(
-      runBackupSchedule(series, {
-        ...options,
-        backUp: backUpInChildProcess(paths, contentFlags(series), options),
-      }),
+  const record = () =>
+    recordFormerSchedule(paths, plan, plan).catch(({ message }: Error) =>
+      options.log(`cannot record the backup schedule: ${message}`),
     );
+  await record();
+  const series = backupSeries(paths, plan);
+  if (series) {
+    const backUp = backUpInChildProcess(paths, contentFlags(series), options);
+    // The disk may have been full at the start.
+    loops.push(
+      runBackupSchedule(series, { ...options, backUp: (file) => record().then(() => backUp(file)) }),
+    );
+  }
   if (series?.repositoryConfig)
     loops.push(
       runUploads(series, {

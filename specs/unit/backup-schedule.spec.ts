@@ -142,6 +142,9 @@ describe('a clone and its original with a shared directory', () => {
     const old = join(shared().backups.directory, 'dev@n1-20200101T000000Z.backup');
     fs.writeFileSync(old, CONTENT);
     machine.copyDirectory();
+    writePlan(paths, shared());
+    // Until that start, the supervisor of 0.9 may be running.
+    expect(JSON.stringify(await backupChecks(paths.directory, START))).toContain(`the latest is ${old}`);
     await run(0, 25, on(paths));
     expect(names()).toEqual([basename(old), ...[1, 11, 21].map(nameAt)]);
   });
