@@ -9,7 +9,7 @@ import { damageSnapshot } from '../../actors/node/drivers/storage/memory-snapsho
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import type { Storage } from '../../actors/node/ports/storage.ts';
+import { LOCAL_PATH, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { loopDevicesUnder } from './loop-devices.ts';
@@ -95,3 +95,16 @@ export const sides: Record<string, () => Promise<Side>> = {
     };
   },
 };
+
+/** Resolves to the path of a new local-path volume. */
+export async function provision({ storage }: Side, name: string, more: object = {}): Promise<string> {
+  const request = {
+    name,
+    provisioner: LOCAL_PATH,
+    parameters: {},
+    sizeBytes: 2 ** 20,
+    accessModes: [],
+    volumeMode: 'Filesystem' as const,
+  };
+  return ((await storage.provision({ ...request, ...more })) as any).source.local.path;
+}

@@ -19,18 +19,15 @@ import {
   workOf,
 } from '../../actors/node/drivers/storage/real-locations.ts';
 import { COPY_LIMITS, DirectoryCopy } from '../../actors/node/drivers/storage/real-snapshots/copy.ts';
-import { ResticSnapshots } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
-import { pauseNothing } from '../../actors/node/ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../actors/node/ports/storage.ts';
 import { expiredOf } from '../../actors/volume/claim/snapshot-retention.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { freePort } from '../../messaging/nats-server/process.ts';
-import { systemClock } from '../../messaging/system/index.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { injectLimits } from '../support/limits.ts';
 import { until } from '../support/real-cluster.ts';
 import { PASSWORD, restic, shell, treeOf } from '../support/restic.ts';
-import { type Side, sides } from '../support/storage-sides.ts';
+import { provision, type Side, sides } from '../support/storage-sides.ts';
 
 jest.setTimeout(180_000);
 const RCLONE = condaProgram('rclone');
@@ -109,18 +106,6 @@ const BACKENDS = {
   },
 };
 
-async function provision({ storage }: Side, name: string, more: object = {}): Promise<string> {
-  const request = {
-    name,
-    provisioner: LOCAL_PATH,
-    parameters: {},
-    sizeBytes: 2 ** 20,
-    accessModes: [],
-    volumeMode: 'Filesystem' as const,
-  };
-  return ((await storage.provision({ ...request, ...more })) as any).source.local.path;
-}
-
 function take(
   name: string,
   repository: string,
@@ -188,95 +173,6 @@ test('a missing repository is not created, and a failed pause or a full disk sto
     shell(root, `umount ${dirname(path)}`);
   }
   expect(storedFiles()).toBe('');
-});
-
-test('a node reports a snapshot of its volume that it has not taken, once', async () => {
-  const repository = join(root, 'twins');
-  await restic(repository, ['init']);
-  const [path] = [await provision(first, 'cloned'), await provision(second, 'cloned')];
-  const parameters = { repository, secret: 'default/restic' };
-  const request = { driver: LOCAL_PATH, source: { volumeHandle: 'cloned' }, parameters, secrets: PASSWORD };
-  const reports: string[] = [];
-  for (const name of ['a1', 'b1', 'a2', 'a2', 'a3', 'b2']) {
-    const { storage } = name.startsWith('a') ? first : second;
-    const answer: any = await storage.snapshot({ ...request, name, tags: ['volume=cloned'] });
-    if (!answer.hasTwin) continue;
-    reports.push(name);
-    await storage.unsnapshot({ ...request, name, handle: answer.handle, adopts: true });
-  }
-  // A node without a memory adopts the snapshots that exist, as after an upgrade.
-  expect(reports).toEqual(['a2', 'a2', 'b2']);
-  await first.storage.unprovision({ name: 'cloned', provisioner: LOCAL_PATH } as never);
-  expect(readdirSync(dirname(path)).filter((name) => name.includes('cloned'))).toEqual([]);
-});
-
-test.each([
-  ['with its memory', true],
-  ['from 0.9', false],
-])(
-  'a copy of a directory %s deletes no snapshot of its original, and both report the other',
-  async (_title, hasMemory) => {
-    const repository = join(root, `copies-${hasMemory}`);
-    await restic(repository, ['init']);
-    const volume = `copied-${hasMemory}`;
-    const [from, to] = [
-      dirname(await provision(first, volume)),
-      join(root, `copy-${hasMemory}`, 'local-path'),
-    ];
-    const parameters = { repository, secret: 'default/restic' };
-    const request = {
-      driver: LOCAL_PATH,
-      source: { volumeHandle: volume },
-      parameters,
-      secrets: PASSWORD,
-      tags: [`volume=${volume}`],
-    };
-    const { handle } = (await first.storage.snapshot({ ...request, name: 'original' })) as any;
-    shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
-    if (!hasMemory) shell(to, `rm -r .taken-${volume}`);
-    const copy = new ResticSnapshots(dirname(to), systemClock());
-    const removal = { name: 'original', driver: LOCAL_PATH, handle, secrets: PASSWORD };
-    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-    expect(await copy.take({ ...request, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
-    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-    await copy.remove({ ...removal, adopts: true });
-    expect(await copy.take({ ...request, name: 'resumed' }, pauseNothing)).not.toHaveProperty('hasTwin');
-    const count = () => readdirSync(join(repository, 'snapshots')).length;
-    await expect(first.storage.unsnapshot(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-    await first.storage.unsnapshot({ ...removal, adopts: true });
-    expect(count()).toBe(3);
-    await first.storage.unsnapshot(removal);
-    expect(count()).toBe(2);
-  },
-);
-
-test.each([
-  ['has deleted a volume', 'gone', false],
-  ['has failed to take a snapshot, and deleted the volume,', 'failed', true],
-])('a copy that %s keeps the snapshots of its original in each repository', async (_title, name, tries) => {
-  const [from, to] = [dirname(await provision(first, name)), join(root, `copy-${name}/local-path`)];
-  const request = { name, driver: LOCAL_PATH, secrets: PASSWORD };
-  const places = [];
-  for (const repository of [1, 2].map((at) => join(root, `${name}-copy-${at}`))) {
-    await restic(repository, ['init']);
-    const parameters = { repository, secret: 'default/restic' };
-    const take = { ...request, source: { volumeHandle: name }, parameters, tags: [`volume=${name}`] };
-    const { handle }: any = await first.storage.snapshot(take);
-    places.push({ repository, take, removal: { ...request, handle } });
-  }
-  shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
-  const copy = new ResticSnapshots(dirname(to), systemClock());
-  const failToPause = () => Promise.reject(new Error('no pause'));
-  for (const { take } of tries ? places : [])
-    await expect(copy.take({ ...take, name: 'copy' }, failToPause)).rejects.toThrow('no pause');
-  shell(to, `rm -r ${name}`);
-  await copy.forgetVolume(join(to, name));
-  for (const { repository, removal } of places) {
-    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-    await copy.remove({ ...removal, adopts: true });
-    expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(1);
-  }
-  expect(existsSync(join(to, `.taken-${name}`))).toBe(false);
 });
 
 test('a deletion removes the lock of a killed restic, no command line has the password, and damage restores nothing', async () => {

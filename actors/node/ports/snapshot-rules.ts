@@ -65,15 +65,16 @@ export interface VolumeWriter {
 }
 
 /** Call before a deletion. Errors: `REFUSED` with `hasTwin`, until the cluster has asked for {@link adoptSnapshots}. */
-export function checkSoleWriter({ memory, present }: VolumeWriter): void {
+export async function checkSoleWriter({ memory, present, save }: VolumeWriter): Promise<void> {
   if (!hasForeign(memory, present)) return;
+  await save({ ...memory, hasMetTwin: true });
   const message = 'the repository has two writers: this node has not taken all snapshots of the volume';
   throw new TroupeError('REFUSED', message, { details: { hasTwin: true } });
 }
 
 /** Call once the cluster has recorded the twin. Only a later snapshot of that is reported again. */
 export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {
-  await save({ ...withMarks(memory, present), hasUnreportedTwin: undefined });
+  await save({ ...withMarks(memory, present), hasMetTwin: true });
 }
 
 /**
@@ -86,7 +87,7 @@ export async function storeAsWriter<T>(
   store: (request: TakeSnapshot) => Promise<T>,
 ): Promise<T> {
   const hasTwin = hasForeign(memory, present);
-  await save({ ...withMarks(memory, [request.name]), hasUnreportedTwin: hasTwin || undefined });
+  await save({ ...withMarks(memory, [request.name]), ...(hasTwin && { hasMetTwin: true }) });
   return store(hasTwin ? { ...request, tags: [...(request.tags ?? []), TWIN] } : request);
 }
 

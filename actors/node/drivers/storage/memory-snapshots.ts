@@ -135,7 +135,7 @@ export class MemorySnapshots {
     const stored = this.find(repository, selector);
     const writer = this.writerOf(tagValue(stored?.tags ?? [], 'volume') ?? '', repository);
     if (adopts) return adoptSnapshots(writer);
-    checkSoleWriter(writer);
+    await checkSoleWriter(writer);
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);
     if (damage) throw failedPrune(`${PRUNE_FAILED}: ${damage}`);

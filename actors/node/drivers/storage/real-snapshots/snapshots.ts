@@ -35,6 +35,7 @@ import {
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
+import { hasForeign } from '../../../ports/writer-memory.ts';
 import { whileAnswering } from '../../files/real-shares.ts';
 import {
   copyFile,
@@ -60,7 +61,7 @@ import {
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
-import { hasUnreportedTwin, readWriter, recallWriter, saveWriter } from './writer-file.ts';
+import { readWriter, recallWriter, saveWriter, showsTwin } from './writer-file.ts';
 import { predatesOrigin } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
@@ -164,11 +165,11 @@ export class ResticSnapshots {
     await syncFileSystem(path, signal);
   }
 
-  /** Call when a volume is deleted. The memory stays until the cluster has recorded a twin in each repository. */
+  /** Call when a volume is deleted. A twin in one repository may be in others too, so all memories then stay. */
   async forgetVolume(entry: string): Promise<void> {
     const folder = takenSnapshotsOf(entry);
     const names: string[] = await readdir(folder).catch(() => []);
-    if (!names.some((name) => hasUnreportedTwin(join(folder, name))))
+    if (!names.some((name) => showsTwin(join(folder, name))))
       await rm(folder, { recursive: true, force: true });
   }
 
@@ -229,10 +230,11 @@ export class ResticSnapshots {
     const hasVolume = lstatSync(entry, { throwIfNoEntry: false }) !== undefined;
     if (!hasVolume && !(await isPresent(takenSnapshotsOf(entry)))) return;
     const catalogue = await this.restic(repository, secrets, cacheOf(this.directory)).list();
-    if (!adopts) return checkSoleWriter(this.writerOf(entry, repository, catalogue));
+    const { memory, present } = this.writerOf(entry, repository, catalogue);
+    if (!adopts && !hasForeign(memory, present)) return;
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
-    await this.inTurn(() => adoptSnapshots(this.writerOf(entry, repository, catalogue)));
-    if (!hasVolume) await this.forgetVolume(entry);
+    const record = adopts ? adoptSnapshots : checkSoleWriter;
+    await this.inTurn(() => record(this.writerOf(entry, repository, catalogue)));
   }
 
   private writerOf(entry: string, repository: string, catalogue: Catalogue): VolumeWriter {

@@ -26,9 +26,9 @@ export function saveWriter(file: string, memory: WriterMemory): Promise<void> {
 }
 
 /** Whether the memory in `file` has come from another machine or directory, or has found a twin in another way. */
-export function hasUnreportedTwin(file: string): boolean {
+export function showsTwin(file: string): boolean {
   const saved = readWriter(file);
-  return saved !== undefined && (saved.hasUnreportedTwin ?? isCopy(saved, originOf(dirname(file))));
+  return saved !== undefined && (saved.hasMetTwin ?? isCopy(saved, originOf(dirname(file))));
 }
 
 /** Call when the writer has found a twin. */

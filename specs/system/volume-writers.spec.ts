@@ -1,0 +1,144 @@
+// Two real storage drivers that write snapshots of the same volume to one restic repository, as after a clone.
+
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { ResticSnapshots } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
+import { pauseNothing } from '../../actors/node/ports/snapshot-rules.ts';
+import { LOCAL_PATH } from '../../actors/node/ports/storage.ts';
+import { systemClock } from '../../messaging/system/index.ts';
+import { disguiseCopy } from '../support/fake-machine.ts';
+import { PASSWORD, restic, shell } from '../support/restic.ts';
+import { provision, type Side, sides } from '../support/storage-sides.ts';
+
+jest.setTimeout(180_000);
+const root = mkdtempSync('/tmp/troupe-writers-');
+let first: Side;
+let second: Side;
+
+beforeAll(async () => {
+  first = await sides.real!();
+  second = await sides.real!();
+});
+
+afterAll(async () => {
+  await first.close();
+  await second.close();
+  rmSync(root, { recursive: true });
+});
+
+test('a node reports a snapshot of its volume that it has not taken, once', async () => {
+  const repository = join(root, 'twins');
+  await restic(repository, ['init']);
+  const [path] = [await provision(first, 'cloned'), await provision(second, 'cloned')];
+  const parameters = { repository, secret: 'default/restic' };
+  const request = { driver: LOCAL_PATH, source: { volumeHandle: 'cloned' }, parameters, secrets: PASSWORD };
+  const reports: string[] = [];
+  for (const name of ['a1', 'b1', 'a2', 'a2', 'a3', 'b2']) {
+    const { storage } = name.startsWith('a') ? first : second;
+    const answer: any = await storage.snapshot({ ...request, name, tags: ['volume=cloned'] });
+    if (!answer.hasTwin) continue;
+    reports.push(name);
+    await storage.unsnapshot({ ...request, name, handle: answer.handle, adopts: true });
+  }
+  // A node without a memory adopts the snapshots that exist, as after an upgrade.
+  expect(reports).toEqual(['a2', 'a2', 'b2']);
+  await provision(first, 'cloned-not');
+  const sole = {
+    ...request,
+    name: 'sole',
+    source: { volumeHandle: 'cloned-not' },
+    tags: ['volume=cloned-not'],
+  };
+  await first.storage.snapshot(sole);
+  for (const name of ['cloned', 'cloned-not'])
+    await first.storage.unprovision({ name, provisioner: LOCAL_PATH } as never);
+  // Only the memory of a volume that has had a twin outlives it.
+  expect(readdirSync(dirname(path)).filter((name) => name.includes('cloned'))).toEqual(['.taken-cloned']);
+});
+
+test.each([
+  ['with its memory', true],
+  ['from 0.9', false],
+])(
+  'a copy of a directory %s deletes no snapshot of its original, and both report the other',
+  async (_title, hasMemory) => {
+    const repository = join(root, `copies-${hasMemory}`);
+    await restic(repository, ['init']);
+    const volume = `copied-${hasMemory}`;
+    const [from, to] = [
+      dirname(await provision(first, volume)),
+      join(root, `copy-${hasMemory}`, 'local-path'),
+    ];
+    const parameters = { repository, secret: 'default/restic' };
+    const request = {
+      driver: LOCAL_PATH,
+      source: { volumeHandle: volume },
+      parameters,
+      secrets: PASSWORD,
+      tags: [`volume=${volume}`],
+    };
+    const { handle } = (await first.storage.snapshot({ ...request, name: 'original' })) as any;
+    shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
+    if (!hasMemory) shell(to, `rm -r .taken-${volume}`);
+    const copy = new ResticSnapshots(dirname(to), systemClock());
+    const removal = { name: 'original', driver: LOCAL_PATH, handle, secrets: PASSWORD };
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    expect(await copy.take({ ...request, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    await copy.remove({ ...removal, adopts: true });
+    expect(await copy.take({ ...request, name: 'resumed' }, pauseNothing)).not.toHaveProperty('hasTwin');
+    const count = () => readdirSync(join(repository, 'snapshots')).length;
+    await expect(first.storage.unsnapshot(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+    await first.storage.unsnapshot({ ...removal, adopts: true });
+    expect(count()).toBe(3);
+    await first.storage.unsnapshot(removal);
+    expect(count()).toBe(2);
+  },
+);
+
+test.each([
+  ['has done nothing else', 'idle'],
+  ['has failed to take a snapshot', 'failed'],
+  ['has all identifiers of its original, and has refused a deletion', 'refused'],
+  ['is from 0.9, and has reported its original in one repository', 'reported'],
+])('a copy that %s keeps the snapshots of a deleted volume in each repository', async (_title, name) => {
+  const [from, to] = [dirname(await provision(first, name)), join(root, `copy-${name}/local-path`)];
+  const request = { name, driver: LOCAL_PATH, secrets: PASSWORD };
+  const places = [];
+  for (const repository of [1, 2].map((at) => join(root, `${name}-copy-${at}`))) {
+    await restic(repository, ['init']);
+    const parameters = { repository, secret: 'default/restic' };
+    const take = { ...request, source: { volumeHandle: name }, parameters, tags: [`volume=${name}`] };
+    const { handle }: any = await first.storage.snapshot(take);
+    places.push({ repository, take, removal: { ...request, handle } });
+  }
+  shell(root, `mkdir ${dirname(to)}; cp -a ${from} ${to}`);
+  const copy = new ResticSnapshots(dirname(to), systemClock());
+  const refuses = (removal: any) =>
+    expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+  const { take, removal } = places[0]!;
+  const memories = join(to, `.taken-${name}`);
+  if (name === 'failed') {
+    const failToPause = () => Promise.reject(new Error('no pause'));
+    for (const one of places)
+      await expect(copy.take({ ...one.take, name: 'copy' }, failToPause)).rejects.toThrow('no pause');
+  } else if (name === 'refused') {
+    for (const file of readdirSync(memories)) disguiseCopy(join(memories, file));
+    for (const one of places) await first.storage.snapshot({ ...one.take, name: 'later' });
+    await refuses(removal);
+  } else if (name === 'reported') {
+    shell(to, `rm -r ${memories}`);
+    expect(await copy.take({ ...take, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
+    await copy.remove({ ...places.shift()!.removal, adopts: true });
+  }
+  shell(to, `rm -r ${name}`);
+  await copy.forgetVolume(join(to, name));
+  for (const place of places) {
+    const before = readdirSync(join(place.repository, 'snapshots'));
+    await refuses(place.removal);
+    await copy.remove({ ...place.removal, adopts: true });
+    expect(readdirSync(join(place.repository, 'snapshots'))).toEqual(before);
+    await copy.remove(place.removal);
+    expect(readdirSync(join(place.repository, 'snapshots'))).toHaveLength(before.length - 1);
+  }
+});
