@@ -8,6 +8,9 @@ const COMPILED = /\.(js|js\.map|d\.ts)$/;
 /** Written by bundle.mjs, or cleared by it. */
 const BUNDLED = /^(bin|lib|web|\.compile-cache)\//;
 
+/** npm would pack these, because `Dockerfile` in `files` of package.json matches at any depth. */
+const DOCKERFILE = /\/Dockerfile$/;
+
 /** Only its bundle is shipped. */
 const PAGE = 'dashboard/app/';
 
@@ -15,7 +18,7 @@ const PAGE = 'dashboard/app/';
 export function completeDist(root) {
   const sources = sourceRoots(root)
     .flatMap((path) => filesUnder(root, path))
-    .filter((path) => !path.startsWith(PAGE));
+    .filter((path) => !path.startsWith(PAGE) && !DOCKERFILE.test(path));
   const assets = [...sources.filter((path) => !/\.tsx?$/.test(path)), 'setup/debian.json'];
   const wanted = new Set(sources.map((path) => path.replace(/\.tsx$/, '.ts')));
   for (const path of filesUnder(root, 'dist').map((file) => file.slice('dist/'.length))) {

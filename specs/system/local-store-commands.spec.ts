@@ -117,7 +117,7 @@ describe('init', () => {
   test('gives a new directory the package that ran it', async () => {
     expect(await shell('troupe init "../my app"')).toContain("cd '../my app'");
     await shell(`cd "../my app"; npm install --prefer-offline --no-audit; npm run build
-      diff -r node_modules/troupe ${at('node_modules/troupe')}`);
+      diff -r -x .compile-cache node_modules/troupe ${at('node_modules/troupe')}`);
     expect(await shell('troupe init "../my app"')).not.toMatch(/created|added/);
   });
 
