@@ -10,7 +10,7 @@ import {
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import { until } from '../real-cluster.ts';
 import type { Data, Round } from './data.ts';
-import { eventually, type Site } from './site.ts';
+import { eventually, type Site, TODAY } from './site.ts';
 
 const CLAIMS = 'persistentvolumeclaims';
 const PLURALS = [
@@ -20,12 +20,12 @@ const PLURALS = [
   'volumesnapshots',
   'volumesnapshotcontents',
 ];
-const SCHEDULE = {
+const ROTATION = {
   'troupe.dev/snapshot-schedule': '@every 24h',
   'troupe.dev/snapshot-keep': '1',
   'troupe.dev/snapshot-keep-daily': '7',
-  'troupe.dev/snapshot-class': 'offsite',
 };
+const SCHEDULE = { ...ROTATION, 'troupe.dev/snapshot-class': 'offsite' };
 /** The time of the check is in the future, so that no check changes these during a round. */
 const CLASS_ANNOTATIONS = {
   'troupe.dev/rotate-scheduled': 'true',
@@ -98,6 +98,18 @@ async function restore(round: Round, name: string, volume: string): Promise<void
   await waitFor(round, 'persistentvolumes', volume, ({ status }) => status.phase === 'Released');
 }
 
+/** This release records a claim's schedule on its newest snapshot. Resolves to `objects` with that change, once made. */
+async function withRecordedSchedules(round: Round, objects: Record<string, any>) {
+  const changed = { ...objects };
+  for (const [key, object] of Object.entries(objects)) {
+    const [plural, name] = key.split('/');
+    if (plural !== 'volumesnapshots' || object.annotations) continue;
+    await waitFor(round, plural, name!, ({ metadata }) => metadata.annotations);
+    changed[key] = { ...object, annotations: ROTATION };
+  }
+  return changed;
+}
+
 /** What a restore keeps of the `replaced` objects: each volume that the backup lacks, released from its claim. */
 export function newerVolumes(saved: any, replaced: any): object {
   const newer = Object.entries<any>(replaced).filter(
@@ -117,6 +129,10 @@ export function newerVolumes(saved: any, replaced: any): object {
 }
 
 export function volumeSnapshots(site: Site): Data {
+  async function expectSchedules(round: Round): Promise<void> {
+    const { records } = round.model;
+    if (site.checkout === TODAY) records.storage = await withRecordedSchedules(round, records.storage as any);
+  }
   return {
     needsCluster: true,
     async write(round) {
@@ -145,8 +161,10 @@ export function volumeSnapshots(site: Site): Data {
       const [, volume] = await Promise.all([create(`kept-${number}`), create(`restored-${number}`)]);
       await restore(round, `restored-${number}`, volume);
       model.records.storage = await eventually(() => storedObjects(round));
+      await expectSchedules(round);
     },
     async compare(round) {
+      await expectSchedules(round);
       expect(await eventually(() => storedObjects(round))).toEqual(round.model.records.storage);
     },
   };
