@@ -51,15 +51,23 @@ export function releaseOf({ troupe }: { readonly troupe?: number }): number {
   return typeof troupe === 'number' ? troupe : 5;
 }
 
-/** The incarnation of a heartbeat that tells its `host` to stop. */
-export const REFUSAL = 'refusal';
+const REFUSAL = 'refusal';
+/** From this release on, a process ignores a heartbeat with the incarnation {@link REFUSAL}. */
+const IGNORES_PLAIN_REFUSAL = 8;
+
+/** The incarnation of a heartbeat that tells its `host`, which runs `release`, to stop. */
+export const refusalOf = (release: number): string =>
+  release < IGNORES_PLAIN_REFUSAL ? REFUSAL : `${REFUSAL}-${release}`;
+
+const refusesOtherRelease = ({ incarnation }: HostHeartbeat): boolean =>
+  String(incarnation).startsWith(REFUSAL) && incarnation !== refusalOf(RELEASE);
 
 /** Any client can publish on the subject, so a heartbeat counts only if it is valid and on its own host's subject. */
 export function heartbeatIn({ subject, data }: Message, subjects: Subjects): HostHeartbeat | undefined {
   try {
     const beat = decode(data) as HostHeartbeat;
     const isBeat = typeof beat.host === 'string' && Number.isFinite(beat.number) && beat.reads;
-    return isBeat && beat.incarnation !== REFUSAL && subject === subjects.hostBeat(beat.host)
+    return isBeat && !refusesOtherRelease(beat) && subject === subjects.hostBeat(beat.host)
       ? beat
       : undefined;
   } catch {

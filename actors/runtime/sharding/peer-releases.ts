@@ -15,7 +15,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { OLDEST_PEER, olderProcessText, RELEASE } from '../../../schemas/version.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import { type HostHeartbeat, heartbeatIn, REFUSAL, releaseOf } from './heartbeat.ts';
+import { type HostHeartbeat, heartbeatIn, refusalOf, releaseOf } from './heartbeat.ts';
 import type { HostMembership } from './host-membership.ts';
 import type { Leases } from './leases.ts';
 import { subjectsFor } from './shard-groups.ts';
@@ -126,7 +126,7 @@ export class PeerReleases {
     const since = Number.MAX_SAFE_INTEGER;
     // From 0.6 on, a process ignores `isRefusal`. It admits the release before its own, which newer processes do not.
     const mark = beat.troupe === undefined ? { isRefusal: true } : { troupe: beat.troupe - 1, holds: [] };
-    const refusal = { ...beat, incarnation: REFUSAL, since, state: 'serving', ...mark };
+    const refusal = { ...beat, incarnation: refusalOf(releaseOf(beat)), since, state: 'serving', ...mark };
     bus.publish(subjects.hostBeat(beat.host), encode(refusal));
     const process = processName(beat.host, shardGroup);
     if (process !== this.logged.process || clock.monotonic() - this.logged.at >= LOG_MS) {
