@@ -1,6 +1,7 @@
 // A host's cache of volumes, claims, StorageClasses, the pods that use claims and the nodes that run provisioners. The
 // view updates it incrementally. It can lag slightly, so a volume's reply to a request is authoritative.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import type { Node } from '../../schemas/node.ts';
 import { hasOutOfServiceTaint, readinessIn } from '../../schemas/node-state.ts';
 import type { NodeSelector } from '../../schemas/pod/affinity.ts';
@@ -9,10 +10,11 @@ import { matchesNodeSelector } from '../../schemas/pod/node-selector.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import { PROVISIONERS } from '../../schemas/protocols/volume.ts';
+import { parseTimestamp } from '../../schemas/time.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
-import { type ActorRecord, type Change, isChangeOf, type View } from '../runtime/index.ts';
+import { type ActorRecord, type Change, isChangeOf, RecentCache, type View } from '../runtime/index.ts';
 import { dataSourceKey } from './claim/data-source-key.ts';
 import type { PendingReason } from './claim/events.ts';
 import { CsiTable } from './csi-table.ts';
@@ -84,6 +86,9 @@ export interface StorageNode {
   readonly isOutOfService: boolean;
 }
 
+/** The room for the names of Nodes, each with a time. */
+const MAX_UNREADY_BYTES = 2 ** 20;
+
 const tables = new WeakMap<View, StorageTable>();
 
 /** Returns the table for this view, creating it on first use. */
@@ -98,6 +103,9 @@ export class StorageTable {
   private readonly volumes = new Map<string, CachedVolume>();
   private readonly classes = new Map<string, StorageClass>();
   private readonly nodes = new Map<string, StorageNode>();
+  /** Since when each Node has not been ready. The time stays when the Node is deleted. */
+  private readonly unready = new RecentCache<number>(MAX_UNREADY_BYTES);
+  private firstUsedAt: number | undefined;
   private readonly users = new Map<string, Map<string, ClaimConsumer>>();
   /** Claim keys by pod key. */
   private readonly claimsByPod = new Map<string, readonly string[]>();
@@ -132,6 +140,20 @@ export class StorageTable {
 
   storageClass(name: string | undefined): StorageClass | undefined {
     return this.classes.get(name ?? '');
+  }
+
+  /** When this host first asked, in whole seconds like a creation time. */
+  startedAt(nowMs: number): number {
+    this.firstUsedAt ??= nowMs - (nowMs % 1_000);
+    return this.firstUsedAt;
+  }
+
+  /** Since when a node has got no request for a snapshot. Undefined if it is ready, or was deleted while it was. */
+  unreadySince(name: string, nowMs: number): number | undefined {
+    if (this.nodes.get(name)?.isReady) return undefined;
+    // Any other Node was deleted before this host started.
+    const since = this.unready.get(name) ?? this.startedAt(nowMs);
+    return Number.isFinite(since) ? since : undefined;
   }
 
   node(name: string): StorageNode | undefined {
@@ -242,12 +264,25 @@ export class StorageTable {
     if (plural === 'persistentvolumeclaims') this.updateClaim(key, now?.record);
     else if (plural === 'persistentvolumes') this.updateVolume(name, now?.record);
     else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record.object, revision);
-    else if (plural === 'nodes') {
-      if (now) this.nodes.set(name, toStorageNode(now.record));
-      else this.nodes.delete(name);
-    } else if (isChangeOf(change, 'storageclasses') && change.now)
+    else if (isChangeOf(change, 'nodes')) this.updateNode(name, change.now?.record);
+    else if (isChangeOf(change, 'storageclasses') && change.now)
       this.classes.set(name, change.now.record.object);
     else this.classes.delete(name);
+  }
+
+  private updateNode(name: string, record: ActorRecord<Node> | undefined): void {
+    const wasReady = this.nodes.get(name)?.isReady;
+    if (!record) {
+      this.nodes.delete(name);
+      if (wasReady) this.unready.set(name, Number.POSITIVE_INFINITY, name.length + 64);
+      return;
+    }
+    const node = toStorageNode(record);
+    this.nodes.set(name, node);
+    if (node.isReady) return;
+    const { lastTransitionTime = '' } = findCondition(record.object.status?.conditions ?? [], 'Ready') ?? {};
+    const since = parseTimestamp(lastTransitionTime) ?? Number.POSITIVE_INFINITY;
+    if (since !== this.unready.get(name)) this.unready.set(name, since, name.length + 64);
   }
 
   private updateClaim(key: string, record: ActorRecord<VolumeClaim> | undefined): void {

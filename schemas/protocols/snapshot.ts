@@ -66,6 +66,10 @@ export const RemoveSnapshot = t.intersection(
         t.boolean,
         'The cluster has recorded a second writer. The node adopts its snapshots of the volume, and deletes nothing.',
       ),
+      idleSince: meta(
+        t.number,
+        "In epoch milliseconds. No other node of this cluster has taken a later snapshot of the snapshot's volume.",
+      ),
     }),
   ],
   'RemoveSnapshot',

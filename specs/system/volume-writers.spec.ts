@@ -1,12 +1,12 @@
 // Two real storage drivers that write snapshots of the same volume to one restic repository, as after a clone.
 
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ResticSnapshots } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
 import { pauseNothing } from '../../actors/node/ports/snapshot-rules.ts';
 import { LOCAL_PATH } from '../../actors/node/ports/storage.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import { disguiseCopy } from '../support/fake-machine.ts';
+import { CHANGES_OF_MACHINE, disguiseCopy, fakeMachine } from '../support/fake-machine.ts';
 import { PASSWORD, restic, shell } from '../support/restic.ts';
 import { provision, type Side, sides } from '../support/storage-sides.ts';
 
@@ -19,6 +19,8 @@ beforeAll(async () => {
   first = await sides.real!();
   second = await sides.real!();
 });
+
+afterEach(() => jest.restoreAllMocks());
 
 afterAll(async () => {
   await first.close();
@@ -141,4 +143,88 @@ test.each([
     await copy.remove(place.removal);
     expect(readdirSync(join(place.repository, 'snapshots'))).toHaveLength(before.length - 1);
   }
+});
+
+describe('a node without a memory of the volume', () => {
+  const repository = join(root, 'absent');
+  const base = { driver: LOCAL_PATH, secrets: PASSWORD };
+  const count = () => readdirSync(join(repository, 'snapshots')).length;
+  let cases = 0;
+  beforeAll(() => restic(repository, ['init']));
+
+  /** A new volume of `first` with a snapshot, and the directory of a node that is older than that. */
+  async function setUp() {
+    cases += 1;
+    const name = `absent-${cases}`;
+    const directory = join(root, name);
+    for (const folder of ['local-path', 'loop']) mkdirSync(join(directory, folder), { recursive: true });
+    await provision(first, name);
+    const parameters = { repository, secret: 'default/restic' };
+    const take = { ...base, name, source: { volumeHandle: name }, parameters, tags: [`volume=${name}`] };
+    const { handle }: any = await first.storage.snapshot(take);
+    return { name, directory, take, removal: { ...base, name, handle } };
+  }
+
+  async function start(directory: string) {
+    const node = new ResticSnapshots(directory, systemClock());
+    await node.open();
+    return node;
+  }
+
+  /** A copy refuses until the cluster has recorded the twin, and each step is after a restart. */
+  async function expectRemoval(directory: string, removal: any, isCopy: boolean) {
+    const before = count();
+    const remove = async (fields = {}) => (await start(directory)).remove({ ...removal, ...fields });
+    if (isCopy) {
+      for (let twice = 0; twice < 2; twice += 1)
+        await expect(remove()).rejects.toMatchObject({ details: { hasTwin: true } });
+      await remove({ adopts: true });
+      expect(count()).toBe(before);
+    }
+    await remove();
+    expect(count()).toBe(before - 1);
+  }
+
+  test.each(CHANGES_OF_MACHINE)('after $title refuses a deletion: $isCopy', async ({ change, isCopy }) => {
+    const { directory, removal } = await setUp();
+    const machine = fakeMachine(directory);
+    await start(directory);
+    change(machine);
+    await expectRemoval(directory, removal, isCopy);
+  });
+
+  test.each([
+    ['is upgraded from 0.9', false, undefined],
+    ['has joined after the snapshot', false, 'mkdir -p TO/local-path TO/loop'],
+    ['is a copy from 0.9', true, 'cp -a FROM TO'],
+    [
+      'is a copy from 0.9 without its times, and has had the volume',
+      true,
+      'mkdir FROM/local-path/NAME; cp -r FROM TO',
+    ],
+  ])('that %s refuses a deletion: %s', async (_title, isCopy, command) => {
+    const { name, directory: from, removal } = await setUp();
+    const directory = command ? `${from}-new` : from;
+    if (command)
+      shell(root, command.replaceAll('NAME', name).replaceAll('FROM', from).replaceAll('TO', directory));
+    const node = await start(directory);
+    shell(directory, `rm -rf local-path/${name}`);
+    await node.forgetVolume(join(directory, 'local-path', name));
+    await expectRemoval(directory, removal, isCopy);
+  });
+
+  test('that has deleted the volume tells its own snapshots from a later one', async () => {
+    const { name, directory, take, removal } = await setUp();
+    const entry = join(directory, 'local-path', name);
+    const node = await start(directory);
+    mkdirSync(entry);
+    const { handle }: any = await node.take({ ...take, name: 'own' }, pauseNothing);
+    rmSync(entry, { recursive: true });
+    await node.forgetVolume(entry);
+    await node.remove({ ...removal, idleSince: 0 });
+    await first.storage.snapshot({ ...take, name: 'later' });
+    await expect(node.remove({ ...removal, handle, idleSince: 0 })).rejects.toMatchObject({
+      details: { hasTwin: true },
+    });
+  });
 });

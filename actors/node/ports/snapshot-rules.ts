@@ -68,9 +68,27 @@ export interface VolumeWriter {
 export async function checkSoleWriter({ memory, present, save }: VolumeWriter): Promise<void> {
   if (!hasForeign(memory, present)) return;
   await save({ ...memory, hasMetTwin: true });
-  const message = 'the repository has two writers: this node has not taken all snapshots of the volume';
-  throw new TroupeError('REFUSED', message, { details: { hasTwin: true } });
+  throw foundTwin('this node has not taken all snapshots of the volume');
 }
+
+/**
+ * Call before a deletion on a node without a memory of the volume, whose own node has taken no snapshot after
+ * `idleSince`. Errors: as {@link checkSoleWriter}.
+ */
+export function checkIdleVolume(catalogue: Catalogue, volume: string, idleSince: number): void {
+  if (matching(catalogue, `volume=${volume}`).some(({ takenAt }) => takenAt > idleSince))
+    throw foundTwin("the volume has a snapshot that the volume's node cannot have taken");
+}
+
+export function foundTwin(sign: string): TroupeError {
+  return new TroupeError('REFUSED', `the repository has two writers: ${sign}`, {
+    details: { hasTwin: true },
+  });
+}
+
+/** The time of the newest snapshot, or 0. */
+export const newestTime = ({ snapshots }: Catalogue): number =>
+  snapshots.reduce((newest, { takenAt }) => Math.max(newest, takenAt), 0);
 
 /** Call once the cluster has recorded the twin. Only a later snapshot of that is reported again. */
 export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {

@@ -33,9 +33,6 @@ const MAX_WAIT_MS = 3_600_000;
 /** Leaves room for the time in a name of 253 characters. */
 const MAX_PREFIX_LENGTH = 230;
 
-/** When this host first planned a schedule, in whole seconds like a creation time. */
-const startTimes = new WeakMap<StorageTable, number>();
-
 /** The last snapshots of the holds that this host has reported. */
 const reported = new WeakSet<VolumeSnapshot>();
 
@@ -99,7 +96,7 @@ function holdsOf(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number):
 
 /** Only ready snapshots in a repository without known damage count, so failures never delete a good one. */
 function planFor(key: string, table: StorageTable, nowMs: number) {
-  if (!startTimes.has(table)) startTimes.set(table, nowMs - (nowMs % 1_000));
+  const startedAt = table.startedAt(nowMs);
   const claim = table.claim(key);
   const schedule = activeSchedule(claim);
   if (!claim || !schedule) return undefined;
@@ -116,7 +113,7 @@ function planFor(key: string, table: StorageTable, nowMs: number) {
     return content && twoWritersOf(content, table);
   };
   const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
-  const holds = holdsOf(local, claim.object, startTimes.get(table)!).filter(({ until }) => until > nowMs);
+  const holds = holdsOf(local, claim.object, startedAt).filter(({ until }) => until > nowMs);
   const holdOf = (snapshot: VolumeSnapshot) =>
     holds.find(({ last, later = last }) => createdAt(snapshot) <= createdAt(later));
   const expired = expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot));

@@ -108,10 +108,20 @@ function readOnlyMessage(
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
+/** Since when no node but `target` has taken a snapshot of the content's volume. Undefined if that is not known. */
+function idleSinceOf(
+  { object, view, world }: EffectScope<SnapshotContent>,
+  target: string,
+): number | undefined {
+  const manager = managingNodeOf(object);
+  if (manager === undefined || contentSpecOf(object).driver !== LOCAL_PATH) return undefined;
+  return manager === target ? 0 : storageTableOf(view).unreadySince(manager, world.clock.now());
+}
+
 async function askToRemove(
   scope: EffectScope<SnapshotContent>,
   target: string,
-  fields: { handle?: string; adopts?: true },
+  fields: { handle?: string; adopts?: true; idleSince?: number },
 ) {
   const { object } = scope;
   const secrets = await readDriverSecrets(secretOfContent(object), scope);
@@ -208,7 +218,8 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
     readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
   try {
-    return (await askToRemove(scope, target, { handle })).done ? { type: 'content.removed' } : undefined;
+    const { done } = await askToRemove(scope, target, { handle, idleSince: idleSinceOf(scope, target) });
+    return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
     if (details.hasTwin && !(await acknowledgeTwin(scope, target, handle)))

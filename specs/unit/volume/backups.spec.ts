@@ -272,7 +272,11 @@ async function takeOnClone(world: SnapshotWorld): Promise<void> {
     secrets: { RESTIC_PASSWORD: 'p' },
     tags: originTags({ volume }),
   };
-  await new MemorySnapshots(clone, () => 0).take(request as never, `/${volume}`, pauseNothing);
+  await new MemorySnapshots(clone, () => world.clock.now()).take(
+    request as never,
+    `/${volume}`,
+    pauseNothing,
+  );
 }
 
 test('[long] a deletion finds a clone before the next snapshot does, and waits until the annotation is removed', async () => {
@@ -307,4 +311,50 @@ test("[long] after a clone's snapshot of the same volume nothing is deleted, unt
   await world.advanceSeconds(125);
   // The clone's snapshot has no object here, so it stays.
   expect((await list(world)).snapshots).toHaveLength(3);
+});
+
+describe.each(['is not ready', 'is deleted', 'was deleted before a start'])(
+  "[long] if the volume's node %s",
+  (state) => {
+    test.each([
+      ['deletes a snapshot', false],
+      ["finds a clone's later snapshot, and deletes only once the annotation is removed", true],
+    ])('another node %s', async (_title, hasClone) => {
+      const world = await new SnapshotWorld().open();
+      await world.startNode('n2');
+      await world.save('manual');
+      await world.save('newer');
+      await world.loseNode('n1');
+      const isRestart = state === 'was deleted before a start';
+      if (hasClone && !isRestart) await takeOnClone(world);
+      await world.advanceSeconds(5);
+      if (state !== 'is not ready') await world.remove('nodes', 'n1');
+      if (isRestart) {
+        await world.clock.until(world.firstHost.stop());
+        await world.host('h2');
+        await world.advanceSeconds(10);
+        if (hasClone) await takeOnClone(world);
+      }
+      await world.remove('volumesnapshots', 'manual');
+      await world.advanceSeconds(120);
+      expect(await ids(world)).toHaveLength(hasClone ? 3 : 1);
+      await world.patch(CLASSES, 'offsite', {
+        metadata: { annotations: { 'troupe.dev/two-writers': null } },
+      });
+      await world.advanceSeconds(65);
+      expect(await ids(world)).toHaveLength(hasClone ? 2 : 1);
+    });
+  },
+);
+
+test("[long] a new machine with the name of a lost node deletes that node's snapshots", async () => {
+  const world = await new SnapshotWorld().open();
+  await world.save('manual');
+  await world.loseNode('n1');
+  await world.remove('nodes', 'n1');
+  world.nodes.delete('n1');
+  await world.startNode('n1');
+  await world.remove('volumesnapshots', 'manual');
+  await world.advanceSeconds(5);
+  expect(await ids(world)).toEqual([]);
 });

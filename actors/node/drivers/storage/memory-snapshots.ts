@@ -13,6 +13,7 @@ import {
   adoptSnapshots,
   answerFor,
   answerForHandle,
+  checkIdleVolume,
   checkReadable,
   checkRepositorySecret,
   checkSoleWriter,
@@ -21,6 +22,7 @@ import {
   marksOf,
   matching,
   nameTag,
+  newestTime,
   selectSnapshot,
   storeAsWriter,
   tagsOf,
@@ -70,10 +72,14 @@ export function damageSnapshot(tree: MemoryTree, handle: string, lost: 'file' | 
 export class MemorySnapshots {
   private readonly tree: MemoryTree;
   private readonly now: () => number;
+  private readonly startedAt: number;
+  /** By repository: the time of its newest snapshot when the cluster recorded a twin. */
+  private readonly adopted = new Map<string, number>();
 
   constructor(tree: MemoryTree, now: () => number) {
     this.tree = tree;
     this.now = now;
+    this.startedAt = now();
   }
 
   async take(request: TakeSnapshot, path: string, pausePods: PausePods): Promise<SnapshotAnswer> {
@@ -128,14 +134,23 @@ export class MemorySnapshots {
     for (const [relative, node] of entries) this.tree.put(path + relative, { ...node });
   }
 
-  async remove({ handle, adopts }: RemoveSnapshot): Promise<void> {
+  async remove({ handle, adopts, idleSince }: RemoveSnapshot): Promise<void> {
     const { repository, selector } = parseHandle(handle);
     if (isTag(selector)) return;
-    checkReadable(repository, this.catalogue(repository), selector);
+    const catalogue = this.catalogue(repository);
+    checkReadable(repository, catalogue, selector);
     const stored = this.find(repository, selector);
-    const writer = this.writerOf(tagValue(stored?.tags ?? [], 'volume') ?? '', repository);
-    if (adopts) return adoptSnapshots(writer);
-    await checkSoleWriter(writer);
+    const volume = tagValue(stored?.tags ?? [], 'volume') ?? '';
+    if (memories.get(this.tree)?.has(`${volume} ${repository}`))
+      await (adopts ? adoptSnapshots : checkSoleWriter)(this.writerOf(volume, repository));
+    else if (adopts) this.adopted.set(repository, newestTime(catalogue));
+    else if (idleSince !== undefined)
+      checkIdleVolume(
+        catalogue,
+        volume,
+        Math.max(idleSince, this.startedAt, this.adopted.get(repository) ?? 0),
+      );
+    if (adopts) return;
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);
     if (damage) throw failedPrune(`${PRUNE_FAILED}: ${damage}`);

@@ -126,8 +126,11 @@ class RealStorage implements InternalStorage {
     this.csi = new CsiVolumes((name) => this.drivers.byName(name), this.secrets);
   }
 
-  open(): Promise<void> {
-    return this.drivers.open();
+  async open(): Promise<void> {
+    await this.snapshots.open().catch((error: unknown) => {
+      this.trace.log('warn', 'cannot record which machine takes volume snapshots', { error: String(error) });
+    });
+    await this.drivers.open();
   }
 
   get provisioners(): readonly string[] {

@@ -4,7 +4,7 @@
 
 import { constants, lstatSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
@@ -15,18 +15,25 @@ import type {
   TakeSnapshot,
 } from '../../../../../schemas/protocols/snapshot.ts';
 import { isTag, parseHandle, resticParameters } from '../../../../../schemas/volume/restic.ts';
-import { type Catalogue, tagValue } from '../../../../../schemas/volume/snapshot-tags.ts';
+import {
+  type Catalogue,
+  type StoredSnapshot,
+  tagValue,
+} from '../../../../../schemas/volume/snapshot-tags.ts';
 import {
   adoptSnapshots,
   answerFor,
   answerForHandle,
+  checkIdleVolume,
   checkReadable,
   checkSoleWriter,
   failedPrune,
   failedVerification,
+  foundTwin,
   marksOf,
   matching,
   nameTag,
+  newestTime,
   selectSnapshot,
   storeAsWriter,
   tagsOf,
@@ -59,10 +66,10 @@ import {
   workOf,
 } from '../real-locations.ts';
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
+import { NodeMemory } from './node-memory.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
 import { readWriter, recallWriter, saveWriter, showsTwin } from './writer-file.ts';
-import { predatesOrigin } from './writer-origin.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
 const DATA = 'data';
@@ -81,6 +88,7 @@ export class ResticSnapshots {
   private readonly directory: string;
   private readonly clock: Clock;
   private readonly evictionBytes: EvictionBytes;
+  private readonly node: NodeMemory;
   private readonly closed = new AbortController();
   /** The disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
   private readonly inTurn = serialQueue();
@@ -92,6 +100,12 @@ export class ResticSnapshots {
     this.evictionBytes = evictionBytes;
     this.directory = directory;
     this.clock = clock;
+    this.node = new NodeMemory(directory, clock);
+  }
+
+  /** Errors: those of a write, as on a full disk. Snapshots work nonetheless. */
+  open(): Promise<void> {
+    return this.node.save();
   }
 
   async take(request: TakeSnapshot, pausePods: PausePods): Promise<SnapshotAnswer> {
@@ -127,8 +141,8 @@ export class ResticSnapshots {
     const failure = await this.deletions(async () => {
       const catalogue = await this.read(repository, selector, secrets);
       checkReadable(repository, catalogue, selector);
-      const volume = tagValue(matching(catalogue, selector)[0]?.tags ?? [], 'volume');
-      if (volume) await this.checkWriter(volume, request);
+      const [stored] = matching(catalogue, selector);
+      if (stored) await this.checkWriter(stored, request);
       if (adopts) return undefined;
       for (const { id } of matching(catalogue, selector))
         await this.restic(repository, secrets).forget(id, this.inTurn);
@@ -167,6 +181,7 @@ export class ResticSnapshots {
 
   /** Call when a volume is deleted. A twin in one repository may be in others too, so all memories then stay. */
   async forgetVolume(entry: string): Promise<void> {
+    this.node.forgetVolume(basename(entry));
     const folder = takenSnapshotsOf(entry);
     const names: string[] = await readdir(folder).catch(() => []);
     if (!names.some((name) => showsTwin(join(folder, name))))
@@ -223,13 +238,36 @@ export class ResticSnapshots {
     return entryOf(this.directory, { name, provisioner: LOCAL_PATH });
   }
 
-  /** Only the node with the volume knows which snapshots of it are its own. */
-  private async checkWriter(volume: string, { handle, secrets, adopts }: RemoveSnapshot): Promise<void> {
+  /** The node with the volume knows which snapshots of it are its own. Any other goes by their times. */
+  private async checkWriter({ tags, takenAt }: StoredSnapshot, request: RemoveSnapshot): Promise<void> {
+    const { handle, secrets, adopts, idleSince } = request;
     const { repository } = parseHandle(handle);
-    const entry = this.entryOf(volume);
-    const hasVolume = lstatSync(entry, { throwIfNoEntry: false }) !== undefined;
-    if (!hasVolume && !(await isPresent(takenSnapshotsOf(entry)))) return;
-    const catalogue = await this.restic(repository, secrets, cacheOf(this.directory)).list();
+    const list = () => this.restic(repository, secrets, cacheOf(this.directory)).list();
+    const volume = tagValue(tags, 'volume');
+    if (volume && (await this.remembers(this.entryOf(volume))))
+      return this.checkMarks(this.entryOf(volume), repository, await list(), adopts);
+    if (adopts) return this.node.adopt(repository, newestTime(await list()));
+    const adoptedUntil = this.node.adoptedUntil(repository);
+    if (adoptedUntil === undefined && this.node.isInherited(volume, takenAt))
+      throw foundTwin('this node was copied after the snapshot was taken');
+    if (volume && idleSince !== undefined)
+      checkIdleVolume(
+        await list(),
+        volume,
+        Math.max(idleSince, this.node.idleSince(volume), adoptedUntil ?? 0),
+      );
+  }
+
+  private async remembers(entry: string): Promise<boolean> {
+    return lstatSync(entry, { throwIfNoEntry: false }) !== undefined || isPresent(takenSnapshotsOf(entry));
+  }
+
+  private async checkMarks(
+    entry: string,
+    repository: string,
+    catalogue: Catalogue,
+    adopts = false,
+  ): Promise<void> {
     const { memory, present } = this.writerOf(entry, repository, catalogue);
     if (!adopts && !hasForeign(memory, present)) return;
     await mkdir(takenSnapshotsOf(entry), { recursive: true });
@@ -241,9 +279,9 @@ export class ResticSnapshots {
     const volume = basename(entry);
     const file = join(takenSnapshotsOf(entry), `${sha256(repository)}.json`);
     const present = marksOf(catalogue, volume);
-    const times = matching(catalogue, `volume=${volume}`).map(({ takenAt }) => takenAt);
-    // COMPAT(0.9.0): it leaves no memory that would show a copy.
-    const isInherited = !readWriter(file) && predatesOrigin(dirname(entry), times);
+    const isInherited =
+      !readWriter(file) &&
+      matching(catalogue, `volume=${volume}`).some(({ takenAt }) => this.node.isInherited(volume, takenAt));
     const memory = recallWriter(file, repository, isInherited ? [] : present);
     return { memory, present, save: (changed) => saveWriter(file, changed) };
   }
@@ -257,6 +295,7 @@ export class ResticSnapshots {
       const copyPercent = await checkRoom(path, folder, this.evictionBytes, signal);
       const copy = await this.copyLive(path, folder, signal);
       const takenAt = this.clock.now();
+      this.node.recordTake(basename(path), takenAt);
       const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
       // A pod can have extended a file since the first check.
       await checkApparentSize(join(folder, DATA), signal);

@@ -31,9 +31,13 @@ export function originOf(directory: string): WriterOrigin {
   };
 }
 
-/** Whether one of `times` is from before `directory` was created, or before the computer got its machine ID. */
-export function predatesOrigin(directory: string, times: readonly number[]): boolean {
+/** When `directory` was created or the computer got its machine ID, whichever is later. */
+export function originTime(directory: string): number {
   const identifiedAt = readText(MACHINE_ID) ? statSync(MACHINE_ID).mtimeMs : 0;
-  const since = Math.max(bornAt(directory) ?? 0, identifiedAt);
+  return Math.max(bornAt(directory) ?? 0, identifiedAt);
+}
+
+export function predatesOrigin(directory: string, times: readonly number[]): boolean {
+  const since = originTime(directory);
   return times.some((time) => time < since);
 }
