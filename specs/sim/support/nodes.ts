@@ -189,8 +189,15 @@ export class RealNode extends SimNode implements CheckedNode {
       this.runtime.listContainers({ state: 'running' }),
     ]);
     const running = new Set(containers.map(({ labels }) => labels[POD_UID]));
+    // An agent keeps the last sandbox that it has replaced, for the restart counts of its containers.
+    const current = sandboxes.filter(
+      ({ id, uid, attempt, state }) =>
+        state === 'ready' ||
+        containers.some(({ sandboxId }) => sandboxId === id) ||
+        !sandboxes.some((next) => next.uid === uid && next.attempt === attempt + 1),
+    );
     return Promise.all(
-      sandboxes.map(async ({ id, uid, name }) => {
+      current.map(async ({ id, uid, name }) => {
         // A sandbox that was removed in the meantime has no IP.
         const address = await this.runtime.podSandboxStatus(id).then(
           ({ ip }) => ip || undefined,

@@ -39,7 +39,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
         (claim) =>
           async function ignoringRefusal(this: any) {
             const verdict = await claim.call(this);
-            if (verdict !== 'conflict') return verdict;
+            if (typeof verdict !== 'object') return verdict;
             await this.onNameGranted(undefined);
             return 'held';
           },
@@ -57,7 +57,18 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       faultEveryMs: 8_000,
       processFaults: { ...NO_FAULTS.processFaults, partition: true },
     },
-    plant: () => replaceMethod(PodWorkers, 'removeAll', () => async () => {}),
+    plant: () =>
+      replaceMethod(
+        Membership,
+        'onRefused',
+        () =>
+          async function leavingPods(this: any) {
+            this.options.podWorkers.pause();
+            this.releaseName();
+            this.options.onChange(false);
+            return false;
+          },
+      ),
   },
   {
     name: 'a node keeps running a pod that is no longer assigned to it',
