@@ -80,6 +80,8 @@ export interface StorageNode {
    */
   readonly topologies: Readonly<Record<string, string>>;
   readonly isReady: boolean;
+  /** In RFC 3339. */
+  readonly createdAt: string;
   /** Time at which the current boot of the current computer registered the Node, in epoch milliseconds. */
   readonly registeredAt?: number;
   /** The node has the out-of-service taint, so it no longer writes to any volume. */
@@ -358,11 +360,12 @@ export const NO_CLASS = ' ';
 export function toStorageNode({ object: node, actor }: ActorRecord<Node>): StorageNode {
   // COMPAT(0.3.0): version 1 of a Node's record has `heldAt`.
   const { heldAt, grantedAt: registeredAt = heldAt }: NodeNameGrant & { heldAt?: number } = actor.context;
-  const { name, labels = {}, annotations = {} } = node.metadata;
+  const { name, labels = {}, annotations = {}, creationTimestamp: createdAt = '' } = node.metadata;
   const { conditions = [] } = node.status ?? {};
   return {
     name,
     labels,
+    createdAt,
     ...(registeredAt !== undefined && { registeredAt }),
     topologies: provisionerTopologies(node),
     provisioners: new Set((annotations[PROVISIONERS] ?? '').split(',').filter(Boolean)),

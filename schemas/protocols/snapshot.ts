@@ -68,7 +68,7 @@ export const RemoveSnapshot = t.intersection(
       ),
       idleSince: meta(
         t.number,
-        "In epoch milliseconds. No other node of this cluster has taken a later snapshot of the snapshot's volume.",
+        "Since when the volume's node has not been ready, in epoch milliseconds. 0 if it gets the request itself.",
       ),
     }),
   ],

@@ -1,6 +1,6 @@
 // Two real storage drivers that write snapshots of the same volume to one restic repository, as after a clone.
 
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ResticSnapshots } from '../../actors/node/drivers/storage/real-snapshots/snapshots.ts';
 import { pauseNothing } from '../../actors/node/ports/snapshot-rules.ts';
@@ -31,7 +31,7 @@ afterAll(async () => {
 test('a node reports a snapshot of its volume that it has not taken, once', async () => {
   const repository = join(root, 'twins');
   await restic(repository, ['init']);
-  const [path] = [await provision(first, 'cloned'), await provision(second, 'cloned')];
+  for (const side of [first, second]) await provision(side, 'cloned');
   const parameters = { repository, secret: 'default/restic' };
   const request = { driver: LOCAL_PATH, source: { volumeHandle: 'cloned' }, parameters, secrets: PASSWORD };
   const reports: string[] = [];
@@ -44,18 +44,6 @@ test('a node reports a snapshot of its volume that it has not taken, once', asyn
   }
   // A node without a memory adopts the snapshots that exist, as after an upgrade.
   expect(reports).toEqual(['a2', 'a2', 'b2']);
-  await provision(first, 'cloned-not');
-  const sole = {
-    ...request,
-    name: 'sole',
-    source: { volumeHandle: 'cloned-not' },
-    tags: ['volume=cloned-not'],
-  };
-  await first.storage.snapshot(sole);
-  for (const name of ['cloned', 'cloned-not'])
-    await first.storage.unprovision({ name, provisioner: LOCAL_PATH } as never);
-  // Only the memory of a volume that has had a twin outlives it.
-  expect(readdirSync(dirname(path)).filter((name) => name.includes('cloned'))).toEqual(['.taken-cloned']);
 });
 
 test.each([
@@ -101,7 +89,7 @@ test.each([
 test.each([
   ['has done nothing else', 'idle'],
   ['has failed to take a snapshot', 'failed'],
-  ['has all identifiers of its original, and has refused a deletion', 'refused'],
+  ['has all identifiers of its original, which has written since', 'disguised'],
   ['is from 0.9, and has reported its original in one repository', 'reported'],
 ])('a copy that %s keeps the snapshots of a deleted volume in each repository', async (_title, name) => {
   const [from, to] = [dirname(await provision(first, name)), join(root, `copy-${name}/local-path`)];
@@ -118,23 +106,21 @@ test.each([
   const copy = new ResticSnapshots(dirname(to), systemClock());
   const refuses = (removal: any) =>
     expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
-  const { take, removal } = places[0]!;
+  const { take } = places[0]!;
   const memories = join(to, `.taken-${name}`);
   if (name === 'failed') {
     const failToPause = () => Promise.reject(new Error('no pause'));
     for (const one of places)
       await expect(copy.take({ ...one.take, name: 'copy' }, failToPause)).rejects.toThrow('no pause');
-  } else if (name === 'refused') {
+  } else if (name === 'disguised') {
     for (const file of readdirSync(memories)) disguiseCopy(join(memories, file));
     for (const one of places) await first.storage.snapshot({ ...one.take, name: 'later' });
-    await refuses(removal);
   } else if (name === 'reported') {
     shell(to, `rm -r ${memories}`);
     expect(await copy.take({ ...take, name: 'copy' }, pauseNothing)).toMatchObject({ hasTwin: true });
     await copy.remove({ ...places.shift()!.removal, adopts: true });
   }
   shell(to, `rm -r ${name}`);
-  await copy.forgetVolume(join(to, name));
   for (const place of places) {
     const before = readdirSync(join(place.repository, 'snapshots'));
     await refuses(place.removal);
@@ -165,8 +151,8 @@ describe('a node without a memory of the volume', () => {
     return { name, directory, take, removal: { ...base, name, handle } };
   }
 
-  async function start(directory: string) {
-    const node = new ResticSnapshots(directory, systemClock());
+  async function start(directory: string, clock = systemClock()) {
+    const node = new ResticSnapshots(directory, clock);
     await node.open();
     return node;
   }
@@ -207,24 +193,69 @@ describe('a node without a memory of the volume', () => {
     const directory = command ? `${from}-new` : from;
     if (command)
       shell(root, command.replaceAll('NAME', name).replaceAll('FROM', from).replaceAll('TO', directory));
-    const node = await start(directory);
+    await start(directory);
     shell(directory, `rm -rf local-path/${name}`);
-    await node.forgetVolume(join(directory, 'local-path', name));
     await expectRemoval(directory, removal, isCopy);
   });
 
-  test('that has deleted the volume tells its own snapshots from a later one', async () => {
-    const { name, directory, take, removal } = await setUp();
-    const entry = join(directory, 'local-path', name);
-    const node = await start(directory);
-    mkdirSync(entry);
-    const { handle }: any = await node.take({ ...take, name: 'own' }, pauseNothing);
-    rmSync(entry, { recursive: true });
-    await node.forgetVolume(entry);
-    await node.remove({ ...removal, idleSince: 0 });
-    await first.storage.snapshot({ ...take, name: 'later' });
-    await expect(node.remove({ ...removal, handle, idleSince: 0 })).rejects.toMatchObject({
-      details: { hasTwin: true },
-    });
+  test.each([
+    ["is the volume's node, and has started before", true, 'own'],
+    ["is the volume's node, and has started after", false, 'own'],
+    ['stands in for a node that was lost before', true, 'other'],
+    ['stands in for a node that was lost after', false, 'other'],
+  ])('that %s a later snapshot refuses a deletion: %s', async (_title, hasTwin, whose) => {
+    const { directory, take, removal } = await setUp();
+    const [early, before] = [await start(directory), Date.now()];
+    // restic stores the time in whole seconds.
+    await systemClock().sleep(1_000);
+    await first.storage.snapshot({ ...take, name: `${take.name}-later` });
+    const node = hasTwin && whose === 'own' ? early : await start(directory);
+    const request = { ...removal, idleSince: whose === 'own' ? 0 : hasTwin ? before : Date.now() };
+    if (hasTwin) {
+      await expect(node.remove(request)).rejects.toMatchObject({ details: { hasTwin } });
+      await node.remove({ ...request, adopts: true });
+    }
+    const stored = count();
+    await node.remove(request);
+    expect(count()).toBe(stored - 1);
   });
+
+  test('that is a copy refuses a deletion, although its clock was behind at its start', async () => {
+    const { directory, removal } = await setUp();
+    await start(directory);
+    shell(root, `cp -a ${directory} ${directory}-new`);
+    await start(`${directory}-new`, { ...systemClock(), now: () => 1 });
+    await expectRemoval(`${directory}-new`, removal, true);
+  });
+
+  test.each(['', 'null', '{"version":1,"volumes":5}'])('replaces the memory %j', async (text) => {
+    const { directory, removal } = await setUp();
+    writeFileSync(join(directory, 'snapshot-writer.json'), text);
+    await expectRemoval(directory, removal, false);
+  });
+});
+
+test('a node records its origin at its start, and forgets a deleted volume once that has no snapshots', async () => {
+  const repository = join(root, 'forgotten');
+  await restic(repository, ['init']);
+  const folder = dirname(await provision(first, 'forgotten-not'));
+  expect(readdirSync(dirname(folder))).toContain('snapshot-writer.json');
+  const base = {
+    driver: LOCAL_PATH,
+    secrets: PASSWORD,
+    parameters: { repository, secret: 'default/restic' },
+  };
+  const take = (name: string): Promise<any> =>
+    first.storage.snapshot({ ...base, name, source: { volumeHandle: name }, tags: [`volume=${name}`] });
+  for (const name of ['forgotten', 'forgotten-kept', 'forgotten-recent']) {
+    await provision(first, name);
+    const { handle } = await take(name);
+    await first.storage.unprovision({ name, provisioner: LOCAL_PATH } as never);
+    if (name !== 'forgotten-kept') await first.storage.unsnapshot({ ...base, name, handle, idleSince: 0 });
+  }
+  shell(folder, 'touch -d "2 days ago" .taken-forgotten/* .taken-forgotten-kept/*');
+  await take('forgotten-not');
+  expect(readdirSync(folder).filter((name) => name.startsWith('.taken-forgotten'))).toEqual(
+    ['kept', 'not', 'recent'].map((name) => `.taken-forgotten-${name}`),
+  );
 });

@@ -65,10 +65,8 @@ export interface VolumeWriter {
 }
 
 /** Call before a deletion. Errors: `REFUSED` with `hasTwin`, until the cluster has asked for {@link adoptSnapshots}. */
-export async function checkSoleWriter({ memory, present, save }: VolumeWriter): Promise<void> {
-  if (!hasForeign(memory, present)) return;
-  await save({ ...memory, hasMetTwin: true });
-  throw foundTwin('this node has not taken all snapshots of the volume');
+export function checkSoleWriter({ memory, present }: VolumeWriter): void {
+  if (hasForeign(memory, present)) throw foundTwin('this node has not taken all snapshots of the volume');
 }
 
 /**
@@ -92,7 +90,7 @@ export const newestTime = ({ snapshots }: Catalogue): number =>
 
 /** Call once the cluster has recorded the twin. Only a later snapshot of that is reported again. */
 export async function adoptSnapshots({ memory, present, save }: VolumeWriter): Promise<void> {
-  await save({ ...withMarks(memory, present), hasMetTwin: true });
+  await save(withMarks(memory, present));
 }
 
 /**
@@ -105,7 +103,7 @@ export async function storeAsWriter<T>(
   store: (request: TakeSnapshot) => Promise<T>,
 ): Promise<T> {
   const hasTwin = hasForeign(memory, present);
-  await save({ ...withMarks(memory, [request.name]), ...(hasTwin && { hasMetTwin: true }) });
+  await save(withMarks(memory, [request.name]));
   return store(hasTwin ? { ...request, tags: [...(request.tags ?? []), TWIN] } : request);
 }
 

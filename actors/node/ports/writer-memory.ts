@@ -27,8 +27,6 @@ export interface WriterMemory extends WriterOrigin {
   readonly made: readonly string[];
   /** Set once it has found a twin. This name tells its later backups from those of the twin. */
   readonly twinName?: string;
-  /** It has found a twin's snapshots of its volume, now or earlier. */
-  readonly hasMetTwin?: true;
   /** That of its last backup. */
   readonly schedule?: WriterSchedule;
   /** The backups from `before` stay until there is one from `until`. */

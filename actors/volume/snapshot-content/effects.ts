@@ -22,7 +22,7 @@ import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
 import { damageOf, recordFailedPrune, recordTwoWriters, twoWritersOf } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
-import { storageTableOf } from '../table.ts';
+import { type StorageNode, storageTableOf } from '../table.ts';
 import { contentSpecOf } from './machine.ts';
 
 /** Retries without an outcome after which the error is reported. */
@@ -30,18 +30,32 @@ const WARN_AFTER_RETRIES = 2;
 /** The share of its room above which a temporary copy is reported. */
 const WARN_AT_COPY_PERCENT = 70;
 
-/** Returns a node or service that runs the driver, or undefined if none is available. */
-function pickSnapshotter({ object, view, uid }: EffectScope<SnapshotContent>): string | undefined {
+/** Failed deletions after which a node that is newer than the snapshot can get it too. */
+const OLDER_NODE_ATTEMPTS = 8;
+
+/**
+ * Returns a node or service that runs the driver, or undefined if none is available. For a deletion, `attempts` counts
+ * its failures.
+ */
+function pickSnapshotter(
+  { object, view, uid }: EffectScope<SnapshotContent>,
+  attempts?: number,
+): string | undefined {
   const manager = managingNodeOf(object);
   const isAllowed = ({ name }: { name: string }) => manager === undefined || name === manager;
   const { driver, source } = contentSpecOf(object);
   const table = storageTableOf(view);
   if (driver !== LOCAL_PATH) return table.selectProvisioner(driver, uid, undefined, isAllowed);
   // Any node can reach a snapshot that is in its repository. After an error, another may get the request.
-  const seed = `${uid}${object.status?.error?.time ?? ''}`;
+  const seed = `${uid}${attempts || (object.status?.error?.time ?? '')}`;
   const isStored = (source.snapshotHandle ?? object.status?.snapshotHandle) !== undefined;
   const preferred = table.selectProvisioner(driver, seed, undefined, isAllowed);
-  return preferred ?? (isStored ? table.selectProvisioner(driver, seed) : undefined);
+  if (preferred !== undefined || !isStored) return preferred;
+  // A node that has joined a clone is no copy, so only the older ones know that they are.
+  const isOlder = ({ createdAt }: StorageNode) => createdAt <= (object.metadata.creationTimestamp ?? '');
+  const prefersOlder = attempts !== undefined && attempts < OLDER_NODE_ATTEMPTS;
+  const older = prefersOlder ? table.selectProvisioner(driver, seed, undefined, isOlder) : undefined;
+  return older ?? table.selectProvisioner(driver, seed);
 }
 
 /** The claim with which the snapshot of a local-path volume is tagged. */
@@ -108,7 +122,7 @@ function readOnlyMessage(
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
-/** Since when no node but `target` has taken a snapshot of the content's volume. Undefined if that is not known. */
+/** Since when the node of the content's volume has not been ready, or 0 if it is `target`. Undefined if unknown. */
 function idleSinceOf(
   { object, view, world }: EffectScope<SnapshotContent>,
   target: string,
@@ -202,7 +216,10 @@ const verify: PerformEffect<SnapshotContent> = async (_params, scope) => {
   return { type: exists ? 'content.kept' : 'content.free' };
 };
 
-const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: string }, scope) => {
+const remove: PerformEffect<SnapshotContent> = async (
+  { handle, attempts = 0 }: { handle?: string; attempts?: number },
+  scope,
+) => {
   const { object } = scope;
   const { driver } = contentSpecOf(object);
   if (hasSidecars(driver, storageTableOf(scope.view))) {
@@ -211,7 +228,7 @@ const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle?: str
       await scope.ask(scope.self, { type: 'object.delete', body: { preconditions: { uid: scope.uid } } });
     return { type: 'content.delegated' };
   }
-  const target = pickSnapshotter(scope);
+  const target = pickSnapshotter(scope, attempts);
   if (target !== undefined && handle === undefined) return { type: 'content.removed' };
   if (target === undefined) return { type: 'content.stuck', message: noDriverMessage({ driver }) };
   const refusal =

@@ -83,7 +83,7 @@ export const contentMachine = setup({
   actions: {
     take: effect<{ retries: number }>(),
     verify: effect(),
-    remove: effect<{ handle?: string }>(),
+    remove: effect<{ handle?: string; attempts: number }>(),
     note: effect<EventDetails>(),
     protect: assign({ object: ({ context }) => withProtection(CONTENT_PROTECTION, context.object) }),
     unprotect: assign({
@@ -230,16 +230,26 @@ export const contentMachine = setup({
       },
     },
     removing: {
-      entry: { type: 'remove', params: ({ context }) => ({ handle: snapshotHandleOf(context) }) },
+      entry: {
+        type: 'remove',
+        params: ({ context }) => ({ handle: snapshotHandleOf(context), attempts: context.attempts }),
+      },
       always: { guard: 'shouldRetain', target: 'verifying', actions: 'resetRetries' },
       after: { again: { target: 'removing', reenter: true, actions: 'countRetry' } },
       on: {
         'content.removed': 'gone',
         'content.delegated': { actions: 'requestDeletion' },
-        'content.stuck': {
-          guard: 'isNewError',
-          actions: [recordWarning('SnapshotDeleteError', 'Failed to delete snapshot'), 'recordError'],
-        },
+        'content.stuck': [
+          {
+            guard: 'isNewError',
+            actions: [
+              recordWarning('SnapshotDeleteError', 'Failed to delete snapshot'),
+              'recordError',
+              'countFailure',
+            ],
+          },
+          { actions: 'countFailure' },
+        ],
       },
     },
     gone: { entry: 'unprotect', type: 'final' },

@@ -338,6 +338,8 @@ describe.each(['is not ready', 'is deleted', 'was deleted before a start'])(
       await world.remove('volumesnapshots', 'manual');
       await world.advanceSeconds(120);
       expect(await ids(world)).toHaveLength(hasClone ? 3 : 1);
+      const { annotations = {} } = (await world.read(CLASSES, 'offsite')).metadata;
+      expect('troupe.dev/two-writers' in annotations).toBe(hasClone);
       await world.patch(CLASSES, 'offsite', {
         metadata: { annotations: { 'troupe.dev/two-writers': null } },
       });
@@ -356,5 +358,28 @@ test("[long] a new machine with the name of a lost node deletes that node's snap
   await world.startNode('n1');
   await world.remove('volumesnapshots', 'manual');
   await world.advanceSeconds(5);
+  expect(await ids(world)).toEqual([]);
+});
+
+test("[long] a lost node's snapshots go to a node that is older than they are, and to a newer one if that fails", async () => {
+  const world = await new SnapshotWorld().open();
+  await world.startNode('n2');
+  const names = ['a', 'b', 'c', 'd'];
+  for (const name of names) await world.save(name);
+  for (const node of ['n3', 'n4']) await world.startNode(node);
+  await world.loseNode('n1');
+  const { remove } = MemorySnapshots.prototype;
+  const removals = jest.spyOn(MemorySnapshots.prototype, 'remove').mockImplementation(function (
+    this: any,
+    request,
+  ) {
+    if (this.tree === world.nodes.get('n2')!.machine.volumes.tree) throw new VolumeProblem('no route');
+    return remove.call(this, request);
+  });
+  for (const name of names) await world.remove('volumesnapshots', name);
+  await world.advanceSeconds(120);
+  expect(await ids(world)).toHaveLength(4);
+  await world.advanceSeconds(900);
+  removals.mockRestore();
   expect(await ids(world)).toEqual([]);
 });

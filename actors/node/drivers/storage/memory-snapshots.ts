@@ -148,7 +148,7 @@ export class MemorySnapshots {
       checkIdleVolume(
         catalogue,
         volume,
-        Math.max(idleSince, this.startedAt, this.adopted.get(repository) ?? 0),
+        Math.max(idleSince || this.startedAt, this.adopted.get(repository) ?? 0),
       );
     if (adopts) return;
     if (stored) snapshotsOf(this.tree).delete(stored);

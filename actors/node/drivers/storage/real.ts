@@ -220,7 +220,6 @@ class RealStorage implements InternalStorage {
     });
     await removeUnmounted(trashPath);
     await removeUnmounted(path);
-    await this.snapshots.forgetVolume(entry);
     await rm(entry, { force: true });
   }
 

@@ -2,12 +2,11 @@
 // uploads that copy after the pods continue, so their pause depends on neither restic nor the network. Only a complete
 // copy is uploaded, so every snapshot in the repository is one moment of its volume.
 
-import { constants, lstatSync } from 'node:fs';
+import { constants } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
-import { sha256 } from '../../../../../messaging/system/digest.ts';
 import type {
   CheckRepository,
   RemoveSnapshot,
@@ -15,34 +14,22 @@ import type {
   TakeSnapshot,
 } from '../../../../../schemas/protocols/snapshot.ts';
 import { isTag, parseHandle, resticParameters } from '../../../../../schemas/volume/restic.ts';
+import type { Catalogue, StoredSnapshot } from '../../../../../schemas/volume/snapshot-tags.ts';
 import {
-  type Catalogue,
-  type StoredSnapshot,
-  tagValue,
-} from '../../../../../schemas/volume/snapshot-tags.ts';
-import {
-  adoptSnapshots,
   answerFor,
   answerForHandle,
-  checkIdleVolume,
   checkReadable,
-  checkSoleWriter,
   failedPrune,
   failedVerification,
-  foundTwin,
-  marksOf,
   matching,
   nameTag,
-  newestTime,
   selectSnapshot,
   storeAsWriter,
   tagsOf,
-  type VolumeWriter,
 } from '../../../ports/snapshot-rules.ts';
 import { LOCAL_PATH, type PausePods } from '../../../ports/storage.ts';
 import { missingPath } from '../../../ports/storage-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { hasForeign } from '../../../ports/writer-memory.ts';
 import { whileAnswering } from '../../files/real-shares.ts';
 import {
   copyFile,
@@ -62,14 +49,12 @@ import {
   entryOf,
   PRIVATE_MODE,
   removeWorkFolder,
-  takenSnapshotsOf,
   workOf,
 } from '../real-locations.ts';
 import { DirectoryCopy, syncFileSystem } from './copy.ts';
-import { NodeMemory } from './node-memory.ts';
 import { Restic } from './restic.ts';
 import { outputOf, runTool } from './tool.ts';
-import { readWriter, recallWriter, saveWriter, showsTwin } from './writer-file.ts';
+import { VolumeWriters } from './volume-writers.ts';
 
 /** The folder of a snapshot that holds the volume. It keeps the owner and mode of the volume's root. */
 const DATA = 'data';
@@ -88,7 +73,7 @@ export class ResticSnapshots {
   private readonly directory: string;
   private readonly clock: Clock;
   private readonly evictionBytes: EvictionBytes;
-  private readonly node: NodeMemory;
+  private readonly writers: VolumeWriters;
   private readonly closed = new AbortController();
   /** The disk holds one copy, a pod with two volumes has one pause, and restic's locks do not clash. */
   private readonly inTurn = serialQueue();
@@ -100,12 +85,12 @@ export class ResticSnapshots {
     this.evictionBytes = evictionBytes;
     this.directory = directory;
     this.clock = clock;
-    this.node = new NodeMemory(directory, clock);
+    this.writers = new VolumeWriters(directory, clock);
   }
 
   /** Errors: those of a write, as on a full disk. Snapshots work nonetheless. */
   open(): Promise<void> {
-    return this.node.save();
+    return this.writers.open();
   }
 
   async take(request: TakeSnapshot, pausePods: PausePods): Promise<SnapshotAnswer> {
@@ -118,10 +103,11 @@ export class ResticSnapshots {
     const restic = this.restic(repository, secrets, cacheOf(this.directory));
     // This also fails for an unusable repository, before any pod is paused.
     const catalogue = await restic.list();
+    await this.writers.update(repository, catalogue);
     const [earlier] = matching(catalogue, nameTag(name));
     const copyPercent = earlier
       ? undefined
-      : await this.inTurn(() => this.store(this.entryOf(source.volumeHandle), catalogue, request, pausePods));
+      : await this.inTurn(() => this.store(source.volumeHandle, catalogue, request, pausePods));
     const stored = earlier ?? matching(await restic.list(), nameTag(name))[0];
     if (!stored) throw new VolumeProblem(`the repository ${repository} does not list the uploaded snapshot`);
     const answer = { ...answerFor(repository, stored), ...(copyPercent && { copyPercent }) };
@@ -179,15 +165,6 @@ export class ResticSnapshots {
     await syncFileSystem(path, signal);
   }
 
-  /** Call when a volume is deleted. A twin in one repository may be in others too, so all memories then stay. */
-  async forgetVolume(entry: string): Promise<void> {
-    this.node.forgetVolume(basename(entry));
-    const folder = takenSnapshotsOf(entry);
-    const names: string[] = await readdir(folder).catch(() => []);
-    if (!names.some((name) => showsTwin(join(folder, name))))
-      await rm(folder, { recursive: true, force: true });
-  }
-
   close(): void {
     this.closed.abort();
   }
@@ -220,70 +197,26 @@ export class ResticSnapshots {
         await rm(join(cache, name), { recursive: true, force: true, maxRetries: 3 });
   }
 
+  private async checkWriter(stored: StoredSnapshot, request: RemoveSnapshot): Promise<void> {
+    const { repository } = parseHandle(request.handle);
+    const catalogue = await this.restic(repository, request.secrets, cacheOf(this.directory)).list();
+    await this.writers.update(repository, catalogue);
+    if (request.adopts) await this.inTurn(() => this.writers.adopt(stored, repository, catalogue));
+    else this.writers.check(stored, request, catalogue);
+  }
+
   /** Resolves as {@link upload} does. */
   private async store(
-    entry: string,
+    name: string,
     catalogue: Catalogue,
     request: TakeSnapshot,
     pausePods: PausePods,
   ): Promise<number> {
-    const path = dataOf(entry);
+    const path = dataOf(entryOf(this.directory, { name, provisioner: LOCAL_PATH }));
     if (!(await isPresent(path))) throw missingPath(path);
-    await mkdir(takenSnapshotsOf(entry), { recursive: true });
-    const writer = this.writerOf(entry, resticParameters(request.parameters).repository, catalogue);
+    await this.writers.createFolder(name);
+    const writer = this.writers.writerOf(name, resticParameters(request.parameters).repository, catalogue);
     return storeAsWriter(request, writer, (tagged) => this.upload(path, tagged, pausePods));
-  }
-
-  private entryOf(name: string): string {
-    return entryOf(this.directory, { name, provisioner: LOCAL_PATH });
-  }
-
-  /** The node with the volume knows which snapshots of it are its own. Any other goes by their times. */
-  private async checkWriter({ tags, takenAt }: StoredSnapshot, request: RemoveSnapshot): Promise<void> {
-    const { handle, secrets, adopts, idleSince } = request;
-    const { repository } = parseHandle(handle);
-    const list = () => this.restic(repository, secrets, cacheOf(this.directory)).list();
-    const volume = tagValue(tags, 'volume');
-    if (volume && (await this.remembers(this.entryOf(volume))))
-      return this.checkMarks(this.entryOf(volume), repository, await list(), adopts);
-    if (adopts) return this.node.adopt(repository, newestTime(await list()));
-    const adoptedUntil = this.node.adoptedUntil(repository);
-    if (adoptedUntil === undefined && this.node.isInherited(volume, takenAt))
-      throw foundTwin('this node was copied after the snapshot was taken');
-    if (volume && idleSince !== undefined)
-      checkIdleVolume(
-        await list(),
-        volume,
-        Math.max(idleSince, this.node.idleSince(volume), adoptedUntil ?? 0),
-      );
-  }
-
-  private async remembers(entry: string): Promise<boolean> {
-    return lstatSync(entry, { throwIfNoEntry: false }) !== undefined || isPresent(takenSnapshotsOf(entry));
-  }
-
-  private async checkMarks(
-    entry: string,
-    repository: string,
-    catalogue: Catalogue,
-    adopts = false,
-  ): Promise<void> {
-    const { memory, present } = this.writerOf(entry, repository, catalogue);
-    if (!adopts && !hasForeign(memory, present)) return;
-    await mkdir(takenSnapshotsOf(entry), { recursive: true });
-    const record = adopts ? adoptSnapshots : checkSoleWriter;
-    await this.inTurn(() => record(this.writerOf(entry, repository, catalogue)));
-  }
-
-  private writerOf(entry: string, repository: string, catalogue: Catalogue): VolumeWriter {
-    const volume = basename(entry);
-    const file = join(takenSnapshotsOf(entry), `${sha256(repository)}.json`);
-    const present = marksOf(catalogue, volume);
-    const isInherited =
-      !readWriter(file) &&
-      matching(catalogue, `volume=${volume}`).some(({ takenAt }) => this.node.isInherited(volume, takenAt));
-    const memory = recallWriter(file, repository, isInherited ? [] : present);
-    return { memory, present, save: (changed) => saveWriter(file, changed) };
   }
 
   /** Resolves to the percentage of its room that the copy took. */
@@ -295,7 +228,6 @@ export class ResticSnapshots {
       const copyPercent = await checkRoom(path, folder, this.evictionBytes, signal);
       const copy = await this.copyLive(path, folder, signal);
       const takenAt = this.clock.now();
-      this.node.recordTake(basename(path), takenAt);
       const pausedMs = await pausePods(maxPauseMs, (resumed) => copy.finish(resumed));
       // A pod can have extended a file since the first check.
       await checkApparentSize(join(folder, DATA), signal);

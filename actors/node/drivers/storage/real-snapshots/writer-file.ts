@@ -5,7 +5,7 @@ import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { writeDurably } from '../../../../../messaging/nats-server/durable-file.ts';
 import { orElse } from '../../../../../schemas/errors.ts';
-import { isCopy, recall, type WriterMemory } from '../../../ports/writer-memory.ts';
+import { recall, type WriterMemory } from '../../../ports/writer-memory.ts';
 import { originOf } from './writer-origin.ts';
 
 const VERSION = 1;
@@ -23,12 +23,6 @@ export function recallWriter(file: string, place: string, present: readonly stri
 
 export function saveWriter(file: string, memory: WriterMemory): Promise<void> {
   return writeDurably(file, JSON.stringify({ version: VERSION, ...memory }));
-}
-
-/** Whether the memory in `file` has come from another machine or directory, or has found a twin in another way. */
-export function showsTwin(file: string): boolean {
-  const saved = readWriter(file);
-  return saved !== undefined && (saved.hasMetTwin ?? isCopy(saved, originOf(dirname(file))));
 }
 
 /** Call when the writer has found a twin. */
