@@ -107,7 +107,6 @@ export class StorageTable {
   private readonly nodes = new Map<string, StorageNode>();
   /** Since when each Node has not been ready. The time stays when the Node is deleted. */
   private readonly unready = new RecentCache<number>(MAX_UNREADY_BYTES);
-  private firstUsedAt: number | undefined;
   private readonly users = new Map<string, Map<string, ClaimConsumer>>();
   /** Claim keys by pod key. */
   private readonly claimsByPod = new Map<string, readonly string[]>();
@@ -125,8 +124,11 @@ export class StorageTable {
   private readonly claimsBySource = new GroupIndex();
   readonly snapshots: SnapshotTable;
   readonly csi: CsiTable;
+  /** When this host started, in whole seconds like a creation time. */
+  readonly startedAt: number;
 
   constructor(view: View) {
+    this.startedAt = view.createdAt - (view.createdAt % 1_000);
     this.snapshots = new SnapshotTable(view);
     this.csi = new CsiTable(view);
     view.onEach(STORAGE_PLURALS, (change) => this.applyChange(change));
@@ -144,17 +146,10 @@ export class StorageTable {
     return this.classes.get(name ?? '');
   }
 
-  /** When this host first asked, in whole seconds like a creation time. */
-  startedAt(nowMs: number): number {
-    this.firstUsedAt ??= nowMs - (nowMs % 1_000);
-    return this.firstUsedAt;
-  }
-
-  /** Since when a node has got no request for a snapshot. Undefined if it is ready, or was deleted while it was. */
-  unreadySince(name: string, nowMs: number): number | undefined {
+  /** Since when a node has not been ready, as far as this host knows. Undefined if it is, or was at its deletion. */
+  unreadySince(name: string): number | undefined {
     if (this.nodes.get(name)?.isReady) return undefined;
-    // Any other Node was deleted before this host started.
-    const since = this.unready.get(name) ?? this.startedAt(nowMs);
+    const since = this.unready.get(name) ?? this.startedAt;
     return Number.isFinite(since) ? since : undefined;
   }
 

@@ -68,7 +68,11 @@ export const RemoveSnapshot = t.intersection(
       ),
       idleSince: meta(
         t.number,
-        "Since when the volume's node has not been ready, in epoch milliseconds. 0 if it gets the request itself.",
+        'In epoch milliseconds. Without a memory of the volume, a later snapshot of it shows a second writer.',
+      ),
+      isVolumeNode: meta(
+        t.boolean,
+        "The node took the volume's snapshots, so those from before its start are its own.",
       ),
     }),
   ],

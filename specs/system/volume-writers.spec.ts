@@ -201,16 +201,22 @@ describe('a node without a memory of the volume', () => {
   test.each([
     ["is the volume's node, and has started before", true, 'own'],
     ["is the volume's node, and has started after", false, 'own'],
+    ['has the volume from 0.9, and has started before', true, 'kept'],
     ['stands in for a node that was lost before', true, 'other'],
     ['stands in for a node that was lost after', false, 'other'],
   ])('that %s a later snapshot refuses a deletion: %s', async (_title, hasTwin, whose) => {
     const { directory, take, removal } = await setUp();
     const [early, before] = [await start(directory), Date.now()];
+    if (whose === 'kept') mkdirSync(join(directory, 'local-path', take.name));
     // restic stores the time in whole seconds.
     await systemClock().sleep(1_000);
     await first.storage.snapshot({ ...take, name: `${take.name}-later` });
-    const node = hasTwin && whose === 'own' ? early : await start(directory);
-    const request = { ...removal, idleSince: whose === 'own' ? 0 : hasTwin ? before : Date.now() };
+    const node = hasTwin && whose !== 'other' ? early : await start(directory);
+    const request = {
+      ...removal,
+      idleSince: whose !== 'other' ? 1 : hasTwin ? before : Date.now(),
+      isVolumeNode: whose !== 'other',
+    };
     if (hasTwin) {
       await expect(node.remove(request)).rejects.toMatchObject({ details: { hasTwin } });
       await node.remove({ ...request, adopts: true });
@@ -220,12 +226,20 @@ describe('a node without a memory of the volume', () => {
     expect(count()).toBe(stored - 1);
   });
 
-  test('that is a copy refuses a deletion, although its clock was behind at its start', async () => {
+  test('that is a copy refuses a deletion, although its clock was behind at first', async () => {
     const { directory, removal } = await setUp();
     await start(directory);
     shell(root, `cp -a ${directory} ${directory}-new`);
-    await start(`${directory}-new`, { ...systemClock(), now: () => 1 });
+    const early = await start(`${directory}-new`, { ...systemClock(), now: () => 1 });
+    await expect(early.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
     await expectRemoval(`${directory}-new`, removal, true);
+  });
+
+  test('that is new deletes, although its machine ID is from the future', async () => {
+    const { directory, removal } = await setUp();
+    fakeMachine(directory).newMachineId();
+    await start(directory);
+    await expectRemoval(directory, removal, false);
   });
 
   test.each(['', 'null', '{"version":1,"volumes":5}'])('replaces the memory %j', async (text) => {
@@ -251,7 +265,7 @@ test('a node records its origin at its start, and forgets a deleted volume once 
     await provision(first, name);
     const { handle } = await take(name);
     await first.storage.unprovision({ name, provisioner: LOCAL_PATH } as never);
-    if (name !== 'forgotten-kept') await first.storage.unsnapshot({ ...base, name, handle, idleSince: 0 });
+    if (name !== 'forgotten-kept') await first.storage.unsnapshot({ ...base, name, handle });
   }
   shell(folder, 'touch -d "2 days ago" .taken-forgotten/* .taken-forgotten-kept/*');
   await take('forgotten-not');

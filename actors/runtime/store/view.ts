@@ -69,6 +69,8 @@ export class View {
   readonly followers: Followers;
   /** @internal */
   readonly recent: RecentVersions;
+  /** @internal In epoch milliseconds. */
+  readonly createdAt: number;
   /** The revision that identifies the epoch of the store, as of the last complete load. */
   epoch = 0;
   private readonly options: ViewOptions;
@@ -89,6 +91,7 @@ export class View {
 
   constructor(options: ViewOptions) {
     this.options = options;
+    this.createdAt = options.clock.now();
     this.listeners = new ChangeListeners(options.trace);
     this.replays = new ChangeListeners(options.trace);
     this.freshness = new Freshness({

@@ -96,7 +96,6 @@ function holdsOf(good: VolumeSnapshot[], claim: VolumeClaim, startedAt: number):
 
 /** Only ready snapshots in a repository without known damage count, so failures never delete a good one. */
 function planFor(key: string, table: StorageTable, nowMs: number) {
-  const startedAt = table.startedAt(nowMs);
   const claim = table.claim(key);
   const schedule = activeSchedule(claim);
   if (!claim || !schedule) return undefined;
@@ -113,7 +112,7 @@ function planFor(key: string, table: StorageTable, nowMs: number) {
     return content && twoWritersOf(content, table);
   };
   const local = good.filter((snapshot) => contentOf(snapshot, table)?.spec?.driver === LOCAL_PATH);
-  const holds = holdsOf(local, claim.object, startedAt).filter(({ until }) => until > nowMs);
+  const holds = holdsOf(local, claim.object, table.startedAt).filter(({ until }) => until > nowMs);
   const holdOf = (snapshot: VolumeSnapshot) =>
     holds.find(({ last, later = last }) => createdAt(snapshot) <= createdAt(later));
   const expired = expiredOf(good, createdAt, schedule).filter((snapshot) => !twinOf(snapshot));

@@ -7,7 +7,11 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { SnapshotAnswer, type TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
+import {
+  type RemoveSnapshot,
+  SnapshotAnswer,
+  type TakeSnapshot,
+} from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
 import { READ_ONLY } from '../../../schemas/volume/restic.ts';
@@ -122,20 +126,22 @@ function readOnlyMessage(
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
-/** Since when the node of the content's volume has not been ready, or 0 if it is `target`. Undefined if unknown. */
-function idleSinceOf(
-  { object, view, world }: EffectScope<SnapshotContent>,
-  target: string,
-): number | undefined {
+/** The fields by which `target` finds a twin without a memory of the volume. */
+function idleFields({ object, view }: EffectScope<SnapshotContent>, target: string): Partial<RemoveSnapshot> {
   const manager = managingNodeOf(object);
-  if (manager === undefined || contentSpecOf(object).driver !== LOCAL_PATH) return undefined;
-  return manager === target ? 0 : storageTableOf(view).unreadySince(manager, world.clock.now());
+  if (manager === undefined || contentSpecOf(object).driver !== LOCAL_PATH) return {};
+  const table = storageTableOf(view);
+  const isVolumeNode = manager === target;
+  const since = isVolumeNode ? 0 : table.unreadySince(manager);
+  if (since === undefined) return {};
+  // The original of a restored cluster can write until that is made writable, which may be before this host's start.
+  return { idleSince: Math.max(since, table.startedAt, table.snapshots.writableSince), isVolumeNode };
 }
 
 async function askToRemove(
   scope: EffectScope<SnapshotContent>,
   target: string,
-  fields: { handle?: string; adopts?: true; idleSince?: number },
+  fields: Partial<RemoveSnapshot>,
 ) {
   const { object } = scope;
   const secrets = await readDriverSecrets(secretOfContent(object), scope);
@@ -235,7 +241,7 @@ const remove: PerformEffect<SnapshotContent> = async (
     readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
   try {
-    const { done } = await askToRemove(scope, target, { handle, idleSince: idleSinceOf(scope, target) });
+    const { done } = await askToRemove(scope, target, { handle, ...idleFields(scope, target) });
     return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);

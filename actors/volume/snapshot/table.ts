@@ -2,6 +2,7 @@
 // slightly, so the content's reply to a bind request is authoritative.
 
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { READ_ONLY } from '../../../schemas/volume/restic.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
@@ -43,6 +44,8 @@ export class SnapshotTable {
   private readonly byContentName = new GroupIndex();
   /** Names of contents, grouped by the key of the snapshot that they refer to. */
   private readonly contentsBySnapshot = new GroupIndex();
+  /** When this host last saw a class lose the annotation that makes its repository read-only, or 0. */
+  writableSince = 0;
 
   constructor(view: View) {
     view.onEach(SNAPSHOT_PLURALS, (change) => this.applyChange(change));
@@ -103,8 +106,15 @@ export class SnapshotTable {
     if (isChangeOf(change, 'volumesnapshots')) this.updateSnapshot(change.key, change.now?.record);
     else if (isChangeOf(change, 'volumesnapshotcontents')) this.updateContent(name, change.now?.record);
     else if (isChangeOf(change, 'volumesnapshotclasses') && change.now)
-      this.classes.set(name, change.now.record.object);
+      this.updateClass(name, change.now.record.object, change.now.createdAt);
     else this.classes.delete(name);
+  }
+
+  private updateClass(name: string, object: SnapshotClass, writtenAt: number): void {
+    const isReadOnly = (one: SnapshotClass | undefined) =>
+      one?.metadata.annotations?.[READ_ONLY] !== undefined;
+    if (isReadOnly(this.classes.get(name)) && !isReadOnly(object)) this.writableSince = writtenAt;
+    this.classes.set(name, object);
   }
 
   private updateSnapshot(key: string, record: ActorRecord<VolumeSnapshot> | undefined): void {

@@ -216,9 +216,12 @@ export class Invariants implements NodeObserverHooks {
     const counters = [before, after].map(({ actor }) => Number(actor.context.counter ?? 0));
     const rebound = former !== now;
     // If the node returns in a new epoch, the pod lowers its counter so that the same report can make it ready again.
-    const { node } = before.actor.context as { node?: { lastReport?: { counter: number } } };
+    const [gone, back] = [before, after].map(
+      ({ actor }) => actor.context.node as { ready: boolean; lastReport?: { counter: number } } | undefined,
+    );
+    const hasReturned = gone?.lastReport?.counter === counters[0] && back?.ready !== false;
     this.check(
-      rebound || counters[1]! >= counters[0]! - Number(node?.lastReport?.counter === counters[0]),
+      rebound || counters[1]! >= counters[0]! - Number(hasReturned),
       'status reports are applied in order',
       counters[0],
       `${counters[1]} in ${at}`,

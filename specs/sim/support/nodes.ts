@@ -194,7 +194,7 @@ export class RealNode extends SimNode implements CheckedNode {
       ({ id, uid, attempt, state }) =>
         state === 'ready' ||
         containers.some(({ sandboxId }) => sandboxId === id) ||
-        !sandboxes.some((next) => next.uid === uid && next.attempt === attempt + 1),
+        attempt !== Math.max(...sandboxes.filter((one) => one.uid === uid).map((one) => one.attempt)) - 1,
     );
     return Promise.all(
       current.map(async ({ id, uid, name }) => {

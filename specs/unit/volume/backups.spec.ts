@@ -349,13 +349,48 @@ describe.each(['is not ready', 'is deleted', 'was deleted before a start'])(
   },
 );
 
+describe.each([
+  ['is not ready', false],
+  ['is a new machine', true],
+])("[long] a restored cluster whose volume's node %s", (_title, isReplaced) => {
+  test.each([false, true])(
+    'deletes despite the last snapshot of its original (after a restart: %s)',
+    async (restarts) => {
+      const world = await new SnapshotWorld().open();
+      await world.startNode('n2');
+      await world.save('manual');
+      const setReadOnly = (value: string | null) =>
+        world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/read-only': value } } });
+      await setReadOnly('true');
+      await world.loseNode('n1');
+      if (isReplaced) await replaceFirstNode(world);
+      await takeOnClone(world);
+      await world.advanceSeconds(5);
+      await setReadOnly(null);
+      if (restarts) {
+        await world.clock.until(world.firstHost.stop());
+        await world.host('h2');
+        await world.advanceSeconds(10);
+      }
+      await world.remove('volumesnapshots', 'manual');
+      await world.advanceSeconds(5);
+      expect(await ids(world)).toHaveLength(1);
+    },
+  );
+});
+
+async function replaceFirstNode(world: SnapshotWorld): Promise<void> {
+  await world.remove('nodes', 'n1');
+  world.nodes.delete('n1');
+  await world.startNode('n1');
+  await world.advanceSeconds(1);
+}
+
 test("[long] a new machine with the name of a lost node deletes that node's snapshots", async () => {
   const world = await new SnapshotWorld().open();
   await world.save('manual');
   await world.loseNode('n1');
-  await world.remove('nodes', 'n1');
-  world.nodes.delete('n1');
-  await world.startNode('n1');
+  await replaceFirstNode(world);
   await world.remove('volumesnapshots', 'manual');
   await world.advanceSeconds(5);
   expect(await ids(world)).toEqual([]);

@@ -134,7 +134,7 @@ export class MemorySnapshots {
     for (const [relative, node] of entries) this.tree.put(path + relative, { ...node });
   }
 
-  async remove({ handle, adopts, idleSince }: RemoveSnapshot): Promise<void> {
+  async remove({ handle, adopts, idleSince, isVolumeNode }: RemoveSnapshot): Promise<void> {
     const { repository, selector } = parseHandle(handle);
     if (isTag(selector)) return;
     const catalogue = this.catalogue(repository);
@@ -148,7 +148,7 @@ export class MemorySnapshots {
       checkIdleVolume(
         catalogue,
         volume,
-        Math.max(idleSince || this.startedAt, this.adopted.get(repository) ?? 0),
+        Math.max(idleSince, isVolumeNode ? this.startedAt : 0, this.adopted.get(repository) ?? 0),
       );
     if (adopts) return;
     if (stored) snapshotsOf(this.tree).delete(stored);

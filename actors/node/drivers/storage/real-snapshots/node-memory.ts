@@ -31,11 +31,11 @@ export class NodeMemory {
   private current: Stored;
 
   /** `directory` has the entries of the node's volumes. */
-  constructor(directory: string) {
+  constructor(directory: string, nowMs: number) {
     this.file = join(directory, FILE);
     const { version, ...saved } = orElse({}, () => ({ ...JSON.parse(readFileSync(this.file, 'utf8')) }));
     this.saved = version === VERSION && Inheritance.is(saved) ? (saved as Stored) : undefined;
-    this.current = recallNode(this.saved, directory);
+    this.current = recallNode(this.saved, directory, nowMs);
   }
 
   /** Call at each start. Only what was saved before a copy was made can show that copy. */
@@ -46,9 +46,9 @@ export class NodeMemory {
     this.saved = memory;
   }
 
-  /** Call before a snapshot is taken or deleted. At its start, a computer without a battery may not know the time. */
-  endInheritance(nowMs: number): Promise<void> {
-    this.current = { inheritedBefore: nowMs, ...this.current };
+  /** Call before a snapshot is taken or deleted. */
+  endInheritance(until: number): Promise<void> {
+    this.current = { inheritedBefore: until, ...this.current };
     return this.save();
   }
 
@@ -69,14 +69,15 @@ export class NodeMemory {
   }
 }
 
-function recallNode(saved: Stored | undefined, directory: string): Stored {
+function recallNode(saved: Stored | undefined, directory: string, nowMs: number): Stored {
   // An identifier that cannot be read now must not replace the saved one.
   const origin: WriterOrigin = JSON.parse(JSON.stringify(originOf(directory)));
   if (saved) return isCopy(saved, origin) ? origin : { ...saved, ...origin };
   // COMPAT(0.9.0): it leaves no memory that would show a copy, but its folders are then older than their origin.
   const times = FOLDERS.flatMap((folder) => orElse([], () => [statSync(join(directory, folder)).mtimeMs]));
   const memory = { ...origin, inheritedBefore: originTime(directory) };
-  if (predatesOrigin(directory, times)) return memory;
+  // The folders of a new node are older than a machine ID from before the clock was set back.
+  if (memory.inheritedBefore <= nowMs && predatesOrigin(directory, times)) return memory;
   return {
     ...memory,
     volumes: orElse([], () => provisionedVolumes(directory)).map((path) => basename(path)),

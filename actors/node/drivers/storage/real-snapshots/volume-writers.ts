@@ -45,7 +45,7 @@ export class VolumeWriters {
     this.directory = directory;
     this.clock = clock;
     this.openedAt = clock.monotonic();
-    this.node = new NodeMemory(directory);
+    this.node = new NodeMemory(directory, clock.now());
   }
 
   open(): Promise<void> {
@@ -54,7 +54,9 @@ export class VolumeWriters {
 
   /** Call with a listing before each snapshot or deletion. What fails here, as on a full disk, is done later. */
   async update(repository: string, catalogue: Catalogue): Promise<void> {
-    await this.nodeWrites(() => this.node.endInheritance(this.clock.now())).catch(() => {});
+    // A computer without a battery may not know the time yet.
+    const until = Math.max(this.clock.now(), newestTime(catalogue) + 1);
+    await this.nodeWrites(() => this.node.endInheritance(until)).catch(() => {});
     if (catalogue.unreadable.length === 0) await this.forgetDeleted(repository, catalogue).catch(() => {});
   }
 
@@ -77,22 +79,21 @@ export class VolumeWriters {
   /** Call before a deletion. Errors: as {@link checkSoleWriter}. */
   check(
     { tags, takenAt }: StoredSnapshot,
-    { handle, idleSince }: RemoveSnapshot,
+    { handle, idleSince, isVolumeNode }: RemoveSnapshot,
     catalogue: Catalogue,
   ): void {
     const { repository } = parseHandle(handle);
     const volume = tagValue(tags, 'volume');
+    const adoptedUntil = this.node.adoptedUntil(repository);
     if (this.remembers(volume)) {
       checkSoleWriter(this.writerOf(volume, repository, catalogue));
-      return;
-    }
-    const adoptedUntil = this.node.adoptedUntil(repository);
-    if (adoptedUntil === undefined && this.node.isInherited(volume, takenAt))
+      if (readWriter(this.fileOf(volume, repository))) return;
+    } else if (adoptedUntil === undefined && this.node.isInherited(volume, takenAt))
       throw foundTwin('this node was copied after the snapshot was taken');
     if (volume === undefined || idleSince === undefined) return;
     // The clock may have been set since the start.
     const startedAt = this.clock.now() - (this.clock.monotonic() - this.openedAt);
-    checkIdleVolume(catalogue, volume, Math.max(idleSince || startedAt, adoptedUntil ?? 0));
+    checkIdleVolume(catalogue, volume, Math.max(idleSince, isVolumeNode ? startedAt : 0, adoptedUntil ?? 0));
   }
 
   /** Call once the cluster has recorded the twin, and not during a snapshot. */
