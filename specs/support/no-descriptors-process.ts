@@ -13,7 +13,7 @@ import { systemClock } from '../../messaging/system/index.ts';
 
 const stopping = new AbortController();
 const { signal } = stopping;
-const runtime: any = { version: async () => ({ runtimeName: 'containerd' }) };
+const runtime: any = { version: async () => ({ runtimeName: 'containerd' }), imageFsInfo: async () => [] };
 const share: any = { device: '0:1', type: 'fuse' };
 const socket = '/nonexistent';
 
