@@ -250,6 +250,14 @@ const snapshot: Rule<Kinds['volumesnapshots']> = ({ status }) => {
   return status?.readyToUse ? undefined : waiting('NotReady', 'it is not ready to use yet');
 };
 
+/** The content of a terminating snapshot has the reason why its data is not deleted yet. */
+function failedSnapshotDeletion({ status }: KubeObject, objects: ClusterObjects): Finding | undefined {
+  const name = (status as Kinds['volumesnapshots']['status'])?.boundVolumeSnapshotContentName;
+  const content = name ? lookUp('VolumeSnapshotContent', '', name, objects).object : undefined;
+  const error = (content as Kinds['volumesnapshotcontents'] | undefined)?.status?.error;
+  return error && failure('SnapshotDeleteError', error.message);
+}
+
 const node: Rule<KubeObject> = (object) => {
   if (!conditionOf(object, 'Ready'))
     return failure(
@@ -283,14 +291,15 @@ const budget: Rule<Kinds['poddisruptionbudgets']> = (object, objects) => {
   return waiting('InsufficientPods', message, selected);
 };
 
-const namespace: Rule<KubeObject> = (object) => {
+const namespace: Rule<KubeObject> = (object, objects) => {
   const types = [
     'NamespaceDeletionContentFailure',
     'NamespaceFinalizersRemaining',
     'NamespaceContentRemaining',
   ];
   const { reason, message } = types.map((type) => conditionOf(object, type)).find(Boolean) ?? {};
-  return reason ? waiting(reason, message ?? reason) : undefined;
+  const snapshots = reason ? objects.list('VolumeSnapshot', object.metadata.name) : undefined;
+  return reason ? waiting(reason, message ?? reason, snapshots) : undefined;
 };
 
 /** Any other kind is judged by the conditions that Kubernetes' conventions give it. */
@@ -341,6 +350,8 @@ export function findProblem(object: KubeObject, objects: ClusterObjects): Findin
   const finding =
     (!deletionTimestamp || rule === podRule || rule === namespace) && rule(object as never, objects);
   if (finding || !deletionTimestamp) return finding || undefined;
+  const failedDeletion = rule === snapshot && failedSnapshotDeletion(object, objects);
+  if (failedDeletion) return failedDeletion;
   const held = finalizers.length > 0 ? `, and waits for the finalizers ${finalizers.join(', ')}` : '';
   return waiting(
     'Terminating',

@@ -71,10 +71,10 @@ const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
   `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
 
 /**
- * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to false
- * if the repository has no class.
+ * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to the
+ * UIDs of the repository's classes.
  */
-export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<boolean> {
+export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<string[]> {
   const annotations = { [TWO_WRITERS]: timestamp(scope.world.clock.now()) };
   const classes = classesOf(repositoryOf(scope.object), storageTableOf(scope.view));
   for (const one of classes) {
@@ -85,7 +85,7 @@ export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Pro
     );
     scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: twoWritersMessage(one) });
   }
-  return classes.length > 0;
+  return classes.map(({ metadata }) => metadata.uid!);
 }
 
 /** Records the failure as damage, and makes a check due. Resolves to false if the repository has no class. */

@@ -23,7 +23,14 @@ import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { claimKey } from '../pod-claims.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
-import { damageOf, recordFailedPrune, recordTwoWriters, twoWritersOf } from '../repository/health.ts';
+import {
+  classesOf,
+  damageOf,
+  recordFailedPrune,
+  recordTwoWriters,
+  repositoryOf,
+  twoWritersOf,
+} from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';
@@ -138,6 +145,12 @@ function idleFields({ object, view }: EffectScope<SnapshotContent>, target: stri
   return { idleSince: Math.max(since, table.startedAt, table.snapshots.writableSince), isVolumeNode };
 }
 
+function classFields({ object, view }: EffectScope<SnapshotContent>): Partial<RemoveSnapshot> {
+  const repository = repositoryOf(object);
+  if (repository === undefined) return {};
+  return { classes: classesOf(repository, storageTableOf(view)).map(({ metadata }) => metadata.uid!) };
+}
+
 async function askToRemove(
   scope: EffectScope<SnapshotContent>,
   target: string,
@@ -155,10 +168,11 @@ async function acknowledgeTwin(
   target: string,
   handle: string | undefined,
 ): Promise<boolean> {
-  if (!(await recordTwoWriters(scope))) return false;
+  const classes = await recordTwoWriters(scope);
+  if (classes.length === 0) return false;
   // From now on only the annotation stops a deletion, so the view must have it.
   await catchUp(scope);
-  await askToRemove(scope, target, { handle, adopts: true }).catch(() => {});
+  await askToRemove(scope, target, { handle, adopts: true, classes }).catch(() => {});
   return true;
 }
 
@@ -241,7 +255,11 @@ const remove: PerformEffect<SnapshotContent> = async (
     readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
   if (refusal) return { type: 'content.stuck', message: refusal };
   try {
-    const { done } = await askToRemove(scope, target, { handle, ...idleFields(scope, target) });
+    const { done } = await askToRemove(scope, target, {
+      handle,
+      ...classFields(scope),
+      ...idleFields(scope, target),
+    });
     return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);

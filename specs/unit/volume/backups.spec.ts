@@ -16,8 +16,9 @@ import { listRepository } from '../../../cli/volumes/repository-listing.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { resticParameters } from '../../../schemas/volume/restic.ts';
 import { originOf, originTags } from '../../../schemas/volume/snapshot-tags.ts';
+import { PROVISIONER } from '../../support/fake-storage.ts';
 import { CLAIM, PARAMETERS, SnapshotWorld } from '../../support/snapshot-world.ts';
-import { claim, storageClass } from '../../support/storage-world.ts';
+import { claim, snapshotClass, storageClass } from '../../support/storage-world.ts';
 
 const CLASSES = 'volumesnapshotclasses';
 const SCHEDULE = { 'troupe.dev/snapshot-schedule': '@every 1m', 'troupe.dev/snapshot-keep': '2' };
@@ -418,3 +419,47 @@ test("[long] a lost node's snapshots go to a node that is older than they are, a
   removals.mockRestore();
   expect(await ids(world)).toEqual([]);
 });
+
+test('[long] a namespace that waits for a deletion names the two writers', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+  await world.create(storageClass('now', { volumeBindingMode: 'Immediate' }));
+  const metadata = { namespace: 'shop', name: 'data', annotations: SCHEDULE };
+  await world.create({ ...claim('data', '1Gi', { storageClassName: 'now' }), metadata });
+  await world.advanceSeconds(65);
+  await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': 'now' } } });
+  await world.remove('namespaces', 'shop');
+  await world.advanceSeconds(30);
+  expect((await world.troupe('why namespace/shop')).text).toContain('has two writers');
+});
+
+test.each(['is deleted', 'gets another repository', 'is deleted and created again'])(
+  '[long] deletions go on waiting if the class with the annotation %s, and say why',
+  async (change) => {
+    const world = await new SnapshotWorld().open();
+    for (const name of ['held', 'later', 'last']) await world.save(name);
+    await takeOnClone(world);
+    await world.remove('volumesnapshots', 'held');
+    await world.advanceSeconds(5);
+    expect((await world.troupe('why volumesnapshot/held')).text).toContain('has two writers');
+    const create = (name: string) =>
+      world.create(snapshotClass(name, { driver: PROVISIONER, parameters: PARAMETERS }));
+    if (change.startsWith('is deleted')) await world.remove(CLASSES, 'offsite');
+    else await world.patch(CLASSES, 'offsite', { parameters: { repository: '/other' } });
+    if (change.endsWith('again')) await create('new');
+    await world.remove('volumesnapshots', 'later');
+    await world.advanceSeconds(130);
+    expect(await ids(world)).toHaveLength(4);
+    if (!change.endsWith('again')) await create('new');
+    await world.advanceSeconds(65);
+    expect(await ids(world)).toHaveLength(4);
+    if (!change.startsWith('is deleted')) await world.remove(CLASSES, 'offsite');
+    await world.patch(CLASSES, 'new', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
+    await world.advanceSeconds(65);
+    expect(await ids(world)).toHaveLength(2);
+    await world.remove(CLASSES, 'new');
+    await world.remove('volumesnapshots', 'last');
+    await world.advanceSeconds(5);
+    expect(await ids(world)).toHaveLength(1);
+  },
+);
