@@ -1,5 +1,5 @@
 // A file system that loses what was not synced, as in a power cut: ext4 on a loop device. It needs root.
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
@@ -20,6 +20,9 @@ export async function createVolatileDisk(): Promise<VolatileDisk> {
   const [image, path] = [join(root, 'image'), join(root, 'mount')];
   const remount = async () => {
     await unmount(path);
+    // A mount namespace that was created meanwhile keeps the dead file system, which the same file would mount again.
+    await run('cp', '--sparse=always', image, `${image}.new`);
+    await rename(`${image}.new`, image);
     // The journal is committed only when a program syncs.
     await mount('-o', 'loop,commit=600', image, path);
   };
