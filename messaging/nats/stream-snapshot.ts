@@ -3,6 +3,7 @@
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode } from '../envelope.ts';
+import { retry } from '../retry.ts';
 import { type ApiError, JetStreamError } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { SnapshotEnding } from './snapshot-ending.ts';
@@ -12,6 +13,8 @@ import { StreamApi, type StreamInfo } from './stream-api.ts';
 const MAX_PENDING_CHUNKS = 1_024;
 /** The last chunk is acknowledged only when the whole stream is stored, at this speed or faster. */
 const RESTORE_BYTES_PER_MS = 1_000;
+/** The subscription for a restore's chunks can reach this server after the reply. The restore waits for 5 s. */
+const FIRST_CHUNK = { delayMs: 50, withinMs: 4_000 };
 const EMPTY = new Uint8Array(0);
 
 /** A stream at the start of its snapshot. */
@@ -80,8 +83,14 @@ export async function restoreSnapshot(
     state,
   });
   const { deliver_subject: subject } = accepted as { deliver_subject: string };
+  let hasBegun = false;
+  const retryIf = (error: unknown) =>
+    !hasBegun && error instanceof TroupeError && !!error.details.noResponders;
   const send = async (chunk: Uint8Array, withinMs: number) => {
-    const { data } = await link.request(subject, chunk, undefined, withinMs);
+    const { data } = await retry({ ...FIRST_CHUNK, clock: link.clock, retryIf }, undefined, () =>
+      link.request(subject, chunk, undefined, withinMs),
+    );
+    hasBegun = true;
     if (data.length === 0) return undefined;
     // nats-server 2.9 reports a failed chunk as text.
     const text = Buffer.from(data).toString();

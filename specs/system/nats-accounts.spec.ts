@@ -10,7 +10,9 @@ import { connectNats, silentTrace, startCluster, systemClock, systemRandom } fro
 import { type App, connectApp, defineHandlers, serve } from '../../library/actors/index.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { JetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
+import { Link } from '../../messaging/nats/link.ts';
 import { StreamApi } from '../../messaging/nats/stream-api.ts';
+import { noResponders } from '../../messaging/no-responders.ts';
 import { type HostedLimits, type HostedNats, hostedNats } from '../support/hosted-nats.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
 import { newerServer } from '../support/newer-server.ts';
@@ -227,6 +229,13 @@ describe('three servers', () => {
     await using from = await NatsAdmin.connect({ ...source.nats, ...PORTS });
     await using to = await NatsAdmin.connect({ ...hosted.nats, ...PORTS });
     const warnings: string[] = [];
+    // The reply to a restore can overtake the subscription for its chunks, which takes another route.
+    const { request } = Link.prototype;
+    const early = jest.spyOn(Link.prototype, 'request').mockImplementation(function (this: Link, ...args) {
+      if (!args[0].startsWith('$JS.SNAPSHOT.RESTORE.')) return request.apply(this, args);
+      early.mockRestore();
+      return Promise.reject(noResponders(args[0]));
+    });
     await from.withSnapshot('OLD', { timeoutMs: 30_000 }, async (info, received) => {
       const parts: Uint8Array[] = [];
       for await (const part of received) parts.push(part);
