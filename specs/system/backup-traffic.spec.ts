@@ -28,8 +28,10 @@ const root = mkdtempSync('/tmp/troupe-traffic-');
 afterAll(() => rmSync(root, { recursive: true }));
 const newPath = () => join(root, randomBytes(6).toString('hex'));
 const warnings: string[] = [];
-// The number of later messages depends on the timing. restore-publications.spec.ts checks its report.
-const warn = (text: string) => void (text.includes('is restored without') || warnings.push(text));
+// The number of later messages depends on the timing, and restore-publications.spec.ts checks its report. The timing
+// also decides if a consumer is ahead of the messages in a snapshot of nats-server before 2.15.
+const BY_TIMING = /is restored without|"troupe_dev_\w+" .* to keep its position$/;
+const warn = (text: string) => void (BY_TIMING.test(text) || warnings.push(text));
 const transfer = { clock, warn };
 beforeEach(() => void warnings.splice(0));
 const WINDOW_MS = 2_000;
