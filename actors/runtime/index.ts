@@ -16,7 +16,12 @@ export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
 export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
 export { HeldMessages, REPLY_MS } from './held-messages.ts';
 export { type DeliveryResult, isOvertaken, NAMED, senderOf, stampOf, UNSTORED } from './ledger/deliveries.ts';
-export { DEFAULT_KEY_RETENTION, OUTCOME_WINDOW_MS, outcomesAtRevision } from './ledger/outcomes.ts';
+export {
+  DEFAULT_KEY_RETENTION,
+  OUTCOME_WINDOW_MS,
+  outcomesAtRevision,
+  smallestOutcomes,
+} from './ledger/outcomes.ts';
 export type { Completion, PendingRequest } from './ledger/pending.ts';
 export type { KeyRetention } from './ledger/receipts.ts';
 export { digestOfJson } from './ledger/request-shape.ts';

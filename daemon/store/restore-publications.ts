@@ -1,18 +1,23 @@
 // Makes restored streams agree with the restored records. A stream is saved after the records, so it can have messages
 // that the actors would publish again, too late for its duplicate window:
 //
-// - A message that is in a restored outbox is removed from that outbox.
+// - A message that is in a restored outbox is removed from that outbox. A deleted actor goes with its last message,
+//   and leaves a tombstone, because the message that it applied can be delivered again.
 // - A message that an actor decided after the records is deleted from the stream. The actor decides it again if its
 //   cause recurs, and otherwise has lost the step that published it. The backup must name that actor or that ID for the
 //   stream, because any publisher can use an ID of the form `<uid>-<number>`.
 import { outboxOf } from '../../actors/machines/index.ts';
 import {
   type ActorRecord,
+  encodeTombstone,
   epochIn,
   isPending,
   OUTCOME_WINDOW_MS,
+  outcomesAtRevision,
   type RecordOf,
+  smallestOutcomes,
 } from '../../actors/runtime/index.ts';
+import { MAX_MARKER_BYTES } from '../../messaging/buckets.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { StoredMessage } from '../../messaging/jetstream.ts';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
@@ -22,7 +27,7 @@ import type { Backup } from './backup-file.ts';
 import { describeStream } from './inventory.ts';
 import { clusterKey } from './object-stream.ts';
 import { MESSAGE_ID, numberedId, publicationsOf, type QueuedPublication, recordOf } from './publications.ts';
-import type { SavedStream, Transfer } from './saved-stream.ts';
+import type { SavedStream, SavedTombstone, Transfer } from './saved-stream.ts';
 import type { StoredRecord } from './snapshot.ts';
 
 /** How far the clock of a host may be ahead of that of NATS. */
@@ -43,15 +48,16 @@ interface Sender {
 type Queued = readonly [sender: Sender, publication: QueuedPublication];
 
 export class RestoredPublications {
-  readonly #records: readonly StoredRecord[];
+  readonly #backup: Backup;
   /** By UID. */
   readonly #senders = new Map<string, Sender>();
   readonly #queuedIds = new Set<string>();
   /** The records were saved after this time. */
   readonly #newestMicros: number;
 
-  constructor({ cluster, records }: Backup) {
-    this.#records = records;
+  constructor(backup: Backup) {
+    const { cluster, records } = backup;
+    this.#backup = backup;
     const stored = records.find(({ key }) => key === clusterKey(cluster));
     const epoch = epochIn(stored && (recordOf(stored) as RecordOf<'clusters'> | undefined)).revision;
     let newestMicros = 0;
@@ -83,13 +89,17 @@ export class RestoredPublications {
     }
   }
 
-  /** The records without the messages that the aligned streams have. */
-  records(): StoredRecord[] {
+  /** The backup without the messages in its outboxes that the aligned streams have. */
+  aligned(): Backup {
     const changed = [...this.#senders.values()].filter(({ published }) => published.size > 0);
     const byKey = new Map(changed.map(({ key, published }) => [key, published]));
-    return this.#records.flatMap((one) =>
-      byKey.has(one.key) ? withoutMessages(one, byKey.get(one.key)!) : one,
-    );
+    const tombstones = [...(this.#backup.tombstones ?? [])];
+    const records = this.#backup.records.flatMap((one) => {
+      const rest = byKey.has(one.key) ? withoutMessages(one, byKey.get(one.key)!) : one;
+      if (!rest) tombstones.push(...tombstoneOf(one, this.#newestMicros / 1_000));
+      return rest ?? [];
+    });
+    return { ...this.#backup, records, tombstones };
   }
 
   async #align(admin: NatsAdmin, stream: SavedStream, transfer: Transfer): Promise<void> {
@@ -161,13 +171,25 @@ function markEarlier({ queued, published }: Sender, before: number, { name, conf
     if (stream === name && sequence < before) published.add(sequence);
 }
 
-/** The stored form is changed in place, so that its shared values stay shared. Empty if only the outbox kept it. */
-function withoutMessages(stored: StoredRecord, published: ReadonlySet<number>): StoredRecord[] {
+/** The stored form is changed in place, so that its shared values stay shared. Undefined if only the outbox kept it. */
+function withoutMessages(stored: StoredRecord, published: ReadonlySet<number>): StoredRecord | undefined {
   const record = decode(stored.value) as ActorRecord;
   const rest = outboxOf(record)!.messages!.filter(({ sequence }) => !published.has(sequence));
   const outgoing = { ...outboxOf(record)!, messages: rest.length > 0 ? rest : undefined };
-  if (outgoing.isDeleted && !isPending(outgoing) && !record.object.metadata.finalizers?.length) return [];
-  return [{ ...stored, value: encode({ ...record, actor: { ...record.actor, outgoing } }) }];
+  if (outgoing.isDeleted && !isPending(outgoing) && !record.object.metadata.finalizers?.length)
+    return undefined;
+  return { ...stored, value: encode({ ...record, actor: { ...record.actor, outgoing } }) };
+}
+
+/** Empty unless the actor remembers a message from a stream or from another actor. */
+function tombstoneOf(stored: StoredRecord, nowMs: number): SavedTombstone[] {
+  const table = outcomesAtRevision(recordOf(stored)!.actor.outcomes, stored.revision);
+  if (!table?.marks && !table?.deliveries?.senders) return [];
+  const markerOf = (outcomes: typeof table | undefined) =>
+    encodeTombstone({ outcomes: { ...outcomes, current: { isOutcomeOnly: true } } });
+  const whole = markerOf(table);
+  const marker = whole.length > MAX_MARKER_BYTES ? markerOf(smallestOutcomes(table, nowMs)) : whole;
+  return [{ key: stored.key, marker: Buffer.from(marker).toString('latin1') }];
 }
 
 function newestTimeIn({ object, actor }: ActorRecord): number {

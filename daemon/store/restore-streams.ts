@@ -183,7 +183,7 @@ export async function replaceStreams(
     await deleteStream(admin, stream.name);
     await restoreStream(admin, stream, Math.min(members, stream.config.num_replicas), publications, transfer);
   });
-  return { ...backup, records: publications.records() };
+  return publications.aligned();
 }
 
 async function restoreStream(
@@ -259,7 +259,7 @@ export async function restoreMissingStreams(
       }
     }
   }
-  return { ...backup, streams: restored, records: publications.records() };
+  return { ...publications.aligned(), streams: restored };
 }
 
 /** Creates the stream and its consumers. Resolves to a description of the messages that it lacks, if any. */

@@ -1,6 +1,7 @@
 // The rarer states in which a backup can find an actor and its stream. backup-traffic.spec.ts has running actors.
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
+import { decodeTombstone, outcomesAtRevision } from '../../actors/runtime/index.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import { COMMIT_LIMITS } from '../../daemon/store/backup-commits.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
@@ -111,6 +112,30 @@ describe.each([
     await spec.restore(await spec.backUp());
     expect([await spec.queuedBy('a'), await spec.get('b'), spec.warnings]).toEqual([[3], undefined, []]);
     expect(await spec.idsIn('OUT')).toHaveLength(3);
+  });
+
+  test.each([
+    [
+      'a stream',
+      { marks: { key: { stream: 'OUT', consumer: 'c', sequence: 6, timeMicros: 1, revision: 1 } } },
+    ],
+    [
+      'a stream, in its last commit',
+      { current: { mark: ['key', { stream: 'OUT', sequence: 6, timeMicros: 1 }] } },
+    ],
+    ['an actor', { current: { delivery: ['sender', [4]] } }],
+  ])('a deleted actor that goes with its last message remembers what it had from %s', async (_, outcomes) => {
+    await using spec = await fixture();
+    const record = decode(sender(B, 1, [1], { isDeleted: true })) as any;
+    const revision = await spec.put('b', encode({ ...record, actor: { ...record.actor, outcomes } }));
+    await spec.publish(`${B}-1`);
+    await spec.restore(await spec.backUp());
+    const entry = await spec.get('b');
+    expect(entry?.operation).toBe('delete');
+    const { marks, deliveries } = outcomesAtRevision(outcomes as any, revision)!;
+    expect(marks ?? deliveries?.senders).toBeDefined();
+    const restored = outcomesAtRevision(decodeTombstone(entry!.value).outcomes, entry!.revision);
+    expect([restored?.marks, restored?.deliveries]).toEqual([marks, deliveries]);
   });
 
   test("later messages leave the stream and its mirror, and other publishers' stay whatever their IDs", async () => {
