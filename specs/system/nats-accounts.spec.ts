@@ -231,9 +231,10 @@ describe('three servers', () => {
     const warnings: string[] = [];
     // The reply to a restore can overtake the subscription for its chunks, which takes another route.
     const { request } = Link.prototype;
-    const early = jest.spyOn(Link.prototype, 'request').mockImplementation(function (this: Link, ...args) {
-      if (!args[0].startsWith('$JS.SNAPSHOT.RESTORE.')) return request.apply(this, args);
-      early.mockRestore();
+    let wasEarly = false;
+    jest.spyOn(Link.prototype, 'request').mockImplementation(function (this: Link, ...args) {
+      if (wasEarly || !args[0].startsWith('$JS.SNAPSHOT.RESTORE.')) return request.apply(this, args);
+      wasEarly = true;
       return Promise.reject(noResponders(args[0]));
     });
     await from.withSnapshot('OLD', { timeoutMs: 30_000 }, async (info, received) => {
@@ -248,6 +249,7 @@ describe('three servers', () => {
         transfer,
       );
     });
+    expect(wasEarly).toBe(true);
     expect(await to.info('OLD')).toMatchObject({
       config: { num_replicas: 3, discard: 'new' },
       state: { messages: 12 },

@@ -25,6 +25,8 @@ test('the schedule of 0.9 is recorded before the next backup if the start could 
   const plan = { cluster: 'dev', node: 'n1', backups: { intervalMs: 1, retention: 2, keys: false } };
   await supervise({ paths, plan, clock: systemClock(), signal: stop.signal, log } as never);
   const saved = fs.existsSync(memory) && JSON.parse(fs.readFileSync(memory, 'utf8'));
+  const hasFailed = !fs.existsSync(obstacle);
   fs.rmSync(paths.directory, { recursive: true });
+  expect(hasFailed).toBe(true);
   expect(saved).toMatchObject({ place: '', schedule: { intervalMs: 1, retention: 2 } });
 });
