@@ -66,10 +66,6 @@ export const RemoveSnapshot = t.intersection(
         t.boolean,
         'The cluster has recorded a second writer. The node adopts its snapshots of the volume, and deletes nothing.',
       ),
-      classes: meta(
-        t.array(t.string),
-        "The UIDs of the repository's classes. After `adopts`, the next deletion must have one of the same.",
-      ),
       idleSince: meta(
         t.number,
         'In epoch milliseconds. Without a memory of the volume, a later snapshot of it shows a second writer.',

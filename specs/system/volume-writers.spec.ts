@@ -235,16 +235,6 @@ describe('a node without a memory of the volume', () => {
     await expectRemoval(`${directory}-new`, removal, true);
   });
 
-  test('that has reported a twin deletes only while a class with that report exists', async () => {
-    const { directory, removal } = await setUp();
-    const remove = async (fields: object) => (await start(directory)).remove({ ...removal, ...fields });
-    await remove({ adopts: true, classes: ['a', 'b'] });
-    for (const classes of [[], ['c']])
-      await expect(remove({ classes })).rejects.toMatchObject({ details: { hasTwin: true } });
-    await expectRemoval(directory, { ...removal, classes: ['b', 'c'] }, false);
-    await expectRemoval(directory, { ...(await setUp()).removal, classes: [] }, false);
-  });
-
   test('that is new deletes, although its machine ID is from the future', async () => {
     const { directory, removal } = await setUp();
     fakeMachine(directory).newMachineId();

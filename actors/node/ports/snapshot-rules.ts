@@ -1,7 +1,7 @@
 // What the real and the simulated snapshots of local-path volumes share: the Secret's keys, tags and answers. Pure.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
+import type { SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import {
   backendOf,
   claimTag,
@@ -76,15 +76,6 @@ export function checkSoleWriter({ memory, present }: VolumeWriter): void {
 export function checkIdleVolume(catalogue: Catalogue, volume: string, idleSince: number): void {
   if (matching(catalogue, `volume=${volume}`).some(({ takenAt }) => takenAt > idleSince))
     throw foundTwin("the volume has a snapshot that the volume's node cannot have taken");
-}
-
-/**
- * Call before a deletion. `recordedOn` are the classes that got the report of a twin. The cluster asks for no deletion
- * while a class has it, so a user has removed it if one of them still exists. Errors: as {@link checkSoleWriter}.
- */
-export function checkResumed(recordedOn: readonly string[] | undefined, { classes }: RemoveSnapshot): void {
-  if (recordedOn && classes && !classes.some((uid) => recordedOn.includes(uid)))
-    throw foundTwin('the class that said so was deleted, or has another repository');
 }
 
 export function foundTwin(sign: string): TroupeError {

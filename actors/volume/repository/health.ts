@@ -66,15 +66,30 @@ export function twoWritersOf(content: SnapshotContent, table: StorageTable): str
   return marked && twoWritersMessage(marked);
 }
 
+/**
+ * The UIDs of the classes that say that the content's repository has two writers. `recorded` is the previous result. It
+ * holds while none of its classes has the repository, because only the removal of the annotation resumes deletions.
+ */
+export function twinClassesOf(
+  content: SnapshotContent,
+  recorded: readonly string[] | undefined,
+  table: StorageTable,
+): readonly string[] | undefined {
+  const classes = classesOf(repositoryOf(content), table).map(({ metadata }) => metadata);
+  const marked = classes.filter(({ annotations }) => annotations?.[TWO_WRITERS] !== undefined);
+  if (marked.length > 0) return marked.map(({ uid }) => uid!).sort();
+  return classes.some(({ uid }) => recorded?.includes(uid!)) ? undefined : recorded;
+}
+
 const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
   'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
   `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
 
 /**
- * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to the
- * UIDs of the repository's classes.
+ * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to false
+ * if the repository has no class.
  */
-export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<string[]> {
+export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Promise<boolean> {
   const annotations = { [TWO_WRITERS]: timestamp(scope.world.clock.now()) };
   const classes = classesOf(repositoryOf(scope.object), storageTableOf(scope.view));
   for (const one of classes) {
@@ -85,7 +100,7 @@ export async function recordTwoWriters(scope: EffectScope<SnapshotContent>): Pro
     );
     scope.recordEvent({ type: 'Warning', reason: 'TwoWriters', message: twoWritersMessage(one) });
   }
-  return classes.map(({ metadata }) => metadata.uid!);
+  return classes.length > 0;
 }
 
 /** Records the failure as damage, and makes a check due. Resolves to false if the repository has no class. */

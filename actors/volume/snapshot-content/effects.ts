@@ -24,17 +24,16 @@ import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { claimKey } from '../pod-claims.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
 import {
-  classesOf,
   damageOf,
   recordFailedPrune,
   recordTwoWriters,
-  repositoryOf,
+  twinClassesOf,
   twoWritersOf,
 } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';
-import { contentSpecOf } from './machine.ts';
+import { contentSpecOf, type Removal } from './machine.ts';
 
 /** Retries without an outcome after which the error is reported. */
 const WARN_AFTER_RETRIES = 2;
@@ -145,12 +144,6 @@ function idleFields({ object, view }: EffectScope<SnapshotContent>, target: stri
   return { idleSince: Math.max(since, table.startedAt, table.snapshots.writableSince), isVolumeNode };
 }
 
-function classFields({ object, view }: EffectScope<SnapshotContent>): Partial<RemoveSnapshot> {
-  const repository = repositoryOf(object);
-  if (repository === undefined) return {};
-  return { classes: classesOf(repository, storageTableOf(view)).map(({ metadata }) => metadata.uid!) };
-}
-
 async function askToRemove(
   scope: EffectScope<SnapshotContent>,
   target: string,
@@ -168,12 +161,24 @@ async function acknowledgeTwin(
   target: string,
   handle: string | undefined,
 ): Promise<boolean> {
-  const classes = await recordTwoWriters(scope);
-  if (classes.length === 0) return false;
+  if (!(await recordTwoWriters(scope))) return false;
   // From now on only the annotation stops a deletion, so the view must have it.
   await catchUp(scope);
-  await askToRemove(scope, target, { handle, adopts: true, classes }).catch(() => {});
+  await askToRemove(scope, target, { handle, adopts: true }).catch(() => {});
   return true;
+}
+
+const waiting = (message: string) => ({ type: 'content.stuck', message, isWaiting: true });
+
+/** Holds a deletion because of a twin that no class records. */
+async function waitForTwin(
+  message: string,
+  scope: EffectScope<SnapshotContent>,
+  target: string,
+  handle: string | undefined,
+) {
+  if (await acknowledgeTwin(scope, target, handle)) return waiting(message);
+  return { ...waiting(`${message}. Create a VolumeSnapshotClass for the repository`), hasTwin: true };
 }
 
 const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: number }, scope) => {
@@ -237,7 +242,7 @@ const verify: PerformEffect<SnapshotContent> = async (_params, scope) => {
 };
 
 const remove: PerformEffect<SnapshotContent> = async (
-  { handle, attempts = 0 }: { handle?: string; attempts?: number },
+  { handle, attempts = 0, twinClasses }: Partial<Removal>,
   scope,
 ) => {
   const { object } = scope;
@@ -250,24 +255,18 @@ const remove: PerformEffect<SnapshotContent> = async (
   }
   const target = pickSnapshotter(scope, attempts);
   if (target !== undefined && handle === undefined) return { type: 'content.removed' };
-  if (target === undefined) return { type: 'content.stuck', message: noDriverMessage({ driver }) };
-  const refusal =
-    readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, storageTableOf(scope.view));
-  if (refusal) return { type: 'content.stuck', message: refusal };
+  if (target === undefined) return waiting(noDriverMessage({ driver }));
+  const table = storageTableOf(scope.view);
+  const refusal = readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, table);
+  if (refusal) return waiting(refusal);
+  if (twinClassesOf(object, twinClasses, table))
+    return waitForTwin('the repository has two writers, and no class says so', scope, target, handle);
   try {
-    const { done } = await askToRemove(scope, target, {
-      handle,
-      ...classFields(scope),
-      ...idleFields(scope, target),
-    });
+    const { done } = await askToRemove(scope, target, { handle, ...idleFields(scope, target) });
     return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
-    if (details.hasTwin && !(await acknowledgeTwin(scope, target, handle)))
-      return {
-        type: 'content.stuck',
-        message: `${message}. Create a VolumeSnapshotClass for the repository`,
-      };
+    if (details.hasTwin) return waitForTwin(message, scope, target, handle);
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };

@@ -40,9 +40,23 @@ export const ContentRefused = t.type(
 );
 
 /** The outcome of the request is unknown, or the snapshot could not be deleted. */
-export const ContentRequestFailed = t.type(
-  { type: t.literal('content.stuck'), message: t.string },
+export const ContentRequestFailed = t.intersection(
+  [
+    t.type({ type: t.literal('content.stuck'), message: t.string }),
+    t.partial({
+      /** No node has failed to delete the snapshot. */
+      isWaiting: t.boolean,
+      /** The repository has two writers, and no class that could record it. */
+      hasTwin: t.boolean,
+    }),
+  ],
   'ContentRequestFailed',
+);
+
+/** These classes say that the repository has two writers. Without `classes`, a user has resumed deletions. */
+export const ContentWritersChanged = t.intersection(
+  [t.type({ type: t.literal('content.writers') }), t.partial({ classes: t.readonlyArray(t.string) })],
+  'ContentWritersChanged',
 );
 
 /** The view shows the VolumeSnapshot as deleted, so the content verifies that in the store. */
@@ -66,6 +80,7 @@ export const ContentEvent = t.union([
   ContentTaken,
   ContentRefused,
   ContentRequestFailed,
+  ContentWritersChanged,
   ContentVerifySnapshot,
   ContentSnapshotExists,
   ContentFree,

@@ -32,10 +32,16 @@ export interface ContentContext {
   readonly error?: { readonly message: string; readonly time: string };
   /** A sidecar writes the status. */
   readonly isDelegated?: boolean;
+  /** Set while the repository has two writers: the UIDs of the classes that say so, or that did. */
+  readonly twinClasses?: readonly string[];
   /** Consecutive rejected attempts. */
   readonly attempts: number;
   /** Number of times that the current state has repeated its effect. */
   readonly retries: number;
+}
+
+export interface Removal extends Pick<ContentContext, 'attempts' | 'twinClasses'> {
+  readonly handle?: string;
 }
 
 export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
@@ -83,7 +89,7 @@ export const contentMachine = setup({
   actions: {
     take: effect<{ retries: number }>(),
     verify: effect(),
-    remove: effect<{ handle?: string; attempts: number }>(),
+    remove: effect<Removal>(),
     note: effect<EventDetails>(),
     protect: assign({ object: ({ context }) => withProtection(CONTENT_PROTECTION, context.object) }),
     unprotect: assign({
@@ -125,6 +131,14 @@ export const contentMachine = setup({
       isDelegated: true,
     }),
     countFailure: assign({ attempts: ({ context }) => context.attempts + 1 }),
+    storeTwinClasses: assign({ twinClasses: ({ event }) => eventOf(event, 'content.writers').classes }),
+    storeFailedRemoval: assign(({ context: { attempts, twinClasses }, event }) => {
+      const { isWaiting, hasTwin } = eventOf(event, 'content.stuck');
+      return {
+        attempts: isWaiting ? attempts : attempts + 1,
+        ...(hasTwin && { twinClasses: twinClasses ?? [] }),
+      };
+    }),
     countRetry: assign({ retries: ({ context }) => context.retries + 1 }),
     resetRetries: assign({ retries: 0 }),
   },
@@ -163,6 +177,7 @@ export const contentMachine = setup({
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
     'object.statusChanged': { guard: 'isFromSidecar', actions: 'storeSidecarStatus' },
+    'content.writers': { actions: 'storeTwinClasses' },
     'content.claim': { guard: 'canBind', actions: 'bind' },
   },
   states: {
@@ -232,7 +247,11 @@ export const contentMachine = setup({
     removing: {
       entry: {
         type: 'remove',
-        params: ({ context }) => ({ handle: snapshotHandleOf(context), attempts: context.attempts }),
+        params: ({ context }) => ({
+          handle: snapshotHandleOf(context),
+          attempts: context.attempts,
+          twinClasses: context.twinClasses,
+        }),
       },
       always: { guard: 'shouldRetain', target: 'verifying', actions: 'resetRetries' },
       after: { again: { target: 'removing', reenter: true, actions: 'countRetry' } },
@@ -245,10 +264,10 @@ export const contentMachine = setup({
             actions: [
               recordWarning('SnapshotDeleteError', 'Failed to delete snapshot'),
               'recordError',
-              'countFailure',
+              'storeFailedRemoval',
             ],
           },
-          { actions: 'countFailure' },
+          { actions: 'storeFailedRemoval' },
         ],
       },
     },

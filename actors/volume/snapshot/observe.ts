@@ -36,5 +36,8 @@ export const contentReconciliation = {
     const content = table.snapshots.content(idOfKey(key).name);
     return content && nextContentEvent(content, table);
   }),
-  watches: [tableWatch(snapshotKind, (_snapshot, { snapshots }, key) => snapshots.contentsOfSnapshot(key))],
+  watches: [
+    tableWatch(snapshotKind, (_snapshot, { snapshots }, key) => snapshots.contentsOfSnapshot(key)),
+    tableWatch(snapshotClassKind, (_class, { snapshots }) => snapshots.allContentNames()),
+  ],
 };

@@ -8,9 +8,10 @@ import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { type ActorRecord, type Change, isChangeOf, type View } from '../../runtime/index.ts';
 import type { PendingReason } from '../claim/events.ts';
-import { snapshotFields } from '../former-names.ts';
+import { contentFields, snapshotFields } from '../former-names.ts';
 import { GroupIndex } from '../group-index.ts';
 import { claimKey } from '../pod-claims.ts';
+import type { ContentContext } from '../snapshot-content/machine.ts';
 import type { ObservedContent } from './events.ts';
 
 export const SNAPSHOT_PLURALS = [
@@ -32,6 +33,7 @@ export interface CachedSnapshot {
 export interface CachedContent {
   readonly object: SnapshotContent;
   readonly state: string;
+  readonly twinClasses?: ContentContext['twinClasses'];
 }
 
 export class SnapshotTable {
@@ -97,6 +99,10 @@ export class SnapshotTable {
     return this.snapshots.keys();
   }
 
+  allContentNames(): Iterable<string> {
+    return this.contents.keys();
+  }
+
   allPending(): string[] {
     return [...this.snapshots.values()].filter(({ state }) => state === 'pending').map(({ key }) => key);
   }
@@ -139,7 +145,10 @@ export class SnapshotTable {
   private updateContent(name: string, record: ActorRecord<SnapshotContent> | undefined): void {
     const object = record?.object;
     if (!record || !object) this.contents.delete(name);
-    else this.contents.set(name, { object, state: String(record.actor.value) });
+    else {
+      const { twinClasses } = contentFields.current(record.actor.context);
+      this.contents.set(name, { object, state: String(record.actor.value), twinClasses });
+    }
     this.contentsBySnapshot.put(name, object && snapshotKeyOf(object));
   }
 }

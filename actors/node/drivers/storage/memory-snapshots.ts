@@ -16,7 +16,6 @@ import {
   checkIdleVolume,
   checkReadable,
   checkRepositorySecret,
-  checkResumed,
   checkSoleWriter,
   failedPrune,
   failedVerification,
@@ -76,7 +75,6 @@ export class MemorySnapshots {
   private readonly startedAt: number;
   /** By repository: the time of its newest snapshot when the cluster recorded a twin. */
   private readonly adopted = new Map<string, number>();
-  private readonly recordedOn = new Map<string, readonly string[] | undefined>();
 
   constructor(tree: MemoryTree, now: () => number) {
     this.tree = tree;
@@ -136,15 +134,13 @@ export class MemorySnapshots {
     for (const [relative, node] of entries) this.tree.put(path + relative, { ...node });
   }
 
-  async remove(request: RemoveSnapshot): Promise<void> {
-    const { handle, adopts, classes, idleSince, isVolumeNode } = request;
+  async remove({ handle, adopts, idleSince, isVolumeNode }: RemoveSnapshot): Promise<void> {
     const { repository, selector } = parseHandle(handle);
     if (isTag(selector)) return;
     const catalogue = this.catalogue(repository);
     checkReadable(repository, catalogue, selector);
     const stored = this.find(repository, selector);
     const volume = tagValue(stored?.tags ?? [], 'volume') ?? '';
-    if (!adopts) checkResumed(this.recordedOn.get(repository), request);
     if (memories.get(this.tree)?.has(`${volume} ${repository}`))
       await (adopts ? adoptSnapshots : checkSoleWriter)(this.writerOf(volume, repository));
     else if (adopts) this.adopted.set(repository, newestTime(catalogue));
@@ -154,7 +150,6 @@ export class MemorySnapshots {
         volume,
         Math.max(idleSince, isVolumeNode ? this.startedAt : 0, this.adopted.get(repository) ?? 0),
       );
-    if (classes) this.recordedOn.set(repository, adopts ? classes : undefined);
     if (adopts) return;
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);

@@ -14,18 +14,16 @@ import { originOf, originTime, predatesOrigin } from './writer-origin.ts';
 const VERSION = 1;
 const FILE = 'snapshot-writer.json';
 
-const Fields = t.partial({
+const Inheritance = t.partial({
   /** A snapshot from before this time is that of the node's original. Without it, every snapshot is. */
   inheritedBefore: t.number,
   /** Limits that to these volumes, since a node can also have joined after the snapshots of others. */
   volumes: t.array(t.string),
   /** By the hash of a repository in which the cluster has recorded a twin: the time of its newest snapshot then. */
   adopted: t.record(t.string, t.number),
-  /** By the same hash: the UIDs of the classes that record the twin, until a user has resumed deletions. */
-  classes: t.record(t.string, t.array(t.string)),
 });
 
-type Stored = WriterOrigin & t.TypeOf<typeof Fields>;
+type Stored = WriterOrigin & t.TypeOf<typeof Inheritance>;
 
 export class NodeMemory {
   private readonly file: string;
@@ -36,7 +34,7 @@ export class NodeMemory {
   constructor(directory: string, nowMs: number) {
     this.file = join(directory, FILE);
     const { version, ...saved } = orElse({}, () => ({ ...JSON.parse(readFileSync(this.file, 'utf8')) }));
-    this.saved = version === VERSION && Fields.is(saved) ? (saved as Stored) : undefined;
+    this.saved = version === VERSION && Inheritance.is(saved) ? (saved as Stored) : undefined;
     this.current = recallNode(this.saved, directory, nowMs);
   }
 
@@ -63,19 +61,6 @@ export class NodeMemory {
   /** Undefined unless the cluster has recorded a twin in the repository. */
   adoptedUntil(repository: string): number | undefined {
     return this.current.adopted?.[sha256(repository)];
-  }
-
-  classesOf(repository: string): readonly string[] | undefined {
-    return this.current.classes?.[sha256(repository)];
-  }
-
-  setClasses(repository: string, uids: readonly string[] | undefined): Promise<void> {
-    const { [sha256(repository)]: _, ...others } = this.current.classes ?? {};
-    this.current = {
-      ...this.current,
-      classes: { ...others, ...(uids && { [sha256(repository)]: [...uids] }) },
-    };
-    return this.save();
   }
 
   adopt(repository: string, until: number): Promise<void> {

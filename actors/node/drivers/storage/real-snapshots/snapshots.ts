@@ -201,8 +201,8 @@ export class ResticSnapshots {
     const { repository } = parseHandle(request.handle);
     const catalogue = await this.restic(repository, request.secrets, cacheOf(this.directory)).list();
     await this.writers.update(repository, catalogue);
-    if (request.adopts) await this.inTurn(() => this.writers.adopt(stored, request, catalogue));
-    else await this.writers.check(stored, request, catalogue);
+    if (request.adopts) await this.inTurn(() => this.writers.adopt(stored, repository, catalogue));
+    else this.writers.check(stored, request, catalogue);
   }
 
   /** Resolves as {@link upload} does. */

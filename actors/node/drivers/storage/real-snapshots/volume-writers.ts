@@ -16,7 +16,6 @@ import {
 import {
   adoptSnapshots,
   checkIdleVolume,
-  checkResumed,
   checkSoleWriter,
   foundTwin,
   marksOf,
@@ -78,32 +77,7 @@ export class VolumeWriters {
   }
 
   /** Call before a deletion. Errors: as {@link checkSoleWriter}. */
-  async check(stored: StoredSnapshot, request: RemoveSnapshot, catalogue: Catalogue): Promise<void> {
-    const { repository } = parseHandle(request.handle);
-    const recordedOn = this.node.classesOf(repository);
-    checkResumed(recordedOn, request);
-    this.checkVolume(stored, request, catalogue);
-    // A deletion must also work on a full disk.
-    if (recordedOn && request.classes)
-      await this.nodeWrites(() => this.node.setClasses(repository, undefined)).catch(() => {});
-  }
-
-  /** Call once the cluster has recorded the twin, and not during a snapshot. */
-  async adopt(
-    { tags }: StoredSnapshot,
-    { handle, classes }: RemoveSnapshot,
-    catalogue: Catalogue,
-  ): Promise<void> {
-    const { repository } = parseHandle(handle);
-    const volume = tagValue(tags, 'volume');
-    if (classes) await this.nodeWrites(() => this.node.setClasses(repository, classes));
-    if (!this.remembers(volume))
-      return this.nodeWrites(() => this.node.adopt(repository, newestTime(catalogue)));
-    await this.createFolder(volume);
-    await adoptSnapshots(this.writerOf(volume, repository, catalogue));
-  }
-
-  private checkVolume(
+  check(
     { tags, takenAt }: StoredSnapshot,
     { handle, idleSince, isVolumeNode }: RemoveSnapshot,
     catalogue: Catalogue,
@@ -120,6 +94,15 @@ export class VolumeWriters {
     // The clock may have been set since the start.
     const startedAt = this.clock.now() - (this.clock.monotonic() - this.openedAt);
     checkIdleVolume(catalogue, volume, Math.max(idleSince, isVolumeNode ? startedAt : 0, adoptedUntil ?? 0));
+  }
+
+  /** Call once the cluster has recorded the twin, and not during a snapshot. */
+  async adopt({ tags }: StoredSnapshot, repository: string, catalogue: Catalogue): Promise<void> {
+    const volume = tagValue(tags, 'volume');
+    if (!this.remembers(volume))
+      return this.nodeWrites(() => this.node.adopt(repository, newestTime(catalogue)));
+    await this.createFolder(volume);
+    await adoptSnapshots(this.writerOf(volume, repository, catalogue));
   }
 
   private remembers(volume: string | undefined): volume is string {
