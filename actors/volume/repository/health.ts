@@ -81,6 +81,14 @@ export function twinClassesOf(
   return classes.some(({ uid }) => recorded?.includes(uid!)) ? undefined : recorded;
 }
 
+/** True if any content of the same repository remembers two writers, and no user has resumed deletions. */
+export function remembersTwin(content: SnapshotContent, table: StorageTable): boolean {
+  const repository = repositoryOf(content);
+  for (const { object, twinClasses } of table.snapshots.contentsWithTwin())
+    if (repositoryOf(object) === repository && twinClassesOf(object, twinClasses, table)) return true;
+  return false;
+}
+
 const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
   'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
   `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;

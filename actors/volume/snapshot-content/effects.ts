@@ -27,13 +27,13 @@ import {
   damageOf,
   recordFailedPrune,
   recordTwoWriters,
-  twinClassesOf,
+  remembersTwin,
   twoWritersOf,
 } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';
-import { contentSpecOf, type Removal } from './machine.ts';
+import { contentSpecOf } from './machine.ts';
 
 /** Retries without an outcome after which the error is reported. */
 const WARN_AFTER_RETRIES = 2;
@@ -155,29 +155,32 @@ async function askToRemove(
   return callProvisioner({ target, verb: 'unsnapshot', body, replyCodec: UnprovisionAnswer }, scope);
 }
 
-/** Resolves to false if no class can record it. A node that does not get the request reports the twin again. */
+/** Resolves to false if no class can record it. */
+async function recordTwin(scope: EffectScope<SnapshotContent>): Promise<boolean> {
+  if (!(await recordTwoWriters(scope))) return false;
+  // From now on the annotation stops a deletion, so the view must have it.
+  await catchUp(scope);
+  return true;
+}
+
+/**
+ * Resolves as {@link recordTwin} does. `target` must have reported the twin, because a node of 0.9 would delete the
+ * snapshot. A node that does not get the request reports the twin again.
+ */
 async function acknowledgeTwin(
   scope: EffectScope<SnapshotContent>,
   target: string,
   handle: string | undefined,
 ): Promise<boolean> {
-  if (!(await recordTwoWriters(scope))) return false;
-  // From now on only the annotation stops a deletion, so the view must have it.
-  await catchUp(scope);
+  if (!(await recordTwin(scope))) return false;
   await askToRemove(scope, target, { handle, adopts: true }).catch(() => {});
   return true;
 }
 
 const waiting = (message: string) => ({ type: 'content.stuck', message, isWaiting: true });
 
-/** Holds a deletion because of a twin that no class records. */
-async function waitForTwin(
-  message: string,
-  scope: EffectScope<SnapshotContent>,
-  target: string,
-  handle: string | undefined,
-) {
-  if (await acknowledgeTwin(scope, target, handle)) return waiting(message);
+function waitingForTwin(message: string, isRecorded: boolean) {
+  if (isRecorded) return waiting(message);
   return { ...waiting(`${message}. Create a VolumeSnapshotClass for the repository`), hasTwin: true };
 }
 
@@ -217,11 +220,13 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
     const answer = await callProvisioner(request, scope);
     if (!answer.done) return undefined;
     const { done: _done, listing, hasTwin, ...driverStatus } = answer;
-    if (hasTwin && source.volumeHandle) await acknowledgeTwin(scope, target, answer.handle);
+    const isReport = hasTwin && source.volumeHandle && driver === LOCAL_PATH;
+    const isUnrecorded = isReport && !(await acknowledgeTwin(scope, target, answer.handle));
     warnOfLittleRoom(answer.copyPercent ?? 0, scope);
     return {
       type: 'content.taken',
       ...driverStatus,
+      ...(isUnrecorded && { hasTwin: true }),
       ...(listing && { listing: completeListing(listing, scope) }),
     };
   } catch (error) {
@@ -242,7 +247,7 @@ const verify: PerformEffect<SnapshotContent> = async (_params, scope) => {
 };
 
 const remove: PerformEffect<SnapshotContent> = async (
-  { handle, attempts = 0, twinClasses }: Partial<Removal>,
+  { handle, attempts = 0 }: { handle?: string; attempts?: number },
   scope,
 ) => {
   const { object } = scope;
@@ -259,14 +264,15 @@ const remove: PerformEffect<SnapshotContent> = async (
   const table = storageTableOf(scope.view);
   const refusal = readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, table);
   if (refusal) return waiting(refusal);
-  if (twinClassesOf(object, twinClasses, table))
-    return waitForTwin('the repository has two writers, and no class says so', scope, target, handle);
+  if (remembersTwin(object, table))
+    return waitingForTwin('the repository has two writers, and no class says so', await recordTwin(scope));
   try {
     const { done } = await askToRemove(scope, target, { handle, ...idleFields(scope, target) });
     return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
-    if (details.hasTwin) return waitForTwin(message, scope, target, handle);
+    if (details.hasTwin && driver === LOCAL_PATH)
+      return waitingForTwin(message, await acknowledgeTwin(scope, target, handle));
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };

@@ -28,6 +28,8 @@ export const ContentTaken = t.intersection(
       copyPercent: t.number,
       isVerified: t.boolean,
       listing: t.string,
+      /** The repository has two writers, and no class that could record it. */
+      hasTwin: t.boolean,
     }),
   ],
   'ContentTaken',

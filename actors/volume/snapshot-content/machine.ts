@@ -40,10 +40,6 @@ export interface ContentContext {
   readonly retries: number;
 }
 
-export interface Removal extends Pick<ContentContext, 'attempts' | 'twinClasses'> {
-  readonly handle?: string;
-}
-
 export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
 
 /** Returns the driver's snapshot handle, or undefined if none is known yet. */
@@ -68,6 +64,9 @@ export function contentBindRefusal(
   return isBeingDeleted(content) ? `VolumeSnapshotContent [${name}] is being deleted` : undefined;
 }
 
+/** The fields that remember a twin which no class has recorded. */
+const withTwin = ({ twinClasses = [] }: ContentContext, hasTwin = false) => (hasTwin ? { twinClasses } : {});
+
 const recordWarning = (reason: string, prefix: string) =>
   ({
     type: 'note',
@@ -89,7 +88,7 @@ export const contentMachine = setup({
   actions: {
     take: effect<{ retries: number }>(),
     verify: effect(),
-    remove: effect<Removal>(),
+    remove: effect<{ handle?: string; attempts: number }>(),
     note: effect<EventDetails>(),
     protect: assign({ object: ({ context }) => withProtection(CONTENT_PROTECTION, context.object) }),
     unprotect: assign({
@@ -110,10 +109,11 @@ export const contentMachine = setup({
         copyPercent,
         isVerified,
         listing,
+        hasTwin,
         ...driverStatus
       } = eventOf(event, 'content.taken');
       const object = withAnswer(context.object, { at, pausedMs, copyPercent, isVerified, listing });
-      return { object, driverStatus, error: undefined, attempts: 0 };
+      return { object, driverStatus, error: undefined, attempts: 0, ...withTwin(context, hasTwin) };
     }),
     recordError: assign({
       error: ({ event }) => ({
@@ -132,11 +132,11 @@ export const contentMachine = setup({
     }),
     countFailure: assign({ attempts: ({ context }) => context.attempts + 1 }),
     storeTwinClasses: assign({ twinClasses: ({ event }) => eventOf(event, 'content.writers').classes }),
-    storeFailedRemoval: assign(({ context: { attempts, twinClasses }, event }) => {
+    storeFailedRemoval: assign(({ context, event }) => {
       const { isWaiting, hasTwin } = eventOf(event, 'content.stuck');
       return {
-        attempts: isWaiting ? attempts : attempts + 1,
-        ...(hasTwin && { twinClasses: twinClasses ?? [] }),
+        attempts: context.attempts + (isWaiting ? 0 : 1),
+        ...withTwin(context, hasTwin),
       };
     }),
     countRetry: assign({ retries: ({ context }) => context.retries + 1 }),
@@ -247,11 +247,7 @@ export const contentMachine = setup({
     removing: {
       entry: {
         type: 'remove',
-        params: ({ context }) => ({
-          handle: snapshotHandleOf(context),
-          attempts: context.attempts,
-          twinClasses: context.twinClasses,
-        }),
+        params: ({ context }) => ({ handle: snapshotHandleOf(context), attempts: context.attempts }),
       },
       always: { guard: 'shouldRetain', target: 'verifying', actions: 'resetRetries' },
       after: { again: { target: 'removing', reenter: true, actions: 'countRetry' } },

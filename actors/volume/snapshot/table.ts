@@ -39,6 +39,7 @@ export interface CachedContent {
 export class SnapshotTable {
   private readonly snapshots = new Map<string, CachedSnapshot>();
   private readonly contents = new Map<string, CachedContent>();
+  private readonly withTwin = new Map<string, CachedContent>();
   private readonly classes = new Map<string, SnapshotClass>();
   /** Keys of snapshots, grouped by source claim. */
   private readonly bySourceClaim = new GroupIndex();
@@ -103,6 +104,11 @@ export class SnapshotTable {
     return this.contents.keys();
   }
 
+  /** The contents that remember two writers. */
+  contentsWithTwin(): Iterable<CachedContent> {
+    return this.withTwin.values();
+  }
+
   allPending(): string[] {
     return [...this.snapshots.values()].filter(({ state }) => state === 'pending').map(({ key }) => key);
   }
@@ -144,10 +150,15 @@ export class SnapshotTable {
 
   private updateContent(name: string, record: ActorRecord<SnapshotContent> | undefined): void {
     const object = record?.object;
+    this.withTwin.delete(name);
     if (!record || !object) this.contents.delete(name);
     else {
+      const state = String(record.actor.value);
       const { twinClasses } = contentFields.current(record.actor.context);
-      this.contents.set(name, { object, state: String(record.actor.value), twinClasses });
+      const content = { object, state, twinClasses };
+      this.contents.set(name, content);
+      // In its final state, a content would not learn that deletions are resumed.
+      if (twinClasses && state !== 'gone') this.withTwin.set(name, content);
     }
     this.contentsBySnapshot.put(name, object && snapshotKeyOf(object));
   }

@@ -13,6 +13,8 @@ import { CLASSES, ids, list, SCHEDULE } from '../../support/snapshot-backups.ts'
 import { CLAIM, PARAMETERS, SnapshotWorld } from '../../support/snapshot-world.ts';
 import { claim, snapshotClass, storageClass } from '../../support/storage-world.ts';
 
+afterEach(() => jest.restoreAllMocks());
+
 async function takeOnClone(world: SnapshotWorld, name = 'clone'): Promise<void> {
   const volume = (await world.claim(CLAIM)).spec!.volumeName!;
   const clone = new MemoryTree();
@@ -156,10 +158,7 @@ test("[long] a lost node's snapshots go to a node that is older than they are, a
   for (const node of ['n3', 'n4']) await world.startNode(node);
   await world.loseNode('n1');
   const { remove } = MemorySnapshots.prototype;
-  const removals = jest.spyOn(MemorySnapshots.prototype, 'remove').mockImplementation(function (
-    this: any,
-    request,
-  ) {
+  jest.spyOn(MemorySnapshots.prototype, 'remove').mockImplementation(function (this: any, request) {
     if (this.tree === world.nodes.get('n2')!.machine.volumes.tree) throw new VolumeProblem('no route');
     return remove.call(this, request);
   });
@@ -167,7 +166,6 @@ test("[long] a lost node's snapshots go to a node that is older than they are, a
   await world.advanceSeconds(120);
   expect(await ids(world)).toHaveLength(4);
   await world.advanceSeconds(900);
-  removals.mockRestore();
   expect(await ids(world)).toEqual([]);
 });
 
@@ -184,7 +182,6 @@ test('[long] a deletion that has waited still goes to an older node', async () =
   const removals = jest.spyOn(MemorySnapshots.prototype, 'remove');
   await resume(world, 'offsite');
   const trees = removals.mock.contexts.map(({ tree }: any) => tree);
-  removals.mockRestore();
   expect(trees.map((tree) => tree === world.nodes.get('n2')!.machine.volumes.tree)).toEqual(
     names.map(Boolean),
   );
@@ -202,10 +199,7 @@ test('[long] slow deletions all continue when the annotation is removed, also af
   await takeOnClone(world);
   const { remove } = MemorySnapshots.prototype;
   const inTurn = serialQueue();
-  const removals = jest.spyOn(MemorySnapshots.prototype, 'remove').mockImplementation(function (
-    this: any,
-    request,
-  ) {
+  jest.spyOn(MemorySnapshots.prototype, 'remove').mockImplementation(function (this: any, request) {
     return inTurn(() => world.clock.sleep(3_000).then(() => remove.call(this, request)));
   });
   for (const name of names) await world.remove('volumesnapshots', name);
@@ -216,7 +210,6 @@ test('[long] slow deletions all continue when the annotation is removed, also af
     await resume(world, 'offsite');
     counts.push((await ids(world)).length);
   }
-  removals.mockRestore();
   expect(counts).toEqual([5, 6, 2]);
 });
 
@@ -232,17 +225,56 @@ test.each(['before', 'after'])(
     await world.advanceSeconds(5);
     if (order === 'after') await world.remove(CLASSES, 'offsite');
     await world.loseNode('n1');
-    if (order === 'after') await world.remove('volumesnapshots', 'later');
+    await world.remove('volumesnapshots', 'later');
     await world.advanceSeconds(130);
     expect(await ids(world)).toHaveLength(3);
     expect((await world.troupe('why volumesnapshot/held')).text).toContain('Create a VolumeSnapshotClass');
+    const removals = jest.spyOn(MemorySnapshots.prototype, 'remove');
     await world.create(snapshotClass('new', { driver: PROVISIONER, parameters: PARAMETERS }));
     await world.advanceSeconds(65);
+    // A node of 0.9 would take a request to adopt for a deletion.
+    expect(removals).not.toHaveBeenCalled();
     expect(await ids(world)).toHaveLength(3);
     await resume(world, 'new');
-    expect(await ids(world)).toHaveLength(order === 'after' ? 1 : 2);
+    expect(await ids(world)).toHaveLength(1);
   },
 );
+
+test('[long] another node deletes nothing if the class was deleted during the snapshot that found a twin', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.startNode('n2');
+  await world.save('older');
+  await takeOnClone(world);
+  const { take } = MemorySnapshots.prototype;
+  jest.spyOn(MemorySnapshots.prototype, 'take').mockImplementation(function (this: any, ...args) {
+    return world.clock.sleep(10_000).then(() => take.apply(this, args));
+  });
+  await world.save('slow');
+  await world.remove(CLASSES, 'offsite');
+  await world.advanceSeconds(30);
+  await world.loseNode('n1');
+  await world.remove('volumesnapshots', 'older');
+  await world.advanceSeconds(65);
+  expect(await ids(world)).toHaveLength(3);
+});
+
+test('[long] a snapshot that is newer than the replacement of the class is not deleted either', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.save('older');
+  await takeOnClone(world);
+  await world.save('reports');
+  const { metadata, ...rest } = await world.read(CLASSES, 'offsite');
+  const { 'troupe.dev/two-writers': found, ...annotations } = metadata.annotations!;
+  expect(found).toBeDefined();
+  await world.remove(CLASSES, 'offsite');
+  await world.create({ ...rest, metadata: { name: 'offsite', annotations } });
+  await world.save('newer');
+  await world.remove('volumesnapshots', 'newer');
+  await world.advanceSeconds(65);
+  expect(await ids(world)).toHaveLength(4);
+  await resume(world, 'offsite');
+  expect(await ids(world)).toHaveLength(3);
+});
 
 test('[long] a namespace that waits for a deletion names the two writers', async () => {
   const world = await new SnapshotWorld().open();
