@@ -8,6 +8,7 @@ import type { KubeObject } from '../object.ts';
 import type { Pod } from '../pod/kind.ts';
 import { matches, selectorOf } from '../selector.ts';
 import { ASSIGNED } from '../service/address-moves.ts';
+import { TWO_WRITERS, twoWritersMessage } from '../volume/restic.ts';
 import {
   type ClusterObjects,
   childrenOf,
@@ -250,6 +251,11 @@ const snapshot: Rule<Kinds['volumesnapshots']> = ({ status }) => {
   return status?.readyToUse ? undefined : waiting('NotReady', 'it is not ready to use yet');
 };
 
+const snapshotClass: Rule<KubeObject> = (object) =>
+  object.metadata.annotations?.[TWO_WRITERS] === undefined
+    ? undefined
+    : failure('TwoWriters', twoWritersMessage(object));
+
 /** The content of a terminating snapshot has the reason why its data is not deleted yet. */
 function failedSnapshotDeletion({ status }: KubeObject, objects: ClusterObjects): Finding | undefined {
   const name = (status as Kinds['volumesnapshots']['status'])?.boundVolumeSnapshotContentName;
@@ -333,6 +339,7 @@ const RULES: Readonly<Record<string, Rule<never>>> = {
   Ingress: ingress,
   PersistentVolumeClaim: claim,
   VolumeSnapshot: snapshot,
+  VolumeSnapshotClass: snapshotClass,
   Node: node,
   PodDisruptionBudget: budget,
   Namespace: namespace,

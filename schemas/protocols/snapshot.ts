@@ -64,7 +64,7 @@ export const RemoveSnapshot = t.intersection(
       secrets,
       adopts: meta(
         t.boolean,
-        'The cluster has recorded a second writer. The node adopts its snapshots of the volume, and deletes nothing.',
+        'The cluster has recorded a second writer. The node adopts all its snapshots, and deletes nothing.',
       ),
       idleSince: meta(
         t.number,

@@ -1,5 +1,6 @@
 // The parameters and handles of the snapshots that `troupe.dev/local-path` stores in a restic repository. Pure.
 import { TroupeError } from '../errors.ts';
+import type { KubeObject } from '../object.ts';
 import { parseDuration } from '../time.ts';
 
 /** The prefix of the two annotations with which a VolumeSnapshotContent names its Secret. */
@@ -48,6 +49,15 @@ export function backendOf(repository: string): Backend {
   throw invalid(`parameters.repository: must be ${FORMS}, without a password`);
 }
 
+/** The form in which repositories are compared. Only the slashes of a directory and those at the end can differ. */
+export function repositoryKey(repository: string): string {
+  const path = DIRECTORY.test(repository) ? repository.replaceAll(/\/\.?(?=\/|$)/g, '') : repository;
+  return path.replace(/(?<!\/)\/+$/, '');
+}
+
+export const isSameRepository = (one: string | undefined, other: string | undefined): boolean =>
+  one !== undefined && other !== undefined && repositoryKey(one) === repositoryKey(other);
+
 /** Reads the parameters of a VolumeSnapshotClass. Errors: INVALID. */
 export function resticParameters(parameters: Readonly<Record<string, string>>): ResticParameters {
   const unknown = Object.keys(parameters).find((name) => !PARAMETERS.includes(name));
@@ -71,6 +81,11 @@ export const formatHandle = (repository: string, selector: string): string => `$
 /** By this message, a repository that lacks a snapshot differs from one that cannot be read. */
 export const noSnapshotMessage = (repository: string, selector: string): string =>
   `the repository ${repository} has no snapshot ${selector}`;
+
+/** For a class with the annotation. */
+export const twoWritersMessage = ({ metadata }: Pick<KubeObject, 'metadata'>): string =>
+  'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
+  `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
 
 export const isTag = (selector: string): boolean => selector.includes('=');
 

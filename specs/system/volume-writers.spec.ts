@@ -46,6 +46,46 @@ test('a node reports a snapshot of its volume that it has not taken, once', asyn
   expect(reports).toEqual(['a2', 'a2', 'b2']);
 });
 
+test('a node takes no other spelling of the repository for a twin', async () => {
+  const path = join(root, 'spelled');
+  await restic(path, ['init']);
+  await provision(first, 'spelled');
+  for (const [at, repository] of [path, `${path}/`, `${root}/.//spelled`, path].entries()) {
+    const parameters = { repository, secret: 'default/restic' };
+    const request = {
+      driver: LOCAL_PATH,
+      source: { volumeHandle: 'spelled' },
+      parameters,
+      secrets: PASSWORD,
+    };
+    const answer = await first.storage.snapshot({ ...request, name: `s${at}`, tags: ['volume=spelled'] });
+    expect(answer).not.toHaveProperty('hasTwin');
+  }
+});
+
+test('a copy reports its original once for all volumes, also the deleted ones', async () => {
+  const repository = join(root, 'several');
+  await restic(repository, ['init']);
+  const parameters = { repository, secret: 'default/restic' };
+  const removals = [];
+  let from = '';
+  for (const name of ['several-a', 'several-b', 'several-c']) {
+    from = dirname(await provision(first, name));
+    const request = { name, driver: LOCAL_PATH, secrets: PASSWORD };
+    const take = { ...request, source: { volumeHandle: name }, parameters, tags: [`volume=${name}`] };
+    removals.push({ ...request, handle: ((await first.storage.snapshot(take)) as any).handle });
+  }
+  await restic(repository, ['backup', '--tag', 'volume=../foreign', join(repository, 'config')]);
+  const to = join(root, 'copy-several');
+  shell(root, `cp -a ${dirname(from)} ${to}; cd ${to}/local-path; rm -r several-c .taken-several-c`);
+  const copy = new ResticSnapshots(to, systemClock());
+  for (const removal of removals)
+    await expect(copy.remove(removal)).rejects.toMatchObject({ details: { hasTwin: true } });
+  await copy.remove({ ...removals[0]!, adopts: true });
+  for (const removal of removals) await copy.remove(removal);
+  expect(readdirSync(join(repository, 'snapshots'))).toHaveLength(1);
+});
+
 test.each([
   ['with its memory', true],
   ['from 0.9', false],

@@ -57,6 +57,9 @@ export function marksOf(catalogue: Catalogue, volume: string): string[] {
   return matching(catalogue, `volume=${volume}`).flatMap(({ tags }) => tagValue(tags, 'name') ?? []);
 }
 
+export const volumesOf = ({ snapshots }: Catalogue): Set<string> =>
+  new Set(snapshots.flatMap(({ tags }) => tagValue(tags, 'volume') ?? []));
+
 export interface VolumeWriter {
   readonly memory: WriterMemory;
   /** The marks of the volume's snapshots in the repository. */

@@ -2,7 +2,7 @@
 // VolumeSnapshotClasses, because that kind has no status.
 import { timestamp } from '../../../schemas/time.ts';
 import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
-import { TWO_WRITERS } from '../../../schemas/volume/restic.ts';
+import { isSameRepository, TWO_WRITERS, twoWritersMessage } from '../../../schemas/volume/restic.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope } from '../../machines/index.ts';
@@ -35,9 +35,8 @@ export function repositoryOf(content: SnapshotContent): string | undefined {
 }
 
 export function classesOf(repository: string | undefined, { snapshots }: StorageTable): SnapshotClass[] {
-  if (repository === undefined) return [];
   return [...snapshots.allClasses()].filter(
-    ({ driver, parameters }) => driver === LOCAL_PATH && parameters?.repository === repository,
+    ({ driver, parameters }) => driver === LOCAL_PATH && isSameRepository(parameters?.repository, repository),
   );
 }
 
@@ -85,13 +84,10 @@ export function twinClassesOf(
 export function remembersTwin(content: SnapshotContent, table: StorageTable): boolean {
   const repository = repositoryOf(content);
   for (const { object, twinClasses } of table.snapshots.contentsWithTwin())
-    if (repositoryOf(object) === repository && twinClassesOf(object, twinClasses, table)) return true;
+    if (isSameRepository(repositoryOf(object), repository) && twinClassesOf(object, twinClasses, table))
+      return true;
   return false;
 }
-
-const twoWritersMessage = ({ metadata }: SnapshotClass): string =>
-  'the repository has two writers, so no snapshot in it is deleted: a machine was cloned, moved or renamed. ' +
-  `Once only one of them runs, remove the annotation ${TWO_WRITERS} from VolumeSnapshotClass ${metadata.name}`;
 
 /**
  * Call before the snapshot that has found the twin is ready, because that makes an older one expire. Resolves to false

@@ -14,7 +14,7 @@ import {
 } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
-import { READ_ONLY } from '../../../schemas/volume/restic.ts';
+import { isSameRepository, READ_ONLY } from '../../../schemas/volume/restic.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { originTags } from '../../../schemas/volume/snapshot-tags.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
@@ -28,6 +28,7 @@ import {
   recordFailedPrune,
   recordTwoWriters,
   remembersTwin,
+  repositoryOf,
   twoWritersOf,
 } from '../repository/health.ts';
 import { hasSidecars } from '../sidecars.ts';
@@ -121,7 +122,7 @@ function readOnlyMessage(
   const marked = [...storageTableOf(view).snapshots.allClasses()].find(
     ({ metadata, parameters }) =>
       metadata.annotations?.[READ_ONLY] !== undefined &&
-      (parameters?.repository === repository || metadata.name === volumeSnapshotClassName),
+      (isSameRepository(parameters?.repository, repository) || metadata.name === volumeSnapshotClassName),
   );
   if (!marked) return undefined;
   return (
@@ -179,9 +180,12 @@ async function acknowledgeTwin(
 
 const waiting = (message: string) => ({ type: 'content.stuck', message, isWaiting: true });
 
-function waitingForTwin(message: string, isRecorded: boolean) {
+function waitingForTwin(message: string, content: SnapshotContent, isRecorded: boolean) {
   if (isRecorded) return waiting(message);
-  return { ...waiting(`${message}. Create a VolumeSnapshotClass for the repository`), hasTwin: true };
+  return {
+    ...waiting(`${message}. Create a VolumeSnapshotClass for ${repositoryOf(content)}`),
+    hasTwin: true,
+  };
 }
 
 const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: number }, scope) => {
@@ -265,14 +269,18 @@ const remove: PerformEffect<SnapshotContent> = async (
   const refusal = readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, table);
   if (refusal) return waiting(refusal);
   if (remembersTwin(object, table))
-    return waitingForTwin('the repository has two writers, and no class says so', await recordTwin(scope));
+    return waitingForTwin(
+      'the repository has two writers, and no class says so',
+      object,
+      await recordTwin(scope),
+    );
   try {
     const { done } = await askToRemove(scope, target, { handle, ...idleFields(scope, target) });
     return done ? { type: 'content.removed' } : undefined;
   } catch (error) {
     const { message, details } = asTroupeError(error);
     if (details.hasTwin && driver === LOCAL_PATH)
-      return waitingForTwin(message, await acknowledgeTwin(scope, target, handle));
+      return waitingForTwin(message, object, await acknowledgeTwin(scope, target, handle));
     // The snapshot is gone, and the class repeats the prune.
     if (details.isPruneFailure && (await recordFailedPrune(message, scope)))
       return { type: 'content.removed' };

@@ -159,6 +159,7 @@ export const contentMachine = setup({
     reportsReady: ({ event }) => eventOf(event, 'content.taken').isReady,
     canBind: ({ context, event }) =>
       contentBindRefusal(context.object, eventOf(event, 'content.claim')) === undefined,
+    isResumed: ({ event }) => eventOf(event, 'content.writers').classes === undefined,
     shouldDelete: ({ context }) => contentSpecOf(context.object).deletionPolicy === 'Delete',
     shouldRetain: ({ context }) => contentSpecOf(context.object).deletionPolicy !== 'Delete',
     isNewError: ({ context, event }) =>
@@ -253,6 +254,12 @@ export const contentMachine = setup({
       after: { again: { target: 'removing', reenter: true, actions: 'countRetry' } },
       on: {
         'content.removed': 'gone',
+        'content.writers': {
+          guard: 'isResumed',
+          target: 'removing',
+          reenter: true,
+          actions: ['storeTwinClasses', 'resetRetries'],
+        },
         'content.delegated': { actions: 'requestDeletion' },
         'content.stuck': [
           {

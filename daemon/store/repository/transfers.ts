@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { epochIn, type RecordOf } from '../../../actors/runtime/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { isSameRepository } from '../../../schemas/volume/restic.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { Backup } from '../backup-file.ts';
 import { clusterKey } from '../object-stream.ts';
@@ -32,7 +33,7 @@ export function checkIsPrivate({ repository, secrets }: RepositoryConfig, { reco
       (one) => `${one.metadata.namespace}/${one.metadata.name}` === parameters.secret,
     );
     const password = Buffer.from(secret?.data?.RESTIC_PASSWORD ?? '', 'base64').toString();
-    const isSame = parameters.repository?.replace(/\/+$/, '') === repository.replace(/\/+$/, '');
+    const isSame = isSameRepository(parameters.repository, repository);
     if (!isSame && password.trim() !== secrets.RESTIC_PASSWORD) continue;
     throw new TroupeError(
       'SETUP',

@@ -15,6 +15,14 @@ import { claim, snapshotClass, storageClass } from '../../support/storage-world.
 
 afterEach(() => jest.restoreAllMocks());
 
+function doctor({ firstHost }: SnapshotWorld): string {
+  const entries = [CLASSES, 'volumesnapshotcontents'].flatMap((plural) => [
+    ...firstHost.kernel.view.all(plural),
+  ]);
+  const records = entries.map(({ key, record }) => ({ key, value: encode(record), revision: 1 }));
+  return JSON.stringify(recoveryChecks({ records }, ''));
+}
+
 async function takeOnClone(world: SnapshotWorld, name = 'clone'): Promise<void> {
   const volume = (await world.claim(CLAIM)).spec!.volumeName!;
   const clone = new MemoryTree();
@@ -40,8 +48,9 @@ test('[long] a deletion finds a clone before the next snapshot does, and waits u
   await world.remove('volumesnapshots', 'manual');
   await world.advanceSeconds(120);
   expect(await ids(world)).toHaveLength(2);
+  expect((await world.troupe('why volumesnapshotclass/offsite')).text).toContain('has two writers');
   await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
-  await world.advanceSeconds(305);
+  await world.advanceSeconds(1);
   expect(await ids(world)).toHaveLength(1);
 });
 
@@ -56,11 +65,7 @@ test("[long] after a clone's snapshot of the same volume nothing is deleted, unt
   await world.advanceSeconds(5);
   expect((await list(world)).snapshots.map(({ id }) => id)).toEqual(expect.arrayContaining(before));
   expect(String(await world.eventsOf(CLAIM))).toContain('has two writers');
-  const value = encode({ object: await world.read(CLASSES, 'offsite'), actor: {} });
-  const records = [{ key: `${CLASSES}._.offsite`, value, revision: 1 }];
-  expect(JSON.stringify(recoveryChecks({ records }, ''))).toContain(
-    'troupe annotate volumesnapshotclass offsite troupe.dev/two-writers-',
-  );
+  expect(doctor(world)).toContain('troupe annotate volumesnapshotclass offsite troupe.dev/two-writers-');
   await world.patch(CLASSES, 'offsite', { metadata: { annotations: { 'troupe.dev/two-writers': null } } });
   await world.advanceSeconds(125);
   // The clone's snapshot has no object here, so it stays.
@@ -228,10 +233,15 @@ test.each(['before', 'after'])(
     await world.remove('volumesnapshots', 'later');
     await world.advanceSeconds(130);
     expect(await ids(world)).toHaveLength(3);
-    expect((await world.troupe('why volumesnapshot/held')).text).toContain('Create a VolumeSnapshotClass');
+    expect((await world.troupe('why volumesnapshot/held')).text).toContain(
+      'Create a VolumeSnapshotClass for /backups',
+    );
+    expect(doctor(world)).toMatch(/\/backups has two writers.*create a VolumeSnapshotClass/);
     const removals = jest.spyOn(MemorySnapshots.prototype, 'remove');
-    await world.create(snapshotClass('new', { driver: PROVISIONER, parameters: PARAMETERS }));
+    const parameters = { ...PARAMETERS, repository: '/backups/' };
+    await world.create(snapshotClass('new', { driver: PROVISIONER, parameters }));
     await world.advanceSeconds(65);
+    expect(doctor(world)).not.toContain('create a VolumeSnapshotClass');
     // A node of 0.9 would take a request to adopt for a deletion.
     expect(removals).not.toHaveBeenCalled();
     expect(await ids(world)).toHaveLength(3);

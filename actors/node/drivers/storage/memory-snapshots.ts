@@ -27,6 +27,7 @@ import {
   storeAsWriter,
   tagsOf,
   type VolumeWriter,
+  volumesOf,
 } from '../../ports/snapshot-rules.ts';
 import type { PausePods } from '../../ports/storage.ts';
 import { missingPath } from '../../ports/storage-rules.ts';
@@ -141,16 +142,20 @@ export class MemorySnapshots {
     checkReadable(repository, catalogue, selector);
     const stored = this.find(repository, selector);
     const volume = tagValue(stored?.tags ?? [], 'volume') ?? '';
-    if (memories.get(this.tree)?.has(`${volume} ${repository}`))
-      await (adopts ? adoptSnapshots : checkSoleWriter)(this.writerOf(volume, repository));
-    else if (adopts) this.adopted.set(repository, newestTime(catalogue));
+    const remembers = (one: string) => memories.get(this.tree)?.has(`${one} ${repository}`);
+    if (adopts) {
+      for (const one of volumesOf(catalogue))
+        if (remembers(one)) await adoptSnapshots(this.writerOf(one, repository));
+      this.adopted.set(repository, newestTime(catalogue));
+      return;
+    }
+    if (remembers(volume)) checkSoleWriter(this.writerOf(volume, repository));
     else if (idleSince !== undefined)
       checkIdleVolume(
         catalogue,
         volume,
         Math.max(idleSince, isVolumeNode ? this.startedAt : 0, this.adopted.get(repository) ?? 0),
       );
-    if (adopts) return;
     if (stored) snapshotsOf(this.tree).delete(stored);
     const damage = this.damageOf(repository);
     if (damage) throw failedPrune(`${PRUNE_FAILED}: ${damage}`);

@@ -7,6 +7,7 @@ import * as t from 'io-ts';
 import { writeDurably } from '../../../../../messaging/nats-server/durable-file.ts';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
 import { orElse } from '../../../../../schemas/errors.ts';
+import { repositoryKey } from '../../../../../schemas/volume/restic.ts';
 import { isCopy, type WriterOrigin } from '../../../ports/writer-memory.ts';
 import { FOLDERS, provisionedVolumes } from '../real-locations.ts';
 import { originOf, originTime, predatesOrigin } from './writer-origin.ts';
@@ -24,6 +25,8 @@ const Inheritance = t.partial({
 });
 
 type Stored = WriterOrigin & t.TypeOf<typeof Inheritance>;
+
+export const hashOf = (repository: string): string => sha256(repositoryKey(repository));
 
 export class NodeMemory {
   private readonly file: string;
@@ -60,11 +63,11 @@ export class NodeMemory {
 
   /** Undefined unless the cluster has recorded a twin in the repository. */
   adoptedUntil(repository: string): number | undefined {
-    return this.current.adopted?.[sha256(repository)];
+    return this.current.adopted?.[hashOf(repository)];
   }
 
   adopt(repository: string, until: number): Promise<void> {
-    this.current = { ...this.current, adopted: { ...this.current.adopted, [sha256(repository)]: until } };
+    this.current = { ...this.current, adopted: { ...this.current.adopted, [hashOf(repository)]: until } };
     return this.save();
   }
 }

@@ -201,7 +201,7 @@ export class ResticSnapshots {
     const { repository } = parseHandle(request.handle);
     const catalogue = await this.restic(repository, request.secrets, cacheOf(this.directory)).list();
     await this.writers.update(repository, catalogue);
-    if (request.adopts) await this.inTurn(() => this.writers.adopt(stored, repository, catalogue));
+    if (request.adopts) await this.inTurn(() => this.writers.adopt(repository, catalogue));
     else this.writers.check(stored, request, catalogue);
   }
 

@@ -5,9 +5,9 @@ import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { serialQueue } from '../../../../../messaging/serial-queue.ts';
-import { sha256 } from '../../../../../messaging/system/digest.ts';
+import { orElse } from '../../../../../schemas/errors.ts';
 import type { RemoveSnapshot } from '../../../../../schemas/protocols/snapshot.ts';
-import { parseHandle } from '../../../../../schemas/volume/restic.ts';
+import { parseHandle, repositoryKey } from '../../../../../schemas/volume/restic.ts';
 import {
   type Catalogue,
   type StoredSnapshot,
@@ -22,10 +22,11 @@ import {
   matching,
   newestTime,
   type VolumeWriter,
+  volumesOf,
 } from '../../../ports/snapshot-rules.ts';
 import { LOCAL_PATH } from '../../../ports/storage.ts';
 import { entryOf, TAKEN_PREFIX, takenSnapshotsOf } from '../real-locations.ts';
-import { NodeMemory } from './node-memory.ts';
+import { hashOf, NodeMemory } from './node-memory.ts';
 import { readWriter, recallWriter, saveWriter } from './writer-file.ts';
 
 /** A memory that is this old is not that of an upload which a listing lacks. */
@@ -67,7 +68,7 @@ export class VolumeWriters {
     const isInherited =
       !readWriter(file) &&
       matching(catalogue, `volume=${volume}`).some(({ takenAt }) => this.node.isInherited(volume, takenAt));
-    const memory = recallWriter(file, repository, isInherited ? [] : present);
+    const memory = recallWriter(file, repositoryKey(repository), isInherited ? [] : present);
     return { memory, present, save: (changed) => saveWriter(file, changed) };
   }
 
@@ -96,13 +97,15 @@ export class VolumeWriters {
     checkIdleVolume(catalogue, volume, Math.max(idleSince, isVolumeNode ? startedAt : 0, adoptedUntil ?? 0));
   }
 
-  /** Call once the cluster has recorded the twin, and not during a snapshot. */
-  async adopt({ tags }: StoredSnapshot, repository: string, catalogue: Catalogue): Promise<void> {
-    const volume = tagValue(tags, 'volume');
-    if (!this.remembers(volume))
-      return this.nodeWrites(() => this.node.adopt(repository, newestTime(catalogue)));
-    await this.createFolder(volume);
-    await adoptSnapshots(this.writerOf(volume, repository, catalogue));
+  /** Call once the cluster has recorded the twin, and not during a snapshot. That record is for all volumes. */
+  async adopt(repository: string, catalogue: Catalogue): Promise<void> {
+    for (const volume of volumesOf(catalogue)) {
+      // Another program's tag may be no volume name.
+      if (!orElse(false, () => this.remembers(volume))) continue;
+      await this.createFolder(volume);
+      await adoptSnapshots(this.writerOf(volume, repository, catalogue));
+    }
+    await this.nodeWrites(() => this.node.adopt(repository, newestTime(catalogue)));
   }
 
   private remembers(volume: string | undefined): volume is string {
@@ -110,8 +113,8 @@ export class VolumeWriters {
   }
 
   /** Forgets the deleted volumes of which the repository has no more snapshots. */
-  private async forgetDeleted(repository: string, { snapshots }: Catalogue): Promise<void> {
-    const stored = new Set(snapshots.map(({ tags }) => tagValue(tags, 'volume')));
+  private async forgetDeleted(repository: string, catalogue: Catalogue): Promise<void> {
+    const stored = volumesOf(catalogue);
     for (const name of await readdir(join(this.directory, 'local-path'))) {
       const volume = name.slice(TAKEN_PREFIX.length);
       if (!name.startsWith(TAKEN_PREFIX) || stored.has(volume) || exists(this.entryOf(volume))) continue;
@@ -122,7 +125,7 @@ export class VolumeWriters {
   }
 
   private fileOf(volume: string, repository: string): string {
-    return join(takenSnapshotsOf(this.entryOf(volume)), `${sha256(repository)}.json`);
+    return join(takenSnapshotsOf(this.entryOf(volume)), `${hashOf(repository)}.json`);
   }
 
   private entryOf(name: string): string {
