@@ -1,18 +1,15 @@
 // Checks what a backup of the cluster does not hold: the snapshots of volumes, and images.
-import { DAMAGE, damageMessage, repositoryOf } from '../../actors/volume/repository/health.ts';
-import type { ContentContext } from '../../actors/volume/snapshot-content/machine.ts';
+import { DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts';
 import { type Check, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
-import { recordOf } from '../../daemon/store/publications.ts';
+import { unmarkedTwins } from '../../daemon/store/restored-repositories.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { isSameRepository, READ_ONLY, TWO_WRITERS } from '../../schemas/volume/restic.ts';
+import { READ_ONLY, TWO_WRITERS } from '../../schemas/volume/restic.ts';
 import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
-import type { SnapshotClass } from '../../schemas/volume/snapshot-class.ts';
-import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
 import { pathOf } from '../volumes/objects.ts';
 
 const SNAPSHOTS = 'volume snapshots';
@@ -28,7 +25,13 @@ export function recoveryChecks(stored: Records, location: string): Check[] {
 export function snapshotWarnings(stored: Records, location: string): Check[] {
   return [
     ...savedObjects(stored, 'volumesnapshotclasses').flatMap((one) => classWarnings(one, location)),
-    ...unmarkedTwinWarnings(stored),
+    ...unmarkedTwins(stored).map((repository) =>
+      warning(
+        SNAPSHOTS,
+        `the repository ${repository} has two writers, so no snapshot in it is deleted, but no class says so`,
+        `create a VolumeSnapshotClass for it if it has none: the next deletion sets ${TWO_WRITERS} there`,
+      ),
+    ),
     ...failedSnapshots(stored).map((snapshot) => {
       const name = shellWord(snapshot.metadata.name);
       const namespace = shellWord(snapshot.metadata.namespace ?? '');
@@ -58,27 +61,6 @@ function classWarnings({ metadata }: KubeObject, location: string): Check[] {
   }
   if (damage !== undefined) checks.push(warning(SNAPSHOTS, `${subject} is damaged`, damageMessage(damage)));
   return checks;
-}
-
-/** Warns of each repository whose contents remember two writers after its class is gone. */
-function unmarkedTwinWarnings(stored: Records): Check[] {
-  const classes = savedObjects<SnapshotClass>(stored, 'volumesnapshotclasses');
-  const repositories = stored.records.flatMap((one) => {
-    const record = one.key.startsWith('volumesnapshotcontents.') ? recordOf(one) : undefined;
-    const { twinClasses } = (record?.actor.context ?? {}) as Partial<ContentContext>;
-    return (twinClasses && repositoryOf(record!.object as SnapshotContent)) ?? [];
-  });
-  return [...new Set(repositories)]
-    .filter(
-      (repository) => !classes.some(({ parameters }) => isSameRepository(parameters?.repository, repository)),
-    )
-    .map((repository) =>
-      warning(
-        SNAPSHOTS,
-        `the repository ${repository} has two writers and no class, so no snapshot in it is deleted`,
-        `stop the other machine; then create a VolumeSnapshotClass for it, which gets the annotation ${TWO_WRITERS}`,
-      ),
-    );
 }
 
 const claimOf = ({ metadata, spec }: VolumeSnapshot): string =>

@@ -11,6 +11,7 @@ import type { RestoreOptions } from '../../daemon/store/restore-streams.ts';
 import {
   hasReadOnlyRepositories,
   withReadOnlyRepositories,
+  withTwoWritersOf,
 } from '../../daemon/store/restored-repositories.ts';
 import { type VolumeChanges, volumeChanges, withNewerVolumes } from '../../daemon/store/restored-volumes.ts';
 import { type StreamName, streamList, type Transfer } from '../../daemon/store/saved-stream.ts';
@@ -116,7 +117,8 @@ export class Replacement {
     if (!current) return backup;
     this.#volumes = volumeChanges(current, backup);
     // A trial stays a trial, whichever backup of its original it gets.
-    this.#backup = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
+    const guarded = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
+    this.#backup = withTwoWritersOf(current, guarded, this.#session.clock.now());
     return withNewerVolumes(this.#backup, current);
   }
 

@@ -237,3 +237,11 @@ test('on a new machine, restore and doctor name the images and the failing snaps
     90_000,
   );
 });
+
+test('a restore of an earlier backup does not resume the deletions that wait for a second writer', async () => {
+  await client('annotate volumesnapshotclasses --all troupe.dev/two-writers=now');
+  await here('stop');
+  // The second restore finds what the first has stored.
+  for (const _restore of [1, 2])
+    expect((await here(`restore ${file} --yes`)).stderr).toContain('has two writers');
+});

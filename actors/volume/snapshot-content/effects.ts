@@ -265,6 +265,8 @@ const remove: PerformEffect<SnapshotContent> = async (
   const target = pickSnapshotter(scope, attempts);
   if (target !== undefined && handle === undefined) return { type: 'content.removed' };
   if (target === undefined) return waiting(noDriverMessage({ driver }));
+  // A node that has adopted a twin relies on the annotation, which another host may just have set.
+  if (driver === LOCAL_PATH) await catchUp(scope);
   const table = storageTableOf(scope.view);
   const refusal = readOnlyMessage(handle?.split('#')[0], scope) ?? twoWritersOf(object, table);
   if (refusal) return waiting(refusal);

@@ -15,13 +15,13 @@ import { claim, snapshotClass, storageClass } from '../../support/storage-world.
 
 afterEach(() => jest.restoreAllMocks());
 
-function doctor({ firstHost }: SnapshotWorld): string {
+function storeOf({ firstHost }: SnapshotWorld): any {
   const entries = [CLASSES, 'volumesnapshotcontents'].flatMap((plural) => [
     ...firstHost.kernel.view.all(plural),
   ]);
-  const records = entries.map(({ key, record }) => ({ key, value: encode(record), revision: 1 }));
-  return JSON.stringify(recoveryChecks({ records }, ''));
+  return { records: entries.map(({ key, record }) => ({ key, value: encode(record), revision: 1 })) };
 }
+const doctor = (world: SnapshotWorld) => JSON.stringify(recoveryChecks(storeOf(world), ''));
 
 async function takeOnClone(world: SnapshotWorld, name = 'clone'): Promise<void> {
   const volume = (await world.claim(CLAIM)).spec!.volumeName!;
@@ -266,6 +266,7 @@ test('[long] another node deletes nothing if the class was deleted during the sn
   await world.remove('volumesnapshots', 'older');
   await world.advanceSeconds(65);
   expect(await ids(world)).toHaveLength(3);
+  expect((await world.troupe('why volumesnapshot/older')).text).toContain('has two writers');
 });
 
 test('[long] a snapshot that is newer than the replacement of the class is not deleted either', async () => {
@@ -278,6 +279,7 @@ test('[long] a snapshot that is newer than the replacement of the class is not d
   expect(found).toBeDefined();
   await world.remove(CLASSES, 'offsite');
   await world.create({ ...rest, metadata: { name: 'offsite', annotations } });
+  expect(doctor(world)).toContain('no class says so');
   await world.save('newer');
   await world.remove('volumesnapshots', 'newer');
   await world.advanceSeconds(65);
