@@ -36,9 +36,10 @@ export const withReadOnlyRepositories = (backup: Backup): Backup =>
 export function withTwoWritersOf(current: Records, backup: Backup, nowMs: number): Backup {
   const marked = localClasses(current).filter(hasTwoWriters);
   const held = [...marked.map(({ parameters }) => parameters?.repository), ...unmarkedTwins(current)];
-  return withAnnotation(backup, TWO_WRITERS, ({ parameters }) =>
-    held.some((one) => isSameRepository(one, parameters?.repository)) ? timestamp(nowMs) : undefined,
-  );
+  return withAnnotation(backup, TWO_WRITERS, (one) => {
+    const isHeld = held.some((repository) => isSameRepository(repository, one.parameters?.repository));
+    return isHeld && !hasTwoWriters(one) ? timestamp(nowMs) : undefined;
+  });
 }
 
 /** The repositories whose contents remember two writers, while no class says so. */
