@@ -41,7 +41,7 @@ async function takeOnClone(world: SnapshotWorld, name = 'clone'): Promise<void> 
   );
 }
 
-test('[long] a deletion finds a clone before the next snapshot does, and waits until the annotation is removed', async () => {
+test('a deletion finds a clone before the next snapshot does, and waits until the annotation is removed', async () => {
   const world = await new SnapshotWorld().open();
   await world.save('manual');
   await takeOnClone(world);
@@ -54,7 +54,7 @@ test('[long] a deletion finds a clone before the next snapshot does, and waits u
   expect(await ids(world)).toHaveLength(1);
 });
 
-test("[long] after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
+test("after a clone's snapshot of the same volume nothing is deleted, until the annotation is removed", async () => {
   const world = await new SnapshotWorld().open(SCHEDULE);
   await world.save('manual');
   await world.advanceSeconds(125);
@@ -73,7 +73,7 @@ test("[long] after a clone's snapshot of the same volume nothing is deleted, unt
 });
 
 describe.each(['is not ready', 'is deleted', 'was deleted before a start'])(
-  "[long] if the volume's node %s",
+  "if the volume's node %s",
   (state) => {
     test.each([
       ['deletes a snapshot', false],
@@ -111,7 +111,7 @@ describe.each(['is not ready', 'is deleted', 'was deleted before a start'])(
 describe.each([
   ['is not ready', false],
   ['is a new machine', true],
-])("[long] a restored cluster whose volume's node %s", (_title, isReplaced) => {
+])("a restored cluster whose volume's node %s", (_title, isReplaced) => {
   test.each([false, true])(
     'deletes despite the last snapshot of its original (after a restart: %s)',
     async (restarts) => {
@@ -145,7 +145,7 @@ async function replaceFirstNode(world: SnapshotWorld): Promise<void> {
   await world.advanceSeconds(1);
 }
 
-test("[long] a new machine with the name of a lost node deletes that node's snapshots", async () => {
+test("a new machine with the name of a lost node deletes that node's snapshots", async () => {
   const world = await new SnapshotWorld().open();
   await world.save('manual');
   await world.loseNode('n1');
@@ -155,7 +155,7 @@ test("[long] a new machine with the name of a lost node deletes that node's snap
   expect(await ids(world)).toEqual([]);
 });
 
-test("[long] a lost node's snapshots go to a node that is older than they are, and to a newer one if that fails", async () => {
+test("a lost node's snapshots go to a node that is older than they are, and to a newer one if that fails", async () => {
   const world = await new SnapshotWorld().open();
   await world.startNode('n2');
   const names = ['a', 'b', 'c', 'd'];
@@ -174,7 +174,7 @@ test("[long] a lost node's snapshots go to a node that is older than they are, a
   expect(await ids(world)).toEqual([]);
 });
 
-test('[long] a deletion that has waited still goes to an older node', async () => {
+test('a deletion that has waited still goes to an older node', async () => {
   const world = await new SnapshotWorld().open();
   await world.startNode('n2');
   const names = ['a', 'b', 'c', 'd'];
@@ -197,7 +197,7 @@ async function resume(world: SnapshotWorld, name: string): Promise<void> {
   await world.advanceSeconds(130);
 }
 
-test('[long] slow deletions all continue when the annotation is removed, also after a second report', async () => {
+test('slow deletions all continue when the annotation is removed, also after a second report', async () => {
   const world = await new SnapshotWorld().open();
   const names = ['a', 'b', 'c', 'd'];
   for (const name of names) await world.save(name);
@@ -219,7 +219,7 @@ test('[long] slow deletions all continue when the annotation is removed, also af
 });
 
 test.each(['before', 'after'])(
-  '[long] another node deletes nothing if the class was deleted %s the report of a twin',
+  'another node deletes nothing if the class was deleted %s the report of a twin',
   async (order) => {
     const world = await new SnapshotWorld().open();
     await world.startNode('n2');
@@ -250,7 +250,7 @@ test.each(['before', 'after'])(
   },
 );
 
-test('[long] another node deletes nothing if the class was deleted during the snapshot that found a twin', async () => {
+test('another node deletes nothing if the class was deleted during the snapshot that found a twin', async () => {
   const world = await new SnapshotWorld().open();
   await world.startNode('n2');
   await world.save('older');
@@ -269,7 +269,7 @@ test('[long] another node deletes nothing if the class was deleted during the sn
   expect((await world.troupe('why volumesnapshot/older')).text).toContain('has two writers');
 });
 
-test('[long] a snapshot that is newer than the replacement of the class is not deleted either', async () => {
+test('a snapshot that is newer than the replacement of the class is not deleted either', async () => {
   const world = await new SnapshotWorld().open();
   await world.save('older');
   await takeOnClone(world);
@@ -288,7 +288,7 @@ test('[long] a snapshot that is newer than the replacement of the class is not d
   expect(await ids(world)).toHaveLength(3);
 });
 
-test('[long] a namespace that waits for a deletion names the two writers', async () => {
+test('a namespace that waits for a deletion names the two writers', async () => {
   const world = await new SnapshotWorld().open();
   await world.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
   await world.create(storageClass('now', { volumeBindingMode: 'Immediate' }));
@@ -302,7 +302,7 @@ test('[long] a namespace that waits for a deletion names the two writers', async
 });
 
 test.each(['is deleted', 'gets another repository', 'is deleted and created again'])(
-  '[long] deletions go on waiting if the class with the annotation %s, and say why',
+  'deletions go on waiting if the class with the annotation %s, and say why',
   async (change) => {
     const world = await new SnapshotWorld().open();
     for (const name of ['held', 'later', 'last']) await world.save(name);
