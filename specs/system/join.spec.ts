@@ -242,6 +242,19 @@ test('a revoked credential is rejected, and a new token issues a new one', async
   ]);
 }, 180_000);
 
+test('a machine that joins again at once after a revocation gets a valid credential', async () => {
+  const paths = createStateDirectory(await mkdtemp('/tmp/troupe-rejoin-'));
+  const token = parseJoinToken((await newToken({ uses: 2 })).token);
+  const options = { token, role: 'node' as const, name: 'n9', paths, clock: systemClock() };
+  const joinNow = () => joinCluster({ ...options, signal: AbortSignal.timeout(30_000) });
+  await joinNow();
+  const revoked = await cluster.troupe('credential', 'revoke', 'node/n9', '--directory', cluster.directory);
+  await joinNow();
+  const code = await codeOf(connectWith(paths.context));
+  await rm(paths.directory, { recursive: true });
+  expect([revoked.code, code]).toEqual([0, 'none']);
+}, 60_000);
+
 /** Connects with the credential in a context file, then disconnects. */
 async function connectWith(file: string): Promise<void> {
   const { server, creds, ca } = (await loadContext(file))!;

@@ -23,7 +23,7 @@ import {
   memberRecord,
   readJoinRequest,
 } from './member.ts';
-import { revocationsOf, revokedKey } from './revocation.ts';
+import { type RevocationEntry, revocationsOf, revokedKey } from './revocation.ts';
 import { applyRevocation } from './revoker.ts';
 import { type SignCredential, type SigningOptions, serversOf } from './signing-options.ts';
 import { checkToken, tokenKey, tokenOf, withMemberUse, withUseIncremented } from './token.ts';
@@ -62,6 +62,10 @@ export interface JoinReply {
 
 const QUEUE_GROUP = 'q';
 const HOST_PING_TIMEOUT_MS = 1_000;
+/** Less than the timeout of a computer's first request. */
+const MAX_REVOCATION_WAIT_MS = 3_000;
+/** A timer can end slightly before its time on the wall clock. */
+const TIMER_SLACK_MS = 10;
 
 export class JoinHandler {
   private readonly options: JoinHandlerOptions;
@@ -123,8 +127,9 @@ export class JoinHandler {
       role === 'node' ? await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name }) : undefined;
     // A computer whose credential was revoked has lost the node name, even if its last heartbeat is recent.
     // A key holder may have replaced its credential instead.
-    const revoked = previous ? [] : revocationsOf((await readPlainRecord(bucket, revokedKey))?.record);
-    const isRevoked = revoked.some((one) => one.role === role && one.name === name && one.until !== NEVER);
+    const revoked = revocationsOf((await readPlainRecord(bucket, revokedKey))?.record);
+    const isRevoked =
+      !previous && revoked.some((one) => one.role === role && one.name === name && one.until !== NEVER);
     if (!isRevoked) checkMemberNameFree(request, previous, node?.record.object, clock.now());
     if (role === 'host' && !previous) await this.checkHostNameFree(name);
     if (signs && sealTo === undefined) {
@@ -133,6 +138,7 @@ export class JoinHandler {
         'sealTo: a signing host must provide a public key to encrypt the signing key for',
       );
     }
+    await this.outlastRevocation(revoked.find((one) => one.publicKey === publicKey));
     // Another computer used this name. Its disk may hold a valid credential, which would give access to the new
     // computer's pods.
     const isOtherMachine =
@@ -162,6 +168,17 @@ export class JoinHandler {
     await updatePlainRecord(bucket, tokenKey(id), use);
     trace.log('info', `member "${name}" joins`, { token: id });
     return encryptKeyFilesFor(sealTo);
+  }
+
+  /** A computer joins again with its key. NATS rejects what is signed for that key up to the revocation's second. */
+  private async outlastRevocation(revocation: RevocationEntry | undefined): Promise<void> {
+    const { clock } = this.options;
+    const waitMs = revocation ? (revocation.upTo + 1) * 1_000 + TIMER_SLACK_MS - clock.now() : 0;
+    if (waitMs > MAX_REVOCATION_WAIT_MS) {
+      const text = `this machine's key is revoked for ${Math.ceil(waitMs / 1_000)} s more: check the hosts' clocks`;
+      throw new TroupeError('UNAVAILABLE', text);
+    }
+    if (waitMs > 0) await clock.sleep(waitMs);
   }
 
   /** Throws ALREADY_EXISTS if a running host has this name. The first host never joins, so it has no member record. */

@@ -21,6 +21,7 @@ async function setup(spec: Partial<TokenSpec> = {}) {
   const bucket = await clock.until(network.store('host').bucket('objects'));
   const host = network.bus('host');
   const signed: string[] = [];
+  const signedAt: number[] = [];
   const revoked: string[] = [];
   const handler = new JoinHandler({
     host: 'h1',
@@ -31,6 +32,7 @@ async function setup(spec: Partial<TokenSpec> = {}) {
     trace: silentTrace,
     sign: async ({ role, name }, publicKey, expiresAt) => {
       signed.push(`${role}/${name}`);
+      signedAt.push(clock.now());
       return `jwt of ${publicKey} until ${expiresAt}`;
     },
     publishRevocations: async (all) => {
@@ -69,7 +71,7 @@ async function setup(spec: Partial<TokenSpec> = {}) {
     const key = keyOf({ plural: 'nodes', namespace: '', name });
     await clock.until(bucket.put(key, encode({ object, actor: {} })));
   };
-  return { clock, bucket, host, handler, join, send, used, putNode, signed, revoked };
+  return { clock, bucket, host, handler, join, send, used, putNode, signed, signedAt, revoked };
 }
 
 test("issues a credential for the joiner's own key, with the lifetime from the token", async () => {
@@ -222,4 +224,20 @@ test('frees the name of a node whose credential was revoked, even if the node is
     bucket.update(keyOf(revokedKey), encodeRecord(withRevoked(undefined, member, clock.now())), 0),
   );
   expect(await join('n2')).toMatchObject({ jwt: expect.any(String) });
+});
+
+test.each([
+  [0, true],
+  [1, true],
+  [999, true],
+  [60_000, false],
+])('signs nothing that is already revoked, if the key was revoked at %i ms from now', async (ms, joins) => {
+  const { bucket, clock, join, used, signedAt } = await setup();
+  const member = { role: 'node', name: 'n2', publicKey: newKey(), token: 't0', credentialMs: HOUR_MS };
+  const record = withRevoked(undefined, { ...member, expiresAt: clock.now() + HOUR_MS }, clock.now() + ms);
+  await clock.until(bucket.update(keyOf(revokedKey), encodeRecord(record), 0));
+  const { message } = await join('n2', member.publicKey);
+  const isValid = (at: number) => Math.floor(at / 1_000) > record.object.spec!.users![0]!.upTo;
+  expect([signedAt.map(isValid), await used()]).toEqual(joins ? [[true], 1] : [[], 0]);
+  expect(message).toEqual(joins ? undefined : expect.stringContaining("check the hosts' clocks"));
 });
