@@ -88,15 +88,16 @@ test.each([
     await client.request('$KV.troupe_dev.filler._.large', Buffer.alloc(MIB / 2)).catch(() => {});
     await client.close();
     leaveFree(8 * MIB);
+    // nats-server 2.9 leaves the four probes unanswered, which takes 65 s, and its stop can take another 10 s.
     await until(
       'the server is restarted',
       () => logged.find((line) => line.includes('was restarted')),
-      60_000,
+      90_000,
     );
     expect(await note.append('c')).toBe('abc');
     await app.streams.publish('in', 2);
     await until('the app is ready', async () => (await app.health()).ready || undefined);
     expect(await app.health()).toEqual(healthy);
   },
-  120_000,
+  180_000,
 );
