@@ -36,10 +36,22 @@ export const withReadOnlyRepositories = (backup: Backup): Backup =>
 export function withTwoWritersOf(current: Records, backup: Backup, nowMs: number): Backup {
   const marked = localClasses(current).filter(hasTwoWriters);
   const held = [...marked.map(({ parameters }) => parameters?.repository), ...unmarkedTwins(current)];
-  return withAnnotation(backup, TWO_WRITERS, (one) => {
-    const isHeld = held.some((repository) => isSameRepository(repository, one.parameters?.repository));
-    return isHeld && !hasTwoWriters(one) ? timestamp(nowMs) : undefined;
+  const isAmong = (all: (string | undefined)[], repository: string | undefined) =>
+    all.some((one) => isSameRepository(one, repository));
+  const named = localClasses(backup).map(({ parameters }) => parameters?.repository);
+  const unnamed = held.filter((repository) => !isAmong(named, repository));
+  const annotated = withAnnotation(backup, TWO_WRITERS, (one) =>
+    isAmong(held, one.parameters?.repository) && !hasTwoWriters(one) ? timestamp(nowMs) : undefined,
+  );
+  if (unnamed.length === 0) return annotated;
+  // Without a class, only the contents can remember it.
+  const records = annotated.records.map((stored) => {
+    const record = stored.key.startsWith('volumesnapshotcontents.') ? recordOf(stored) : undefined;
+    if (!record || !isAmong(unnamed, repositoryOf(record.object as SnapshotContent))) return stored;
+    const context = { twinClasses: [], ...(record.actor.context as Partial<ContentContext>) };
+    return { ...stored, value: encodeRecord({ ...record, actor: { ...record.actor, context } }) };
   });
+  return { ...annotated, records };
 }
 
 /** The repositories whose contents remember two writers, while no class says so. */

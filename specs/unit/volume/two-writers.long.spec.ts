@@ -5,6 +5,7 @@ import { MemoryTree } from '../../../actors/node/drivers/volumes/memory-tree.ts'
 import { pauseNothing } from '../../../actors/node/ports/snapshot-rules.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { recoveryChecks } from '../../../cli/doctor/recovery-checks.ts';
+import { unmarkedTwins, withTwoWritersOf } from '../../../daemon/store/restored-repositories.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { serialQueue } from '../../../messaging/serial-queue.ts';
 import { originTags } from '../../../schemas/volume/snapshot-tags.ts';
@@ -331,3 +332,15 @@ test.each(['is deleted', 'gets another repository', 'is deleted and created agai
     expect(await ids(world)).toHaveLength(1);
   },
 );
+
+test('a restore keeps the report of two writers, although its backup has no class for the repository', async () => {
+  const world = await new SnapshotWorld().open();
+  await world.save('held');
+  await takeOnClone(world);
+  await world.remove(CLASSES, 'offsite');
+  const backup = storeOf(world);
+  expect(unmarkedTwins(withTwoWritersOf(backup, backup, 0))).toEqual([]);
+  await world.remove('volumesnapshots', 'held');
+  await world.advanceSeconds(5);
+  expect(unmarkedTwins(withTwoWritersOf(storeOf(world), backup, 0))).toEqual(['/backups']);
+});
