@@ -1,8 +1,8 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
-export const VERSION = '0.10.0-dev';
+export const VERSION = '0.11.0-dev';
 
-/** The number of this release, by which processes compare each other: 10 for 0.10.x. */
-export const RELEASE = 10;
+/** The number of this release, by which processes compare each other: 11 for 0.11.x. */
+export const RELEASE = 11;
 
 /** A release runs beside the one before it, and refuses older processes. */
 export const OLDEST_PEER = RELEASE - 1;
