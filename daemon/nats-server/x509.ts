@@ -1,5 +1,6 @@
-// Signs X.509 certificates with @peculiar/x509. Import this module lazily: the library is slow to load and installs
-// the Reflect metadata polyfill globally.
+// Signs X.509 certificates with @peculiar/x509. Import this module lazily: the library is slow to load, and needs
+// the global Reflect metadata polyfill.
+import 'reflect-metadata';
 import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import {

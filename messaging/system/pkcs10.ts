@@ -1,4 +1,6 @@
 // Reads a PKCS #10 certificate request. The library is slow to load, so import this module on first use.
+// The library needs the Reflect metadata polyfill when it loads.
+import 'reflect-metadata';
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { Pkcs10CertificateRequest } from '@peculiar/x509';
 

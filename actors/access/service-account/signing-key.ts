@@ -1,7 +1,7 @@
 // The key that signs ServiceAccount tokens, created with the first token. No API serves its record, so only hosts and
 // administrators, which have access to the bucket, can read it.
 
-import type { JWK, KeyLike } from 'jose';
+import type { CryptoKey, JWK } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
 import { poll } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -36,9 +36,9 @@ export type TokenHost = Pick<VerbHost, 'view' | 'bucket' | 'world'>;
 
 export interface SigningKey {
   readonly id: string;
-  readonly privateKey: KeyLike | Uint8Array;
+  readonly privateKey: CryptoKey | Uint8Array;
   /** The keys that verify tokens, by ID: this one and, during a rotation, the previous one. */
-  readonly publicKeys: ReadonlyMap<string, KeyLike | Uint8Array>;
+  readonly publicKeys: ReadonlyMap<string, CryptoKey | Uint8Array>;
 }
 
 const imported = new WeakMap<View, { readonly ids: string; readonly key: SigningKey }>();
@@ -62,7 +62,7 @@ export async function readSigningKey(
   const cached = imported.get(view);
   if (cached?.ids === ids) return cached.key;
   const { importJWK } = await import('jose');
-  const publicKeys = new Map<string, KeyLike | Uint8Array>();
+  const publicKeys = new Map<string, CryptoKey | Uint8Array>();
   for (const jwk of [stored, stored.previous])
     if (jwk) publicKeys.set(jwk.kid!, await importJWK(publicHalf(jwk), ALGORITHM));
   const privateKey = await importJWK({ ...publicHalf(stored), d: stored.d }, ALGORITHM);

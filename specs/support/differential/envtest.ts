@@ -1,4 +1,5 @@
 // Requests that suites for envtest depend on: those of a client library's tests, and those of a controller of Jobs.
+import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import { Pkcs10CertificateRequestGenerator } from '@peculiar/x509';
 import type { Api } from '../../../bench/versus/api.ts';

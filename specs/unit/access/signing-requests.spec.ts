@@ -1,4 +1,5 @@
 // CertificateSigningRequests through the real gateway and signer, and the OpenID discovery of token keys.
+import 'reflect-metadata';
 import { KeyObject, webcrypto, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
