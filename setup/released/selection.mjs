@@ -20,7 +20,7 @@ export const CORRECTED = [
     reason: 'The repeat got TIMEOUT although the retried call had ended. It now gets the result.',
   })),
   {
-    name: '0.9.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
+    name: '0.10.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
   {

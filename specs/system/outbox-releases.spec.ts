@@ -11,11 +11,6 @@ import { npmEnvironment } from '../support/installed-package.ts';
 const seeds = Array.from({ length: Number(process.env.SEEDS ?? 2) }, (_, index) => index + 1);
 let former: OutboxService;
 
-// COMPAT(0.9.0): its paths of the files that have moved.
-const FORMER_PATHS: Record<string, string> = {
-  'actors/user-kinds/kind-hosts.ts': 'actors/cluster/definitions/kind-hosts.ts',
-};
-
 /** The simulated ports throw this release's errors, so both releases share that one module. */
 const importsFrom = (dist: string): Plugin => ({
   name: 'last-release',
@@ -26,7 +21,7 @@ const importsFrom = (dist: string): Plugin => ({
         return { path: resolve('schemas/errors.ts'), external: true };
       const source = relative('.', file);
       if (!file.endsWith('.ts') || source.startsWith('specs/')) return undefined;
-      return { path: join(dist, (FORMER_PATHS[source] ?? source).replace(/\.ts$/, '.js')) };
+      return { path: join(dist, source.replace(/\.ts$/, '.js')) };
     });
   },
 });

@@ -212,3 +212,34 @@ test('the fields of 0.9: the state and the keys of a failed handler', async () =
   });
   expect(left).toEqual(['changed SkippedCall', 'fixed SkippedCall', 'gone kept', 'replaced kept']);
 });
+
+test('0.10, which adds no field to actors: a finished, a failed and a running handler', async () => {
+  await using nats = await startNats();
+  await unpack(nats, '0.10.0');
+  const Wallet = defineHandlers({
+    kind: 'Wallet',
+    state: { booked: [] as number[] },
+    mutations: { book: ({ state }, amount: number) => state.booked.push(amount) },
+  });
+  const Job = defineHandlers({
+    kind: 'Job',
+    state: { isDone: false },
+    requestIds: { retention: 3e12 },
+    deadLetterRetention: 3e12,
+    handlers: {
+      // Each stored run has booked its amount.
+      async pay({ state, id, call }, amount: number) {
+        await call(Wallet, id, { key: 'debit' }).book(amount);
+        state.isDone = true;
+        return -amount;
+      },
+    },
+  });
+  await using app = await serve({ nats: nats.url, kinds: [Wallet, Job], logger });
+  expect(await Job.of(app, 'done').pay(1, { requestId: 'first', ...WAIT })).toBe(1);
+  await app.actor(Job, 'failed').retry();
+  for (const [id, amount] of Object.entries({ done: 1, failed: 2, running: 3 })) {
+    await app.actor(Job, id).until(({ status }) => status?.state.isDone === true, WAIT);
+    expect([id, (await app.actor(Wallet, id).get()).status?.state.booked]).toEqual([id, [amount]]);
+  }
+});

@@ -31,8 +31,6 @@ export interface Probe {
   readonly path: readonly (readonly [key: string, sequence: number])[];
   /** The plurals of the kinds with a permit of `concurrency` that is not returned until the receiver answers. */
   readonly blockedKinds?: readonly string[];
-  // COMPAT(0.9.0): it reads `blockedKinds` only if this is set.
-  readonly holdsPermit?: true;
 }
 
 export interface CyclePorts {
@@ -101,7 +99,7 @@ export class CallCycles {
   private pass(probe: Probe): void {
     const { id, path } = probe;
     const blockedKinds = [...new Set([...blockedIn(probe).kinds, ...this.ports.blockedKinds()])];
-    const permits = blockedKinds.length > 0 && { blockedKinds, holdsPermit: true as const };
+    const permits = blockedKinds.length > 0 && { blockedKinds };
     for (const { to, sequence } of this.ports.waiting())
       this.ports.probe(to, { id, path: [...path, [this.actor.key, sequence]], ...permits });
   }

@@ -10,7 +10,7 @@ import {
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import { until } from '../real-cluster.ts';
 import type { Data, Round } from './data.ts';
-import { eventually, type Site, TODAY } from './site.ts';
+import { eventually, type Site } from './site.ts';
 
 const CLAIMS = 'persistentvolumeclaims';
 const PLURALS = [
@@ -98,7 +98,7 @@ async function restore(round: Round, name: string, volume: string): Promise<void
   await waitFor(round, 'persistentvolumes', volume, ({ status }) => status.phase === 'Released');
 }
 
-/** This release records a claim's schedule on its newest snapshot. Resolves to `objects` with that change, once made. */
+/** A claim records its schedule on its newest snapshot. Resolves to `objects` with that change, once made. */
 async function withRecordedSchedules(round: Round, objects: Record<string, any>) {
   const changed = { ...objects };
   for (const [key, object] of Object.entries(objects)) {
@@ -129,10 +129,6 @@ export function newerVolumes(saved: any, replaced: any): object {
 }
 
 export function volumeSnapshots(site: Site): Data {
-  async function expectSchedules(round: Round): Promise<void> {
-    const { records } = round.model;
-    if (site.checkout === TODAY) records.storage = await withRecordedSchedules(round, records.storage as any);
-  }
   return {
     needsCluster: true,
     async write(round) {
@@ -160,11 +156,12 @@ export function volumeSnapshots(site: Site): Data {
       const create = (name: string) => createWithSnapshot(round, name, node);
       const [, volume] = await Promise.all([create(`kept-${number}`), create(`restored-${number}`)]);
       await restore(round, `restored-${number}`, volume);
-      model.records.storage = await eventually(() => storedObjects(round));
-      await expectSchedules(round);
+      model.records.storage = await withRecordedSchedules(
+        round,
+        await eventually(() => storedObjects(round)),
+      );
     },
     async compare(round) {
-      await expectSchedules(round);
       expect(await eventually(() => storedObjects(round))).toEqual(round.model.records.storage);
     },
   };
