@@ -24,11 +24,15 @@ async function main(command, args) {
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
   if (command === 'check') return runChecks(root, args);
+  if (command in BUILT_SUITES) return BUILT_SUITES[command](root, args, () => build(command));
+  await build(command);
+  return exitCodeOf(await runLast(process.execPath, [join(root, 'dist/bench/main.js'), ...args]));
+}
+
+async function build(command) {
   // Installing mostly waits for the network and the disk, so compiling runs beside it.
   const [, isBuilt] = await Promise.all([installPackages(command), ensureBuilt(root)]);
   if (!isBuilt) throw new SetupProblem('the sources do not compile, see above');
-  if (command in BUILT_SUITES) return BUILT_SUITES[command](root, args);
-  return exitCodeOf(await runLast(process.execPath, [join(root, 'dist/bench/main.js'), ...args]));
 }
 
 async function installPackages(command) {

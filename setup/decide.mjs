@@ -231,21 +231,11 @@ export function jestPart({ name, result, code, late }) {
   return part;
 }
 
-/**
- * Groups the folders of specs/ by how they run. specs/conformance is in both suites: one tests the in-memory adapters,
- * and the other the real ones.
- */
-export function specFolders(files) {
+/** The folders of specs/ that `npm test` runs. specs/conformance is one of them, for its in-memory side. */
+export function nodeFolders(files) {
   const specs = files.filter((path) => path.endsWith('.spec.ts')).map((path) => path.split('/'));
   const names = [...new Set(specs.filter((parts) => parts.length > 2).map((parts) => parts[1]))].sort();
-  const node = names.filter((name) => !['system', 'exclusive', 'kernel', 'machine'].includes(name));
-  return {
-    node,
-    conformance: names.filter((name) => name === 'conformance'),
-    system: names.filter((name) => name === 'system'),
-    exclusive: names.filter((name) => name === 'exclusive'),
-    emulated: names.filter((name) => name === 'kernel'),
-  };
+  return names.filter((name) => !['system', 'exclusive', 'kernel', 'machine'].includes(name));
 }
 
 /**

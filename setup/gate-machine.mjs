@@ -13,8 +13,10 @@ export async function runOnGateMachine(program, args, options) {
   const work = mkdtempSync(join(tmpdir(), 'troupe-gate-'));
   try {
     const done = step('installing the package');
-    const installed = await install(options.cwd, work);
-    await cacheImages(options.cwd, work, installed);
+    const installed = await installPackage(options.cwd, work);
+    const images = await cacheImages(options.cwd, work);
+    mkdirSync(join(installed, 'node_modules/.cache'), { recursive: true });
+    symlinkSync(images, join(installed, 'node_modules/.cache/troupe'));
     done();
     const env = { ...options.env, TROUPE_SPEC_INSTALLED: work };
     return await run('sh', [join(import.meta.dirname, 'gate-machine.sh'), program, ...args], {
@@ -27,13 +29,21 @@ export async function runOnGateMachine(program, args, options) {
 }
 
 /** Leaves the tarball and a project in `work`, as `installPackage()` of the specs does. */
-async function install(root, work) {
+export async function installPackage(root, work) {
   await npm(root, 'pack', '--ignore-scripts', '--pack-destination', work);
   const [tarball] = readdirSync(work);
   const project = join(work, 'project');
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  await npm(project, 'install', '--prefer-offline', '--no-audit', '--no-fund', join(work, tarball));
+  await npm(
+    project,
+    'install',
+    '--prefer-offline',
+    '--no-audit',
+    '--no-fund',
+    '--engine-strict',
+    join(work, tarball),
+  );
   return join(project, 'node_modules/troupe');
 }
 
@@ -45,10 +55,9 @@ async function npm(cwd, ...args) {
   if (code !== 0) throw new SetupProblem(`npm ${args[0]} failed: ${output.trim()}`);
 }
 
-/** The demo builds nginx from Debian's packages, unless the image is in its package's cache. */
-async function cacheImages(root, work, installed) {
+/** The demo builds nginx from Debian's packages, unless the image is in its package's cache. Resolves to that cache. */
+export async function cacheImages(root, work) {
   const { buildDebianImages, packageCache } = await import(join(root, 'dist/lab/registry/mirror.js'));
   await buildDebianImages(work, {});
-  mkdirSync(join(installed, 'node_modules/.cache'), { recursive: true });
-  symlinkSync(packageCache(), join(installed, 'node_modules/.cache/troupe'));
+  return packageCache();
 }

@@ -14,14 +14,15 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { sourcesOf } from './apt-sources.mjs';
 import { APT_OPTIONS, aptCause } from './decide.mjs';
 import { step } from './progress.mjs';
-import { run } from './run.mjs';
+import { run, SetupProblem } from './run.mjs';
 
 const TIMEOUT_MS = 90_000;
 const APT = '/etc/apt';
@@ -55,6 +56,21 @@ export async function ensureNewerPrograms(root) {
     ensureKubectl(cache),
   ]);
   return problems.filter(Boolean).join('; ') || undefined;
+}
+
+/** The variables with which every node starts containerd 2. The cache has other programs too, so it is not on PATH. */
+export function containerd2Variables(root) {
+  const program = resolve(root, process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
+  if (process.env.CONTAINERD_2 && !existsSync(program)) throw new SetupProblem(`${program} does not exist`);
+  const folder = join(root, 'node_modules/.cache/containerd-2');
+  mkdirSync(folder, { recursive: true });
+  for (const suffix of ['', '-shim-runc-v2']) {
+    // Another run may be using the link, so it is replaced atomically.
+    const draft = join(folder, `draft-${process.pid}`);
+    symlinkSync(program + suffix, draft);
+    renameSync(draft, join(folder, `containerd${suffix}`));
+  }
+  return { PATH: `${folder}:${process.env.PATH}`, TROUPE_SPEC_CONTAINERD: '2' };
 }
 
 /** Resolves to `NAME VERSION` for each program that `ensureNewerPrograms` or its variable provides. */

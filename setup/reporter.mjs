@@ -1,6 +1,6 @@
-// A jest reporter that writes the counts of passed and failed specs, and the cost of each spec file, to the file named
-// by TROUPE_SPEC_COUNTS. If a handle that a spec leaked keeps jest from exiting, it lists the open handles and fails
-// the run.
+// A jest reporter that writes the counts of passed and failed specs, the titles of the latter, and the cost of each spec
+// file to the file named by TROUPE_SPEC_COUNTS. If a handle that a spec leaked keeps jest from exiting, it lists the
+// open handles and fails the run.
 import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
@@ -20,6 +20,9 @@ export default class CountReporter {
       failed: results.numFailedTests,
       skipped: results.numPendingTests + results.numTodoTests,
       brokenFiles: results.numRuntimeErrorTestSuites,
+      failures: results.testResults.flatMap(({ testResults = [] }) =>
+        testResults.filter(({ status }) => status === 'failed').map(({ fullName }) => fullName),
+      ),
       files: results.testResults.map(({ testFilePath, perfStats }) => ({
         path: relative('.', testFilePath),
         cpuMs: Math.round(perfStats.cpuMs ?? 0),

@@ -30,6 +30,9 @@ export function passSignals() {
   }
 }
 
+/** The signal that has stopped the setup, if any. */
+export const stopSignal = () => stoppedBy;
+
 /**
  * Runs a program to completion and resolves to `{code, signal, output, late}`. With `quiet`, its output is captured
  * instead of printed. With `boundMs`, it is terminated on timeout and `late` is true. A `shielded` program receives no

@@ -63,34 +63,15 @@ jobs:
           - { command: "npm run test:released -- --all", minutes: 50 }
           # Without KVM, it emulates every instruction.
           - { command: "npm ci && npm run test:machine -- debian-13", minutes: 150 }
-          # The parts of setup/parts.mjs. Each has 25 minutes, 10 to install and build, and a margin for a slow runner.
-          - { command: "npm run test:system -- --part=simulation", minutes: 50 }
-          - { command: "npm run test:system -- --part=unit", minutes: 50 }
-          - { command: "npm run test:system -- --part=ports", minutes: 50 }
-          - { command: "npm run test:system -- --part=faults", minutes: 50 }
-          - { command: "npm run test:system -- --part=exclusive", minutes: 50 }
-          - { command: "npm run test:system -- --part=lab", minutes: 50 }
-          - { command: "npm run test:system -- --part=lab-network", minutes: 50 }
-          - { command: "npm run test:system -- --part=lab-faults", minutes: 50 }
-          - { command: "npm run test:system -- --part=lab-programs", minutes: 50 }
-          - { command: "npm run test:system -- --part=chaos", minutes: 50 }
-          - { command: "npm run test:system -- --part=docker", minutes: 50 }
-          - { command: "npm run test:system -- --part=members", minutes: 50 }
-          - { command: "npm run test:system -- --part=data", minutes: 50 }
-          - { command: "npm run test:system -- --part=nodes", minutes: 50 }
-          - { command: "npm run test:system -- --part=node-faults", minutes: 50 }
-          - { command: "npm run test:system -- --part=clusters", minutes: 50 }
-          - { command: "npm run test:system -- --part=pods", minutes: 50 }
-          - { command: "npm run test:system -- --part=pods --containerd-2", minutes: 50 }
-          - { command: "npm run test:system -- --part=api", minutes: 50 }
-          - { command: "npm run test:system -- --part=nats", minutes: 50 }
-          - { command: "npm run test:system -- --part=package", minutes: 50 }
-          - { command: "npm run test:system -- --part=actors", minutes: 50 }
-          # Without `nats`, this part runs on Debian 13's nats-server 2.10.
-          - { command: "npm run test:system -- --part=nats-version", minutes: 50 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.11.17 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.12.15 }
-          - { command: "npm run test:system -- --part=nats-version", minutes: 50, nats: 2.14.5 }
+          # Each shard takes about 30 minutes, 10 to install and build, and a margin for a slow runner.
+          - { command: "npm run test:system -- --shard=1/4", minutes: 75 }
+          - { command: "npm run test:system -- --shard=2/4", minutes: 75 }
+          - { command: "npm run test:system -- --shard=3/4", minutes: 75 }
+          - { command: "npm run test:system -- --shard=4/4", minutes: 75 }
+          # The shards run this area on Debian 13's nats-server 2.10.
+          - { command: "npm run test:system -- --area=nats-version", minutes: 50, nats: 2.11.17 }
+          - { command: "npm run test:system -- --area=nats-version", minutes: 50, nats: 2.12.15 }
+          - { command: "npm run test:system -- --area=nats-version", minutes: 50, nats: 2.14.5 }
     name: ${{ matrix.command }} ${{ matrix.nats }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.minutes }}
@@ -125,3 +106,9 @@ jobs:
           tar --extract --file "$name.tar.gz" --directory /opt
           echo "NATS_SERVER=/opt/$name/nats-server" >> "$GITHUB_ENV"
       - run: ${{ matrix.command }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: system-logs-${{ strategy.job-index }}
+          path: out/system
+          if-no-files-found: ignore

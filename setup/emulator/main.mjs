@@ -1,16 +1,14 @@
-// Runs the emulated machine manually. `node setup/emulator/main.mjs` runs specs/kernel, and passes its arguments to
-// jest. With `--run`, it runs any other program, which sees the files of this machine. With `--systemd`, it runs
-// specs/machine, which boot their own machines.
+// Runs the emulated machine manually. With `--run`, it runs any program, which sees the files of this machine. With
+// `--systemd`, it runs specs/machine, which boot their own machines.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOOLS } from '../build.mjs';
 import { ensurePackages } from '../debian.mjs';
-import { exitCodeOf, summaryOf } from '../decide.mjs';
+import { exitCodeOf } from '../decide.mjs';
 import { ensureNewerPrograms } from '../newer-programs.mjs';
 import { print } from '../progress.mjs';
 import { passSignals, run, SetupProblem, Stopped } from '../run.mjs';
-import { emulatedSpecs } from '../specs.mjs';
 import { ensureKernel } from './kernel.mjs';
 import { runInside } from './machine.mjs';
 
@@ -26,13 +24,6 @@ async function runProgram([program, ...args]) {
   } finally {
     rmSync(shared, { recursive: true, force: true });
   }
-}
-
-async function runSpecs(args) {
-  const { lines, last, code } = summaryOf([await emulatedSpecs(root, args)], args.length > 0);
-  for (const line of lines) print(line);
-  process.stdout.write(`${last}\n`);
-  return code;
 }
 
 async function runMachineSpecs(args) {
@@ -55,7 +46,11 @@ passSignals();
 const [first, ...rest] = process.argv.slice(2);
 try {
   const mode = { '--run': runProgram, '--systemd': runMachineSpecs }[first];
-  process.exitCode = await (mode ? mode(rest) : runSpecs(process.argv.slice(2)));
+  if (!mode)
+    throw new SetupProblem(
+      'use --run PROGRAM or --systemd; "npm run test:system -- specs/kernel" runs the specs',
+    );
+  process.exitCode = await mode(rest);
 } catch (error) {
   print(error instanceof SetupProblem || error instanceof Stopped ? error.message : error.stack);
   process.exitCode = error instanceof Stopped ? exitCodeOf({ signal: error.signal }) : 1;

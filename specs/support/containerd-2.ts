@@ -11,7 +11,7 @@ export async function linkContainerd2(folder: string): Promise<string> {
   return `${folder}:${process.env.PATH}`;
 }
 
-/** True under `npm run test:containers` and `npm run test:system -- --containerd-2`. */
+/** True in the suites, except for the files that setup/queue/jobs.mjs gives Debian 12's containerd. */
 const IS_DEFAULT = process.env.TROUPE_SPEC_CONTAINERD === '2';
 
 /** The major versions of containerd that a spec can choose from. */

@@ -252,6 +252,7 @@ const SPEC_PROGRAMS = [
   'specs/support/agent-process.ts',
   'specs/support/operation-costs.ts',
   'specs/support/write-work.ts',
+  'specs/support/docker/prepare-main.ts',
   'specs/support/members/lab-main.ts',
   'specs/support/outcomes/counter-main.ts',
   'specs/support/outcomes/lab-main.ts',

@@ -23,11 +23,7 @@ const erase = (directory: string) => execute('rm', ['-rf', '--one-file-system', 
 
 /** The first call on a computer takes several minutes: give it `DOCKER_TIMEOUT_MS`. */
 export async function startDockerMachine(engine: Engine = 'docker'): Promise<DockerMachine> {
-  const installed = await execute(process.execPath, [`${CHECKOUT}/setup/docker-trees.mjs`], {
-    env: npmEnvironment(),
-  });
-  const trees: Trees = JSON.parse(installed.stdout);
-  const template = await templateDisk(engine, trees);
+  const { trees, template } = await prepareEngine(engine);
   const disk = await mkdtemp(`${path.dirname(template)}/disk-`);
   try {
     const copy = 'tar -c --exclude="$1" docker containers | tar -x -C "$0"; cp -al "$1" "$0/$1"';
@@ -38,6 +34,15 @@ export async function startDockerMachine(engine: Engine = 'docker'): Promise<Doc
     await erase(disk);
     throw error;
   }
+}
+
+/** Fills the cache for an engine. */
+export async function prepareEngine(engine: Engine): Promise<{ trees: Trees; template: string }> {
+  const installed = await execute(process.execPath, [`${CHECKOUT}/setup/docker-trees.mjs`], {
+    env: npmEnvironment(),
+  });
+  const trees: Trees = JSON.parse(installed.stdout);
+  return { trees, template: await templateDisk(engine, trees) };
 }
 
 async function templateDisk(engine: Engine, trees: Trees): Promise<string> {

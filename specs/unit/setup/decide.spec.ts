@@ -172,7 +172,7 @@ describe('a test run', () => {
     expect(decide('jestPart', { name, result: clean, code: 0 })).toMatchObject({ passed: 5, failed: 0 });
   });
 
-  test('runs specs/system separately, and specs/kernel in an emulated kernel', () => {
+  test('`npm test` runs only the folders that need nothing but Node.js', () => {
     const files = [
       'specs/unit/a/b.spec.ts',
       'specs/system/c.spec.ts',
@@ -182,13 +182,7 @@ describe('a test run', () => {
       'specs/conformance/h.spec.ts',
       'specs/support/e.ts',
     ];
-    expect(decide('specFolders', files)).toEqual({
-      conformance: ['conformance'],
-      node: ['conformance', 'sim', 'unit'],
-      system: ['system'],
-      exclusive: ['exclusive'],
-      emulated: ['kernel'],
-    });
+    expect(decide('nodeFolders', files)).toEqual(['conformance', 'sim', 'unit']);
   });
 });
 

@@ -11,7 +11,8 @@ const { default: Reporter } = await import(url);
 if (leaves) setInterval(() => {}, 1_000);
 new Reporter({}, { lingerMs: 100 }).onRunComplete(new Set(), {
   numPassedTests: 3, numFailedTests: 1, numPendingTests: 1, numTodoTests: 1, numRuntimeErrorTestSuites: 4,
-  testResults: [{ testFilePath: process.cwd() + '/specs/a.spec.ts', perfStats: { cpuMs: 20.4, runtime: 30 } }],
+  testResults: [{ testFilePath: process.cwd() + '/specs/a.spec.ts', perfStats: { cpuMs: 20.4, runtime: 30 },
+    testResults: [{ status: 'passed', fullName: 'a works' }, { status: 'failed', fullName: 'a breaks' }] }],
 });
 `;
 
@@ -43,6 +44,7 @@ test.each([
     failed: 1,
     skipped: 2,
     brokenFiles: 4,
+    failures: ['a breaks'],
     files: [{ path: 'specs/a.spec.ts', cpuMs: 20, wallMs: 30 }],
   });
 });

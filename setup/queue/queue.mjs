@@ -1,0 +1,63 @@
+// Runs jobs as the schedule admits them, until all have ended or a signal stops the run.
+import { availableParallelism } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { stopSignal } from '../run.mjs';
+import { startJob } from './run-job.mjs';
+import { inOrder, nextJob } from './schedule.mjs';
+
+const TICK_MS = 500;
+/** The recent CPU use of a job is its mean over this many ticks. */
+const RECENT_TICKS = 20;
+
+/** Calls `onResult` for each job that runs to its end. A job that a signal interrupts has no result. */
+export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
+  const waiting = inOrder(jobs, costs);
+  const running = new Set();
+  const cores = availableParallelism();
+  let failure;
+  let wake = () => {};
+  const start = (job) => {
+    waiting.splice(waiting.indexOf(job), 1);
+    const entry = { job, started: startJob(job, run), startedAt: performance.now(), samples: [] };
+    running.add(entry);
+    entry.started.ended
+      .then((result) => entry.isKilled || onResult(result))
+      .catch((error) => {
+        failure = error;
+      })
+      .finally(() => {
+        running.delete(entry);
+        wake();
+      });
+  };
+  const pause = () =>
+    new Promise((resolve) => {
+      wake = resolve;
+      sleep(TICK_MS).then(resolve);
+    });
+  try {
+    while (waiting.length + running.size > 0 && !stopSignal() && !failure) {
+      const job = nextJob({ waiting, running: [...running].map(measure), costs, cores });
+      if (job && !(isSerial && running.size > 0)) start(job);
+      await pause();
+    }
+  } finally {
+    for (const entry of running) {
+      entry.isKilled = true;
+      entry.started.kill();
+    }
+    while (running.size > 0) await pause();
+  }
+  if (failure) throw failure;
+}
+
+/** Returns the job with what it has used so far. */
+function measure({ job, started, startedAt, samples }) {
+  const now = { seconds: (performance.now() - startedAt) / 1_000, cpuSeconds: started.cpuSeconds() };
+  if (now.cpuSeconds === undefined) return job;
+  samples.push(now);
+  if (samples.length > RECENT_TICKS) samples.shift();
+  const [oldest] = samples;
+  const recentCores = (now.cpuSeconds - oldest.cpuSeconds) / Math.max(1, now.seconds - oldest.seconds);
+  return { ...job, ...now, recentCores };
+}

@@ -1,0 +1,64 @@
+// Decides the order of the jobs, their shards, and which of them may start next. Pure.
+//
+// `costs` has `[seconds, CPU seconds]` for each job ID, from an earlier run. The cores of a job are their quotient.
+
+/** Real clusters miss their heartbeats when they compete for every core. */
+const REAL_SHARE = 0.8;
+/** This bounds the memory, and the number of clusters that can be busy at the same moment. */
+const REAL_JOBS_PER_CORE = 3;
+/** A job without a record is assumed to be long, so that it cannot delay the end. */
+const UNKNOWN_SECONDS = { memory: 30, emulated: 300, real: 60, alone: 60 };
+const UNKNOWN_CORES = { memory: 1, emulated: 1, real: 0.5, alone: 1 };
+/** The first seconds of a job load the product, and say little about the rest. */
+const WARM_UP_SECONDS = 15;
+
+const secondsOf = (job, costs) => costs[job.id]?.[0] ?? UNKNOWN_SECONDS[job.sort];
+const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);
+
+/** The `seconds` and `cpuSeconds` that a running job has taken so far replace a missing record. */
+function coresOf(job, costs) {
+  const [seconds, cpuSeconds] = costs[job.id] ?? [];
+  if (cpuSeconds !== undefined) return cpuSeconds / Math.max(seconds, 1);
+  const isMeasured = job.sort === 'real' && job.seconds > WARM_UP_SECONDS && job.cpuSeconds !== undefined;
+  return isMeasured ? job.cpuSeconds / job.seconds : UNKNOWN_CORES[job.sort];
+}
+
+/** The longest jobs come first, and those that run alone come last, so that the machine is emptied only once. */
+export function inOrder(jobs, costs) {
+  const isAlone = (job) => Number(job.sort === 'alone');
+  return jobs.toSorted(
+    (a, b) => isAlone(a) - isAlone(b) || secondsOf(b, costs) - secondsOf(a, costs) || (a.id < b.id ? -1 : 1),
+  );
+}
+
+/** Returns shard `index` of `count`, from 1. Each job is in one shard, and the shards take about the same time. */
+export function shardOf(jobs, costs, { index, count }) {
+  const weightOf = (job) => secondsOf(job, costs) * (job.sort === 'alone' ? 2 : coresOf(job, costs));
+  const weights = Array(count).fill(0);
+  const heaviestFirst = inOrder(jobs, costs).toSorted((a, b) => weightOf(b) - weightOf(a));
+  return heaviestFirst.filter((job) => {
+    const lightest = weights.indexOf(Math.min(...weights));
+    weights[lightest] += weightOf(job);
+    return lightest === index - 1;
+  });
+}
+
+/**
+ * Returns the first of the ordered `waiting` jobs that may start beside `running`, if there is one. Real jobs fill
+ * their share of the `cores`, by their records and by the `recentCores` of each. The others take what is left.
+ */
+export function nextJob({ waiting, running, costs, cores }) {
+  if (running.length === 0) return waiting[0];
+  if (running.some(({ sort }) => sort === 'alone')) return undefined;
+  const real = running.filter(({ sort }) => sort === 'real');
+  const recorded = sum(real.map((job) => coresOf(job, costs)));
+  const recent = sum(real.map(({ recentCores = 0 }) => recentCores));
+  const budget = REAL_SHARE * cores;
+  const hasRoom = real.length < REAL_JOBS_PER_CORE * cores && recent < budget;
+  const left = cores - Math.max(recorded, recent) - (running.length - real.length);
+  return waiting.find((job) => {
+    if (job.sort === 'alone') return false;
+    if (job.sort !== 'real') return left > 0;
+    return real.length === 0 || (hasRoom && recorded + coresOf(job, costs) <= budget);
+  });
+}
