@@ -85,7 +85,7 @@ export const NOT_PUBLIC = [
   /: the documented example of startAgent /,
 ];
 
-/** Code blocks that print, but cannot run alone. */
+/** Code blocks that print or have a test, but cannot run alone. */
 export const ONLY_COMPILED = [
   // It uses names from elsewhere on its page.
   'docs/guides/history/2.ts',
@@ -95,6 +95,8 @@ export const ONLY_COMPILED = [
   'docs/guides/failures/src/orders.ts',
   'docs/guides/http/src/web.ts',
   'docs/guides/production/1.ts',
+  // It needs root, and the files of examples/chaos.
+  'specs/docs/guides/lab/1.spec.ts',
 ];
 
 /**

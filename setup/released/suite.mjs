@@ -12,7 +12,7 @@ import { compareProbes } from './observations.mjs';
 import { compareCommands, comparePrograms, documentedPrograms } from './programs.mjs';
 import { createProject } from './project.mjs';
 import { PublicSpecs } from './public-specs.mjs';
-import { NOT_PUBLIC, SPECS } from './selection.mjs';
+import { NOT_PUBLIC, ONLY_COMPILED, SPECS } from './selection.mjs';
 import { compareTypePaths, TYPE_PATHS } from './type-paths.mjs';
 import { REPORT_FILE, typesReport } from './types-report.mjs';
 
@@ -44,7 +44,9 @@ export async function compareWithReleases({ root, releases, work, natsServer, fi
       createProject(join(work, version, name), { root, release, build, files }),
     );
     const compiled = roots.filter((path) => /\.tsx?$/.test(path) && isChosen(`types of ${path}`));
-    const specs = roots.filter((path) => path.endsWith('.spec.ts') && isRun(path));
+    const specs = roots.filter(
+      (path) => path.endsWith('.spec.ts') && isRun(path) && !ONLY_COMPILED.includes(path),
+    );
     const [types, programs] = await Promise.all([
       timed(`compiling the programs of ${version}`, () => compareTypes(root, release, projects, compiled)),
       timed(`running the programs of ${version}`, async () => [
