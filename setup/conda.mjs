@@ -2,6 +2,7 @@
 // An environment variable such as HELM or KUBE_APISERVER selects your own. Otherwise micromamba installs it from
 // conda-forge into node_modules/.cache.
 import { spawnSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -43,7 +44,7 @@ function programPath(program) {
 
 /** Returns the reason for a failure. The prefix is created atomically, even with concurrent callers. */
 function install(spec, prefix) {
-  const draft = `${prefix}.${process.pid}`;
+  const draft = `${prefix}.${randomUUID()}`;
   mkdirSync(dirname(prefix), { recursive: true });
   try {
     const args = ['create', '--yes', '--quiet', '--prefix', draft, '--channel', 'conda-forge', spec];

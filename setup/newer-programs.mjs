@@ -5,6 +5,7 @@
 // kubectl comes from conda-forge, which keeps every version, and nats-server 2.10 from Debian 13. Neither has containerd
 // 2 or a later nats-server, so those come from Debian 14, whose versions can change until its release. apt uses the
 // server and keys of the machine's own sources, with temporary lists and caches.
+import { randomUUID } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
@@ -66,7 +67,7 @@ export function containerd2Variables(root) {
   mkdirSync(folder, { recursive: true });
   for (const suffix of ['', '-shim-runc-v2']) {
     // Another run may be using the link, so it is replaced atomically.
-    const draft = join(folder, `draft-${process.pid}`);
+    const draft = join(folder, `draft-${randomUUID()}`);
     symlinkSync(program + suffix, draft);
     renameSync(draft, join(folder, `containerd${suffix}`));
   }
@@ -129,7 +130,7 @@ async function ensure(programs, suite, cache) {
 function copyToCache(fetched, cache, { name, companion }) {
   if (companion) copyToCache(join(fetched, '..', companion), cache, { name: companion });
   mkdirSync(cache, { recursive: true });
-  const draft = join(cache, `${name}.${process.pid}`);
+  const draft = join(cache, `${name}.${randomUUID()}`);
   writeFileSync(draft, readFileSync(fetched), { mode: 0o755 });
   renameSync(draft, join(cache, name));
 }

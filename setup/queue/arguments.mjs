@@ -2,10 +2,16 @@
 import { SetupProblem } from '../run.mjs';
 import { AREA_NAMES } from './jobs.mjs';
 
-/** Jest's options whose value is the next word. Any other must be written with `=`. */
-const JEST_OPTIONS_WITH_VALUE = ['-t', '--testNamePattern'];
+const USAGE =
+  'usage: npm run test:system -- [FILTER...] [--area=NAME] [--shard=1/4] [--commit=ID] [--summary | --record] [-i] ' +
+  '[-t TITLE] [--JEST-OPTION=VALUE]';
+/** Jest's options whose value can be the next word. Any other must be written with `=`. */
+const JEST_OPTIONS_WITH_VALUE = ['-t', '--testNamePattern', '--seed', '--testTimeout'];
 
-/** Returns `{areas, filters, jestArgs, shard, commit, isSerial, action}`. `action` is `run`, `summary` or `record`. */
+/**
+ * Returns `{areas, filters, isFiltered, jestArgs, selectsTitles, shard, commit, isSerial, action}`. `action` is `run`,
+ * `summary` or `record`.
+ */
 export function queueArguments(words) {
   const options = { areas: [], filters: [], jestArgs: [], isSerial: false, action: 'run' };
   const rest = [...words];
@@ -24,7 +30,14 @@ export function queueArguments(words) {
     else if (word.startsWith('-')) options.jestArgs.push(word);
     else options.filters.push(filterOf(word));
   }
-  return options;
+  const [jestFlag] = options.jestArgs;
+  const isFiltered = options.filters.length + options.areas.length > 0;
+  if (jestFlag !== undefined && (!isFiltered || options.action !== 'run'))
+    throw new SetupProblem(
+      `${jestFlag} would go to Jest, which needs a filter or an area beside it\n${USAGE}`,
+    );
+  const selectsTitles = options.jestArgs.some((word) => /^(-t|--testNamePattern)(=|$)/.test(word));
+  return { ...options, isFiltered, selectsTitles };
 }
 
 function areaOf(name) {

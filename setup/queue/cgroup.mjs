@@ -2,6 +2,7 @@
 // job, also of daemons and containers, and gives each job a share of the CPU that does not depend on their number.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { SetupProblem } from '../run.mjs';
 
 const ROOT = '/sys/fs/cgroup';
 const PREFIX = 'spec-queue-';
@@ -51,7 +52,13 @@ export function createCgroup(weight) {
 
 function enableControllers(directory) {
   const names = read(directory, 'cgroup.controllers').match(/\w+/g) ?? [];
-  writeFileSync(join(directory, 'cgroup.subtree_control'), names.map((name) => `+${name}`).join(' '));
+  try {
+    writeFileSync(join(directory, 'cgroup.subtree_control'), names.map((name) => `+${name}`).join(' '));
+  } catch (error) {
+    throw new SetupProblem(
+      `cannot enable the controllers of ${directory} (${error.code}); start a container with --cgroupns=host`,
+    );
+  }
 }
 
 export function cpuSecondsOf(group) {

@@ -20,13 +20,20 @@ const ENTER = `while read -r _ directory; do echo 0 >"$directory/cgroup.procs"; 
 exec unshare --cgroup "$@"`;
 const UNSHARE = 'unshare --net --mount --pid --ipc --uts --mount-proc --kill-child'.split(' ');
 
-export const canIsolate = () => process.platform === 'linux' && process.getuid() === 0;
+let isolates;
+
+/** False without root, and in a container without privileges. */
+export function canIsolate() {
+  isolates ??= spawnSync(UNSHARE[0], [...UNSHARE.slice(1), 'true']).status === 0;
+  return isolates;
+}
 
 /**
  * Starts `command`, whose output goes to the descriptor `log`. `scratch` is an empty directory, which the command can
  * reach under the same path. Returns `{ended, kill, cpuSeconds}`, where `ended` resolves to the exit code.
  */
-export function startIsolated(command, { cwd, env, log, scratch, weight }) {
+export function startIsolated(command, { cwd, env: given, log, scratch, weight }) {
+  const env = { ...given, TMPDIR: undefined };
   const group = createCgroup(weight);
   const lines = (list) => list.map((line) => `${line}\n`).join('');
   writeFileSync(join(scratch, 'cgroups'), lines(Object.entries(group).map((entry) => entry.join(' '))));

@@ -1,4 +1,4 @@
-// Provides what jobs need before they start. A whole run also builds what several files share, which each would
+// Provides what jobs need before they start. A run without filters also builds what several files share, which each would
 // otherwise build at the same time, within its own time limits.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -21,7 +21,9 @@ export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
     const entry = { job, started: startJob(job, run), startedAt: performance.now(), samples: [] };
     running.add(entry);
     entry.started.ended
-      .then((result) => entry.isKilled || onResult(result))
+      // A signal for all processes can reach a job before it reaches the queue.
+      .then((result) => (result.why ? sleep(TICK_MS, result) : result))
+      .then((result) => isInterrupted(entry) || onResult(result))
       .catch((error) => {
         failure = error;
       })
@@ -50,6 +52,8 @@ export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
   }
   if (failure) throw failure;
 }
+
+const isInterrupted = ({ isKilled }) => isKilled || stopSignal() !== undefined;
 
 /** Returns the job with what it has used so far. */
 function measure({ job, started, startedAt, samples }) {

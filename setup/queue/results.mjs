@@ -3,13 +3,20 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { SetupProblem } from '../run.mjs';
 
+/** It changes the order of the jobs, and no result. */
+export const COSTS = 'setup/queue/costs.json';
 const FILE = 'results.jsonl';
 const KEPT_FOLDERS = 20;
-/** With another value of one of these, the same commit has other results. */
-const VARIABLES = ['NATS_SERVER', 'CONTAINERD_2'];
+/** These select other programs, or other cases of a file, so the same commit has other results with them. */
+const VARIABLES =
+  `NATS_SERVER CONTAINERD_2 KUBECTL TROUPE_LAST_RELEASE ACTORS CALLERS CELLS CUTS DEPLOYS FAULT_SCENARIOS
+  KILLS MOMENTS NATS_FAULTS RATE ROLLS RUNS SANDBOXES SEED SEEDS SEQUENCE SLOW_MOTION STEPS YOUNG`.split(
+    /\s+/,
+  );
 
 function git(root, ...args) {
   return execFileSync('git', args, { cwd: root, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 30 }).trim();
@@ -31,19 +38,23 @@ export function subjectOf(root) {
   const stamps = untracked.map(
     (path) => `${path} ${statSync(join(root, path), { throwIfNoEntry: false })?.mtimeMs}`,
   );
-  return { commit, changes: git(root, 'diff', '--binary', 'HEAD') + stamps.join('\n') };
+  return {
+    commit,
+    changes: git(root, 'diff', '--binary', 'HEAD', '--', '.', `:!${COSTS}`) + stamps.join('\n'),
+  };
 }
 
 /** Creates the folder for the results of `subject`. Of the others, it keeps those that were used last. */
 export function resultsFolder(root, { commit, changes }) {
-  const differences = changes + VARIABLES.map((name) => process.env[name] ?? '').join('');
+  const differences =
+    changes + VARIABLES.map((name) => (process.env[name] ? `${name}=${process.env[name]}` : '')).join('');
   const digest = differences && createHash('sha256').update(differences).digest('hex').slice(0, 8);
   const node = `node${process.versions.node.split('.')[0]}`;
   const parent = join(root, 'out/system');
   const folder = join(parent, [commit.slice(0, 9), digest, node].filter(Boolean).join('-'));
   mkdirSync(folder, { recursive: true });
   const usedAt = (one) => statSync(join(one, FILE), { throwIfNoEntry: false })?.mtimeMs;
-  // The results of a commit take hours, so only those of uncommitted changes and other servers expire.
+  // The results of a commit take hours, so only those of uncommitted changes and other variables expire.
   const others = readdirSync(parent)
     .filter((name) => /^\w{9}-\w{8}-node\d+$/.test(name))
     .map((name) => join(parent, name))
@@ -51,6 +62,17 @@ export function resultsFolder(root, { commit, changes }) {
     .sort((a, b) => usedAt(b) - usedAt(a));
   for (const old of others.slice(KEPT_FOLDERS)) rmSync(old, { recursive: true, force: true });
   return folder;
+}
+
+/** Resolves to true if this process has locked the folder, which it then does until it exits. */
+export function lockResults(folder) {
+  const name = `\0spec-queue-${createHash('sha256').update(folder).digest('hex')}`;
+  return new Promise((resolve) => {
+    createServer()
+      .once('error', () => resolve(false))
+      .listen(name, () => resolve(true))
+      .unref();
+  });
 }
 
 /** The results in the order of their ends. A line that a power cut has torn is left out, so its job runs again. */

@@ -50,8 +50,8 @@ export function startJob(job, run) {
     const seconds = (Date.now() - startedAt) / 1_000;
     const reported = countsIn(counts);
     const { passed, failed, skipped, why } = jestPart({ name: job.id, result: reported, code, late });
-    // A skipped spec counts as failed, so that none is skipped unnoticed, unless the user has selected specs by name.
-    const unnoticed = run.jestArgs.length > 0 ? 0 : skipped;
+    // Unless the user has selected specs by title, a skipped spec or a file without specs fails, so that it is noticed.
+    const unnoticed = run.selectsTitles ? 0 : skipped || Number(passed + failed === 0);
     const cpuSeconds = started.cpuSeconds() ?? (reported?.files?.[0]?.cpuMs ?? 0) / 1_000;
     if (failed > 0 && canIsolate()) await keepLogs(scratch, join(run.folder, log.replace(/log$/, 'tar')));
     closeSync(descriptor);
@@ -61,7 +61,7 @@ export function startJob(job, run) {
       passed,
       failed: failed + unnoticed,
       failures: reported?.failures,
-      why: why ?? (unnoticed > 0 ? `${unnoticed} skipped` : undefined),
+      why: why ?? (unnoticed > 0 ? `${skipped} skipped, ${passed} passed` : undefined),
       startedAt,
       seconds,
       cpuSeconds: Number(cpuSeconds.toFixed(1)),

@@ -150,7 +150,7 @@ test('a later pass does not erase a first failure, and a skipped spec is one', a
   expect(stderr).toContain(
     'failed in system/b: 1, and passed in 1 of 2 runs (system_b.1.log)\n    a title\n',
   );
-  expect(stderr).toContain('failed in conformance/c: 1: 1 skipped');
+  expect(stderr).toContain('failed in conformance/c: 1: 1 skipped, 2 passed');
 });
 
 test.each(['SIGINT', 'SIGKILL'] as const)(
@@ -184,7 +184,7 @@ test.each(['SIGINT', 'SIGKILL'] as const)(
   },
 );
 
-test('uncommitted changes and a selection of titles give no result to the commit', async () => {
+test('uncommitted changes, a seed and a selection of titles give no result to the commit', async () => {
   const id = await commit({ 'specs/system/b.spec.ts': 'case "$*" in *"-t one title") ;; *) exit 1;; esac' });
   expect(bootstrap('test:system', 'system/b', '-t', 'one title').status).toBe(0);
   await write({ 'specs/system/b.spec.ts': '' });
@@ -192,7 +192,32 @@ test('uncommitted changes and a selection of titles give no result to the commit
     `${id} with uncommitted changes: 2 files passed`,
   );
   git('checkout', '--', 'specs');
+  process.env.SEED = '7';
+  bootstrap('test:system');
+  delete process.env.SEED;
   expect(lastLine(bootstrap('test:system', '--summary').stderr)).toContain(`${id}: 0 files passed`);
+});
+
+test('keeps no result once the checkout has changed during a run', async () => {
+  await commit({ 'specs/system/b.spec.ts': 'echo mended >index.ts' });
+  expect(bootstrap('test:system', 'system/b').stderr).toContain('the checkout has changed');
+  git('checkout', '--', 'index.ts');
+  expect(bootstrap('test:system', '--summary').stderr).toContain('0 files passed');
+});
+
+test('refuses a second run of a commit, and a summary leaves the clone of the first', async () => {
+  const id = await commit({
+    'specs/system/b.spec.ts': `touch left-over; pwd >${NOTES}/runs; while [ -e ${NOTES}/waits ]; do sleep 0.1; done`,
+  });
+  bootstrap('test:system', `--commit=${id}`);
+  await write({ 'out/notes/waits': '', 'out/notes/runs': '' });
+  const { ended } = start(`--commit=${id}`, 'system/b');
+  const clone = await until('the file starts', () => note('runs').trim() || undefined);
+  expect(bootstrap('test:system').stderr).toContain('another run is writing to ');
+  expect(bootstrap('test:system', `--commit=${id}`, '--summary').stderr).toContain(`${id}: 2 files passed`);
+  expect(existsSync(clone)).toBe(true);
+  await rm(join(root, 'out/notes/waits'));
+  expect([(await ended).status, existsSync(clone)]).toEqual([0, false]);
 });
 
 test('`--commit` runs a frozen clone, which it removes once every file has a result', async () => {
@@ -226,6 +251,8 @@ test('selects by area and shard, and refuses what selects nothing', async () => 
     '--area=typo': 'unknown area "typo"; use one of simulation, ',
     '--shard=3/2': '"3/2" is no shard',
     '--commit=typo': '"typo" is no commit',
+    '--sumary': '--sumary would go to Jest, which needs a filter or an area beside it\nusage: ',
+    '--area=docker': 'no spec file of this suite is in that area or shard',
     typo: 'no spec file in this suite matches "typo"',
   };
   for (const [word, text] of Object.entries(refusals))
