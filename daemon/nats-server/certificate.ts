@@ -9,7 +9,18 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-import type { CertificateRequest } from './x509.ts';
+
+export interface CertificateRequest {
+  readonly usage: 'authority' | 'server' | 'client';
+  readonly name: string;
+  readonly groups?: readonly string[];
+  /** A server's IP addresses and DNS names. */
+  readonly hosts?: readonly string[];
+  readonly now: number;
+  readonly validForMs: number;
+  /** How long before `now` it becomes valid. Default: the tolerated clock skew. */
+  readonly backdateMs?: number;
+}
 
 /** A certificate and its private key, as PEM. */
 export interface CertificateWithKey {

@@ -1,6 +1,11 @@
 // Reads PEM certificates and certificate requests.
 import { X509Certificate } from 'node:crypto';
-import type { ParsedRequest } from './pkcs10.ts';
+
+export interface ParsedRequest {
+  readonly commonNames: readonly string[];
+  readonly organizations: readonly string[];
+  readonly publicKey: KeyObject;
+}
 
 /** Verifies that the request is signed with its own key. Throws an Error with the reason. */
 export async function parseCertificateRequest(pem: string): Promise<ParsedRequest> {

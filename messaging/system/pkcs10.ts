@@ -1,14 +1,10 @@
 // Reads a PKCS #10 certificate request. The library is slow to load, so import this module on first use.
-// The library needs the Reflect metadata polyfill when it loads.
+// The library needs the Reflect metadata polyfill when it loads. Users' compilers could not resolve that import, so this
+// module exports no type.
 import 'reflect-metadata';
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { Pkcs10CertificateRequest } from '@peculiar/x509';
-
-export interface ParsedRequest {
-  readonly commonNames: readonly string[];
-  readonly organizations: readonly string[];
-  readonly publicKey: KeyObject;
-}
+import type { ParsedRequest } from './pem.ts';
 
 export async function parsePkcs10(der: Buffer<ArrayBuffer>): Promise<ParsedRequest> {
   const request = new Pkcs10CertificateRequest(der);
