@@ -12,6 +12,8 @@ export interface VolatileDisk {
   cutPower(): Promise<void>;
   /** Replays the journal. No process may have a file open. */
   remount(): Promise<void>;
+  /** Gives `read` a copy of what a power cut would leave now. The disk itself stays in use. */
+  readDurable<T>(read: (path: string) => Promise<T>): Promise<T>;
   remove(): Promise<void>;
 }
 
@@ -25,6 +27,12 @@ export async function createVolatileDisk(): Promise<VolatileDisk> {
     await rename(`${image}.new`, image);
     // The journal is committed only when a program syncs.
     await mount('-o', 'loop,commit=600', image, path);
+  };
+  const readDurable = async <T>(read: (path: string) => Promise<T>) => {
+    const copy = await mkdtemp(join(root, 'copy-'));
+    await run('cp', '--sparse=always', image, `${copy}.image`);
+    await mount('-o', 'loop', `${copy}.image`, copy);
+    return read(copy).finally(() => unmount(copy));
   };
   const remove = async () => {
     await unmount(path);
@@ -41,7 +49,7 @@ export async function createVolatileDisk(): Promise<VolatileDisk> {
   }
   // ext4 implements the shutdown ioctl of XFS. Without `-f`, it does not flush the journal.
   const cutPower = () => run('xfs_io', '-x', '-c', 'shutdown', path);
-  return { path, sync: () => run('sync', '--file-system', path), cutPower, remount, remove };
+  return { path, sync: () => run('sync', '--file-system', path), cutPower, remount, readDurable, remove };
 }
 
 async function run(program: string, ...args: readonly string[]): Promise<void> {
