@@ -1,11 +1,12 @@
 // Conformance spec for the real and in-memory Files adapters.
-import { appendFile, mkdtemp, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { appendFile, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
 import type { Files } from '../../actors/node/ports/computer.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
+import { createVolatileDisk } from '../support/volatile-disk.ts';
 
 interface Side {
   readonly files: Files;
@@ -132,6 +133,18 @@ describeReal('files: the real adapter only', () => {
     expect(modes.map(({ mode }) => (mode & 0o777).toString(8))).toEqual(['700', '600']);
     expect(await files.list('pods')).toEqual(['a.json']);
   });
+
+  test('a file survives a power cut as soon as it is written', async () => {
+    const disk = await createVolatileDisk();
+    try {
+      const files = await openFiles(join(disk.path, 'agent'));
+      await files.write('pods/a/state.json', bytes('a'));
+      const read = (path: string) => readFile(join(path, 'agent/pods/a/state.json'), 'utf8');
+      expect(await disk.readDurable(read)).toBe('a');
+    } finally {
+      await disk.remove();
+    }
+  }, 30_000);
 
   test('hides the temporary file of a killed process and removes it when the directory is opened', async () => {
     const { files } = side;

@@ -283,6 +283,23 @@ describeReal('on the machine', () => {
     );
   });
 
+  test('mounts an image with its mount options', async () => {
+    const { storage, volumes } = side;
+    const result = await storage.provision({ ...localPath, provisioner: LOOP });
+    const exitCodeWith = async (mountOptions: string[]) => {
+      const volume = volumeOf('pvc-1', result.done ? result.source : {}, { mountOptions });
+      await storage.stage(volume);
+      await storage.publish(volume, 'claims/a/data', { isReadOnly: false });
+      const script = join(volumes.absolute('claims/a/data'), 'script');
+      await writeFile(script, '#!/bin/sh\n', { mode: 0o755 });
+      const { exitCode } = await runProgram('sh', ['-c', script]);
+      await storage.unpublish(volume, 'claims/a/data');
+      await storage.unstage(volume);
+      return exitCode;
+    };
+    expect([await exitCodeWith([]), await exitCodeWith(['noexec'])]).toEqual([0, 126]);
+  });
+
   const localPath = {
     name: 'pvc-1',
     provisioner: LOCAL_PATH,

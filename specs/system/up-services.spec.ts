@@ -65,6 +65,14 @@ test('the cluster IP and the node port route to the pod', async () => {
   }
 }, 90_000);
 
+test('a pod reaches itself through its Service', async () => {
+  const { clusterIP } = ((await cluster.client.get('services', 'web')) as any).spec;
+  const { stdout } = await cluster.client
+    .pod('web')
+    .run(['timeout', '20', 'wget', '-qO-', `http://${clusterIP}/`]);
+  expect(stdout).toBe('hello\n');
+}, 60_000);
+
 test('port-forward to a Service reaches its pod through a named target port', async () => {
   const args = [
     '--context-file',

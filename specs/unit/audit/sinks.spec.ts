@@ -123,6 +123,13 @@ test('rotation keeps the newest events in order, and no other file is touched', 
   expect(readdirSync(directory).map(read)).toEqual(['d1\n', 'c1\nc2\n', 'b1\nb2\n', 'kept']);
 });
 
+test('only the owner can read the log and its rotated files', async () => {
+  const path = prepareLogFile(join(directory, 'log'));
+  await writeAll(fileSink({ path, maxBytes: 3, maxBackups: 1 }), ['a1', 'b1']);
+  const modes = readdirSync(directory).map((name) => statSync(join(directory, name)).mode & 0o777);
+  expect(modes).toEqual([0o600, 0o600]);
+});
+
 test('half a line from a crash does not spoil the next event', async () => {
   writeFileSync(join(directory, 'log'), '{"a":');
   await writeAll(fileSink({ path: join(directory, 'log'), maxBytes: 100, maxBackups: 0 }), ['{}']);

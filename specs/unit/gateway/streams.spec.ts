@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { openFrame } from '../../../actors/node/drivers/spdy/frames.ts';
 import { HeaderWriter } from '../../../actors/node/drivers/spdy/headers.ts';
+import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 import {
   POD,
@@ -13,6 +14,7 @@ import {
   textOf,
   upgrade,
 } from '../../support/gateway-streams.ts';
+import { grantOf, rule } from '../../support/rbac.ts';
 import { until } from '../../support/real-cluster.ts';
 
 let gateway: StreamGateway;
@@ -185,6 +187,23 @@ test.each([
 ])('rejects an upgrade with %s as an HTTP error', async (_, path, headers, status, message) => {
   const { answer, text } = await upgrade(gateway, path, headers);
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
+});
+
+test.each([
+  ['exec', SEVEN],
+  ['attach', `attach?${OUT}`],
+  ['portforward', 'portforward?ports=80'],
+])('a WebSocket to %s opens with GET, but needs the verb create', async (subresource, path) => {
+  const statusWith = async (verb: string) => {
+    const name = `may-${verb}-${subresource}`;
+    await gateway.cluster.apply(grantOf(name, [rule(verb, `pods/${subresource}`)]));
+    const user = await newClientCertificate(gateway.authority, { name, groups: [] }, Date.now(), 600_000);
+    const headers = { ...V5, 'Sec-WebSocket-Protocol': 'v4.channel.k8s.io' };
+    const { answer, socket } = await upgrade(gateway, path, headers, user);
+    socket?.destroy();
+    return answer.statusCode;
+  };
+  expect([await statusWith('get'), await statusWith('create')]).toEqual([403, 101]);
 });
 
 const pairOf = (port: string, requestid: string) =>

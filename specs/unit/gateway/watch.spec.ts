@@ -141,3 +141,26 @@ test('sendInitialEvents=false starts with the next change', async () => {
   expect(await take(eventsOf(response), 1)).toEqual([['ADDED', 'later']]);
   response.destroy();
 });
+
+test.each([
+  ['fieldSelector', 'metadata.name'],
+  ['labelSelector', 'name'],
+])('watches that differ only in their %s stay apart after an event that both get', async (selector, key) => {
+  const named = (suffix: string) => `${selector.toLowerCase()}-${suffix}`;
+  const create = (suffix: string) => {
+    const name = named(suffix);
+    return gateway.cluster.create({ ...map(name), metadata: { name, labels: { name } } } as never);
+  };
+  const allBut = async (suffix: string) => {
+    const query = `watch=true&sendInitialEvents=false&${selector}=${key}!%3D${named(suffix)}`;
+    return eventsOf(await gateway.open('GET', `${MAPS}?${query}`));
+  };
+  const watches = [await allBut('a'), await allBut('b')];
+  await create('first');
+  for (const events of watches) await take(events, 1);
+  for (const suffix of ['a', 'b', 'last']) await create(suffix);
+  expect(await Promise.all(watches.map((events) => take(events, 2)))).toEqual(
+    ['b', 'a'].map((other) => [other, 'last'].map((suffix) => ['ADDED', named(suffix)])),
+  );
+  for (const events of watches) await events.return(undefined);
+});

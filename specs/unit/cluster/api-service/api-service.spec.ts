@@ -1,4 +1,5 @@
 // APIServices, with a real HTTPS server behind an ExternalName Service.
+import { newAuthority, newServerCertificate } from '../../../../daemon/nats-server/certificate.ts';
 import {
   apiService,
   type ExtensionServer,
@@ -7,6 +8,8 @@ import {
   startExtensionServer,
 } from '../../../support/extension-server.ts';
 import { type ClusterGateway, startSpecGateway } from '../../../support/gateway.ts';
+
+const HOUR_MS = 3_600_000;
 
 let api: ClusterGateway;
 let server: ExtensionServer;
@@ -60,6 +63,33 @@ test('availability follows the Service, and only an available group is discovere
 
   await api.cluster.delete('apiservices', object.metadata.name);
   expect((await api.request('GET', `${SHOP}/carts`)).status).toBe(404);
+});
+
+test('each request verifies the server, unless the APIService has insecureSkipTLSVerify', async () => {
+  const own = await startExtensionServer();
+  const object = apiService(own.caBundle);
+  Object.assign(object.spec.service, { port: own.port });
+  try {
+    own.routes.set(SHOP, () => SHOP_RESOURCES);
+    await setService({ type: 'ExternalName', externalName: '127.0.0.1' });
+    await api.cluster.apply(object);
+    await untilReason('Passed');
+    // The APIService stays available until its next check.
+    const other = await newAuthority('other', Date.now(), HOUR_MS);
+    const issued = await newServerCertificate(other, ['hook.default.svc'], Date.now(), HOUR_MS);
+    own.server.setSecureContext({ cert: issued.certificate, key: issued.key });
+    expect((await api.request('GET', SHOP)).value).toMatchObject({
+      code: 503,
+      message: expect.stringContaining('certificate'),
+    });
+    const spec = { caBundle: null, insecureSkipTLSVerify: true };
+    await api.cluster.patch('apiservices', object.metadata.name, { spec });
+    await untilReason('Passed');
+    expect((await api.request('GET', SHOP)).status).toBe(200);
+  } finally {
+    own.close();
+    await api.cluster.delete('apiservices', object.metadata.name);
+  }
 });
 
 test('a group that Troupe serves is not delegated', async () => {
