@@ -1,5 +1,5 @@
 // Reads PEM certificates and certificate requests.
-import { X509Certificate } from 'node:crypto';
+import { type KeyObject, X509Certificate } from 'node:crypto';
 
 export interface ParsedRequest {
   readonly commonNames: readonly string[];

@@ -2,7 +2,7 @@
 // The library needs the Reflect metadata polyfill when it loads. Users' compilers could not resolve that import, so this
 // module exports no type.
 import 'reflect-metadata';
-import { createPublicKey, type KeyObject } from 'node:crypto';
+import { createPublicKey } from 'node:crypto';
 import { Pkcs10CertificateRequest } from '@peculiar/x509';
 import type { ParsedRequest } from './pem.ts';
 
