@@ -1,7 +1,7 @@
 // The ways in which a history can break the contract of the API.
 import { isRefused, keyOf, type Operation } from '../history.ts';
 
-/** The names of the checks. docs/reference/scenarios.md explains each. */
+/** The names of the checks. docs/reference/scenarios.md lists each with its rule. */
 export const CHECKS = [
   'lost-write',
   'applied-twice',
