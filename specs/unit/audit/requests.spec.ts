@@ -378,6 +378,6 @@ test('a body that is too large is left out', async () => {
 test('the documentation lists the metrics of the audit log', async () => {
   const namesIn = (text: string) => [...new Set(text.match(/troupe_audit_\w+/g))].sort();
   expect(namesIn(await cluster.metrics('h1'))).toEqual(
-    namesIn(readFileSync('docs/reference/audit.md', 'utf8')),
+    namesIn(readFileSync('docs/operations/audit.md', 'utf8')),
   );
 });

@@ -23,7 +23,7 @@ test('each spec file, also a later one, is in exactly one job of the workflow [l
 });
 
 test('the reference names the specs and the versions of the part nats-version', () => {
-  const page = readFileSync(join(ROOT, 'docs/reference/nats-versions.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/reference/nats-servers.md'), 'utf8');
   const files = inNode('tree.mjs', 'filesUnder', ROOT, 'specs');
   const listed = page.match(/(?<=^\| `)specs\/\S+(?=`)/gm)!;
   expect((inNode('parts.mjs', 'filesOfPart', 'nats-version', files) as string[]).sort()).toEqual(
