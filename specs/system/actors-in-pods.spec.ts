@@ -22,8 +22,7 @@ jest.setTimeout(120_000);
 
 const namespace = 'shop';
 const DENIED = /Permissions Violation/;
-const GUIDE = 'docs/guides/nats-identity.md';
-const REFERENCE = 'docs/reference/nats-identities.md';
+const GUIDE = 'docs/guides/actors-in-a-cluster.md';
 const REQUIRE =
   "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
 const blocks = (file: string, language: string) =>
@@ -89,7 +88,7 @@ function account(name: string, values: Record<string, string>) {
 
 /** The guide's Deployment, with the account of this name. Without a program, its pods only wait. */
 async function deploy(name: string, count: number, program?: string) {
-  const deployment = JSON.parse(JSON.stringify(manifest(GUIDE, 1)[1]).replaceAll('bookings', name));
+  const deployment = JSON.parse(JSON.stringify(manifest(GUIDE, 0)[1]).replaceAll('bookings', name));
   const { spec } = deployment.spec.template;
   deployment.spec.replicas = count;
   spec.terminationGracePeriodSeconds = program ? 10 : 1;
@@ -180,7 +179,7 @@ beforeAll(async () => {
   await bundle('seats', replica.replace('seat-12A', 'seat-1A'));
   await bundle('agency', AGENCY);
   await bundle('web', WEB_TIER);
-  await bundle('caller', blocks(REFERENCE, 'js')[0]!);
+  await bundle('caller', blocks(GUIDE, 'js')[0]!);
   await bundle('service', "import './specs/support/pod-service.ts'");
   await bundle('assistant', "import './examples/assistant/server.ts'");
   for (const name of ['index.html', 'page.css']) cpSync(`examples/assistant/${name}`, join(directory, name));
@@ -200,7 +199,7 @@ describe("the README's program", () => {
   let caller: string;
 
   test("runs in a Deployment, with its actors in the pod's namespace", async () => {
-    await apply(manifest(GUIDE, 1)[0]);
+    await apply(manifest(GUIDE, 0)[0]);
     host = (await deploy('bookings', 1, 'bookings'))[0]!.name;
     expect(await logs(host)).toBe('paid\n');
     const { items } = await cluster.client.list('bookings');
@@ -278,7 +277,7 @@ describe('two replicas whose credentials last 10 seconds', () => {
     (await (await jetstreamManager(sensor)).streams.info(stream)).state.messages;
 
   beforeAll(async () => {
-    const [devices, ...streams] = manifest(REFERENCE, 2);
+    const [devices, ...streams] = manifest(GUIDE, 1);
     for (const stream of streams) await createStream(stream);
     const more = {
       kinds: kinds('counters', 'devices', 'notices'),

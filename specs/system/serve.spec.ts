@@ -204,7 +204,8 @@ test('a plain client with the least permissions asks and watches an actor as the
   expect(await ask()).toEqual({ kind: 'Reply', value: 1 });
 
   const seen: unknown[] = [];
-  const code = /^```js\n(.*?)^```/ms.exec(guide('nats'))![1]!.replace('carts', 'counters');
+  const watched = subject.replace('.ask.', '.watch.');
+  const code = /^```js\n(.*?)^```/ms.exec(guide('nats'))![1]!.replace(/troupe\.dev\.[\w.]+/, watched);
   const watching = new Function('nc', 'console', `return (async () => { ${code} })()`)(nc, {
     log: (type: string, status: { context: { n: number } }) => seen.push([type, status.context.n]),
   });
