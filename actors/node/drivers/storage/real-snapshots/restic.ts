@@ -21,6 +21,8 @@ const LOCK_WAIT = { delayMs: 5_000, withinMs: 120_000 };
 const LOCKED = /repository is already locked/;
 const DAMAGED = /repository contains errors|LoadIndex returned errors/;
 const NO_REPOSITORY = /Is there a repository at the following location\?\s+.*/;
+// Troupe never runs `restic init`. Two nodes that did so at once would damage the repository, and a directory whose
+// disk is not mounted would get one on the machine that it is meant to outlive.
 const ADVICE = [
   [/signed by unknown authority/, 'add that authority to the Secret as "ca.crt"'],
   [
@@ -134,7 +136,8 @@ export class Restic {
     let result = await attempt();
     if (!isLocked(result)) return result;
     await poll({ clock, ...LOCK_WAIT }, signal, async () => {
-      // This removes only the locks of processes that have ended.
+      // This removes only the locks of processes that have ended. `--remove-all` would be unsafe, because a machine
+      // that is only cut off from the cluster could still delete data that a new snapshot uses.
       await this.run(['unlock'], { timeoutMs: LIST_TIMEOUT_MS });
       result = await attempt();
       return !isLocked(result);
