@@ -2,7 +2,6 @@
 import type { CommandRow } from './command.ts';
 
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  'Project Commands': ['init'],
   'Cluster Commands': ['up', 'stop', 'down', 'backup', 'restore', 'keys', 'doctor', 'systemd-unit'],
   'Resource Commands': ['get', 'apply', 'create', 'patch', 'delete', 'label', 'annotate'],
   'Workload Commands': ['expose', 'scale', 'rollout', 'image', 'actor'],
@@ -23,6 +22,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Node Maintenance Commands': ['cordon', 'uncordon', 'drain', 'taint', 'volume'],
   'Multi-Machine Commands': ['member', 'nats', 'token', 'credential', 'host', 'node'],
   'Testing Commands': ['demo', 'sim', 'lab'],
+  'Project Commands': ['init'],
 };
 
 /** The heading of commands that belong to no topic. */

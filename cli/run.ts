@@ -109,7 +109,8 @@ async function declareProgram(
 ): Promise<void> {
   program
     .description(
-      'Troupe runs durable actors and containers on NATS, and tests applications against failures.',
+      'Troupe is a container orchestrator built as an actor system on NATS. It takes Kubernetes manifests. ' +
+        'It also tests applications against failures, and runs durable actors of your own.',
     )
     .configureHelp({
       showGlobalOptions: true,

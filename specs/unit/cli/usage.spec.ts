@@ -164,6 +164,11 @@ describe('help', () => {
     expect(out).toContain(`Usage: troupe ${name} `);
     expect(rig.contexts).toEqual([]);
   });
+  test('introduces a container orchestrator, and lists the commands of a cluster first', async () => {
+    const { out } = await rig.run('--help');
+    expect(out).toMatch(/^Usage: .*\n\nTroupe is a container orchestrator /);
+    expect(out.match(/^.* Commands:$/m)?.[0]).toBe('Cluster Commands:');
+  });
   test('groups commands by topic', async () => {
     const { out } = await rig.run('--help');
     expect(out).toMatch(/^Cluster Commands:\n {2}up /m);
