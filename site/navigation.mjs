@@ -1,7 +1,8 @@
-// Derives the navigation from the index. A second-level heading starts a section. A third-level heading starts a group,
-// and so does a table row whose first cell has no link. A page appears where a table first links to it.
+// Derives the navigation from the index. A second-level heading starts a section, and a table row whose first cell has
+// no link starts a group. A page appears where a section first links to it. The reference has its own index, whose
+// groups continue the section that links to it.
 import { textOf } from './markdown.mjs';
-import { API, INDEX } from './sources.mjs';
+import { API, INDEX, REFERENCE_INDEX } from './sources.mjs';
 
 /** Returns sections of groups of links. */
 export function navigationOf(pages) {
@@ -11,25 +12,27 @@ export function navigationOf(pages) {
 }
 
 function indexSections(pages) {
-  const { tokens } = pages.get(INDEX);
   const sections = [];
   const listed = new Set([INDEX]);
-  for (const [index, token] of tokens.entries()) {
-    if (token.type !== 'inline') continue;
-    const opening = tokens[index - 1];
-    const text = textOf(token);
-    if (opening.tag === 'h2')
-      sections.push({ text, url: `index.html#${opening.attrGet('id')}`, groups: [{ links: [] }] });
-    const groups = sections.at(-1)?.groups;
-    if (!groups || !['h3', 'td'].includes(opening.tag)) continue;
-    const links = linksOf(token, pages);
-    const isTopic = tokens[index - 2].type === 'tr_open' && links.length === 0;
-    if (opening.tag === 'h3' || isTopic) groups.push({ text, links: [] });
-    for (const link of links) {
-      if (!listed.has(link.path)) groups.at(-1).links.push(link);
-      listed.add(link.path);
+  const read = ({ tokens }) => {
+    for (const [index, token] of tokens.entries()) {
+      if (token.type !== 'inline') continue;
+      const opening = tokens[index - 1];
+      const text = textOf(token);
+      if (opening.tag === 'h2')
+        sections.push({ text, url: `index.html#${opening.attrGet('id')}`, groups: [{ links: [] }] });
+      const groups = sections.at(-1)?.groups;
+      if (!groups || !['p', 'td'].includes(opening.tag)) continue;
+      const links = linksOf(token, pages);
+      if (tokens[index - 2].type === 'tr_open' && links.length === 0) groups.push({ text, links: [] });
+      for (const link of links) {
+        if (!listed.has(link.path)) groups.at(-1).links.push(link);
+        listed.add(link.path);
+      }
+      if (links.some(({ path }) => path === REFERENCE_INDEX)) read(pages.get(REFERENCE_INDEX));
     }
-  }
+  };
+  read(pages.get(INDEX));
   return sections;
 }
 

@@ -2,17 +2,18 @@
 import { posix } from 'node:path';
 import { filesUnder } from '../setup/tree.mjs';
 import { markdown, textOf } from './markdown.mjs';
-import { exists, INDEX, isImage, readSource, urlOf } from './sources.mjs';
+import { exists, INDEX, isImage, REFERENCE_INDEX, readSource, urlOf } from './sources.mjs';
 
 const EXTERNAL = /^([a-z][\w+.-]*:|\/\/)/i;
 
 /**
  * Returns the `pages` by path, the `files` to copy, and the `problems`. A page's `parent` is the overview of its folder,
- * if the index lists one, and otherwise the first page that links to it.
+ * if an index lists one, and otherwise the first page that links to it.
  */
 export function collectPages(root, generated) {
   const pages = new Map();
   const files = new Set();
+  const listed = new Set();
   const problems = [];
   const add = (path, parent) => {
     const source = generated.has(path) ? { text: generated.get(path) } : readSource(root, path);
@@ -31,6 +32,7 @@ export function collectPages(root, generated) {
     else if (!pages.has(path)) add(path, page);
     if (anchor && !pages.get(path)?.headings.some(({ id }) => id === anchor)) return 'no such heading';
     token.meta = { path };
+    if ([INDEX, REFERENCE_INDEX].includes(page.path) && file) listed.add(path);
     if (file)
       token.attrSet(attributeOf(token), encodeURI(`${page.base}${urlOf(path)}${anchor ? `#${anchor}` : ''}`));
   };
@@ -45,7 +47,7 @@ export function collectPages(root, generated) {
   for (const page of pages.values()) {
     const folder = posix.dirname(page.path);
     const overview = pages.get(`${folder}.md`) ?? pages.get(`${folder}/README.md`);
-    if (overview?.parent?.path === INDEX && overview !== page && page.path !== INDEX) page.parent = overview;
+    if (listed.has(overview?.path) && overview !== page && page.path !== INDEX) page.parent = overview;
   }
   for (const path of filesUnder(root, 'docs'))
     if (path.endsWith('.md') && !pages.has(path)) problems.push(`${path}: no link leads here from ${INDEX}`);

@@ -14,7 +14,7 @@ const SUPPORTING = /\/Supporting-types\//;
 const WEIGHTS = [
   [SUPPORTING, 0.2],
   [/^docs\/api\/.*\/functions\//, 1],
-  [/^docs\/(api\/|decisions\/|README)/, 0.4],
+  [/^docs\/(api\/|decisions\/|(reference\/)?README)/, 0.4],
   [/^docs\/(guides|operations)\//, 1.3],
   [/^docs\/|^README/, 1],
   [/./, 0.4],

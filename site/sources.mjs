@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
 export const INDEX = 'docs/README.md';
+export const REFERENCE_INDEX = 'docs/reference/README.md';
 export const API = 'docs/api/';
 
 const UNLISTED = /^(\.|node_modules$|dist$)/;

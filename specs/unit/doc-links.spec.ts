@@ -55,13 +55,21 @@ test('every page under docs is reachable from the README', () => {
   expect(orphans).toEqual([]);
 });
 
-test('the index lists every guide, operations page and reference page', () => {
-  const listed = LINKS.filter(({ page }) => page === 'docs/README.md').map(({ target }) => target);
+test('the two indexes list every guide, operations page and reference page', () => {
+  const linksOf = (index: string) => LINKS.filter(({ page }) => page === index).map(({ target }) => target);
+  const listed = [...linksOf('docs/README.md'), ...linksOf('docs/reference/README.md')];
+  expect(listed).toContain('docs/reference/README.md');
   const pages = PAGES.filter((page) =>
     /^docs\/((guides|operations|reference)\/)?(?!README)[^/]+$/.test(page),
   );
   expect(pages).toContain('docs/guides/nats.md');
   expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+});
+
+test('the index fits two screens', () => {
+  const index = proseOf('docs/README.md');
+  expect(index.split('\n').length).toBeLessThanOrEqual(80);
+  expect(index.split(/\s+/).length).toBeLessThan(600);
 });
 
 test('the list of decisions has every decision under its title', () => {
