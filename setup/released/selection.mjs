@@ -20,7 +20,7 @@ export const CORRECTED = [
     reason: 'The repeat got TIMEOUT although the retried call had ended. It now gets the result.',
   })),
   {
-    name: '0.9.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
+    name: '0.10.0 specs/docs/guides/explore/1.spec.ts: only a paid booking is charged',
     reason: 'It fails with the release too: the guide shows a bug that explore must find.',
   },
   {
@@ -85,7 +85,7 @@ export const NOT_PUBLIC = [
   /: the documented example of startAgent /,
 ];
 
-/** Code blocks that print, but cannot run alone. */
+/** Code blocks that print or have a test, but cannot run alone. */
 export const ONLY_COMPILED = [
   // It uses names from elsewhere on its page.
   'docs/guides/history/2.ts',
@@ -95,6 +95,8 @@ export const ONLY_COMPILED = [
   'docs/guides/failures/src/orders.ts',
   'docs/guides/http/src/web.ts',
   'docs/guides/production/1.ts',
+  // It needs root, and the files of examples/chaos.
+  'specs/docs/guides/lab/1.spec.ts',
 ];
 
 /**
