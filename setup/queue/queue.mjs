@@ -8,6 +8,7 @@ import { inOrder, nextJob } from './schedule.mjs';
 const TICK_MS = 500;
 /** The recent CPU use of a job is its mean over this many ticks. */
 const RECENT_TICKS = 20;
+const MIN_MEASURED_SECONDS = 2;
 
 /** Calls `onResult` for each job that runs to its end. A job that a signal interrupts has no result. */
 export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
@@ -62,6 +63,8 @@ function measure({ job, started, startedAt, samples }) {
   samples.push(now);
   if (samples.length > RECENT_TICKS) samples.shift();
   const [oldest] = samples;
-  const recentCores = (now.cpuSeconds - oldest.cpuSeconds) / Math.max(1, now.seconds - oldest.seconds);
+  const seconds = now.seconds - oldest.seconds;
+  const recentCores =
+    seconds < MIN_MEASURED_SECONDS ? undefined : (now.cpuSeconds - oldest.cpuSeconds) / seconds;
   return { ...job, ...now, recentCores };
 }

@@ -4,6 +4,7 @@
 
 /** Real clusters miss their heartbeats when they compete for every core. */
 const REAL_SHARE = 0.8;
+const IDLE_SHARE = 0.9;
 /** This bounds the memory, and the number of clusters that can be busy at the same moment. */
 const REAL_JOBS_PER_CORE = 3;
 /** A job without a record is assumed to be long, so that it cannot delay the end. */
@@ -45,20 +46,22 @@ export function shardOf(jobs, costs, { index, count }) {
 
 /**
  * Returns the first of the ordered `waiting` jobs that may start beside `running`, if there is one. Real jobs fill
- * their share of the `cores`, by their records and by the `recentCores` of each. The others take what is left.
+ * their share of the `cores`. The others have a lower priority, and one more starts while a core is partly idle.
  */
 export function nextJob({ waiting, running, costs, cores }) {
   if (running.length === 0) return waiting[0];
   if (running.some(({ sort }) => sort === 'alone')) return undefined;
+  const recentOf = (jobs) => sum(jobs.map((job) => job.recentCores ?? coresOf(job, costs)));
   const real = running.filter(({ sort }) => sort === 'real');
-  const recorded = sum(real.map((job) => coresOf(job, costs)));
-  const recent = sum(real.map(({ recentCores = 0 }) => recentCores));
   const budget = REAL_SHARE * cores;
-  const hasRoom = real.length < REAL_JOBS_PER_CORE * cores && recent < budget;
-  const left = cores - Math.max(recorded, recent) - (running.length - real.length);
+  // A record is the mean of busy and idle phases, so the recent use counts as much.
+  const expected = (sum(real.map((job) => coresOf(job, costs))) + recentOf(real)) / 2;
+  const hasRoom = real.length < REAL_JOBS_PER_CORE * cores && recentOf(real) < budget;
+  const others = running.length - real.length;
+  const isIdle = others === 0 || (others < cores && recentOf(running) < IDLE_SHARE * cores);
   return waiting.find((job) => {
     if (job.sort === 'alone') return false;
-    if (job.sort !== 'real') return left > 0;
-    return real.length === 0 || (hasRoom && recorded + coresOf(job, costs) <= budget);
+    if (job.sort !== 'real') return isIdle;
+    return real.length === 0 || (hasRoom && expected + coresOf(job, costs) <= budget);
   });
 }

@@ -89,6 +89,7 @@ describe('the schedule', () => {
   test.each([
     ['the first job that fits in 1.6 cores', ['medium', 'light'], [job('heavy')], 'light'],
     ['no job while the recent use is high', ['light'], [job('light', { recentCores: 1.7 })], undefined],
+    ['a job while a heavy one is idle', ['medium'], [job('heavy', { recentCores: 0.1 })], 'medium'],
     ['no seventh real job', ['light'], Array(6).fill(job('light')), undefined],
     [
       'by the use of a job without a record',
