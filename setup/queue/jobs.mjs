@@ -4,7 +4,7 @@
 // - `memory` uses all the CPU time that it gets, and does not depend on the real time.
 // - `emulated` does the same, in a machine whose clock counts instructions.
 // - `real` runs servers or containers, and mostly waits.
-// - `alone` depends on real latency.
+// - `alone` depends on real latency, so no other real job runs beside it.
 
 const named = (words) => new RegExp(`^specs/(system|exclusive)/(${words.split(' ').join('|')})[.-]`);
 

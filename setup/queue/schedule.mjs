@@ -46,22 +46,23 @@ export function shardOf(jobs, costs, { index, count }) {
 
 /**
  * Returns the first of the ordered `waiting` jobs that may start beside `running`, if there is one. Real jobs fill
- * their share of the `cores`. The others have a lower priority, and one more starts while a core is partly idle.
+ * their share of the `cores`, and none runs beside a spec of latency. The others only get the CPU time that these leave,
+ * and one more starts while a core is partly idle.
  */
 export function nextJob({ waiting, running, costs, cores }) {
-  if (running.length === 0) return waiting[0];
-  if (running.some(({ sort }) => sort === 'alone')) return undefined;
   const recentOf = (jobs) => sum(jobs.map((job) => job.recentCores ?? coresOf(job, costs)));
   const real = running.filter(({ sort }) => sort === 'real');
   const budget = REAL_SHARE * cores;
   // A record is the mean of busy and idle phases, so the recent use counts as much.
   const expected = (sum(real.map((job) => coresOf(job, costs))) + recentOf(real)) / 2;
   const hasRoom = real.length < REAL_JOBS_PER_CORE * cores && recentOf(real) < budget;
-  const others = running.length - real.length;
+  const hasAlone = running.some(({ sort }) => sort === 'alone');
+  const others = running.length - real.length - Number(hasAlone);
   const isIdle = others === 0 || (others < cores && recentOf(running) < IDLE_SHARE * cores);
   return waiting.find((job) => {
-    if (job.sort === 'alone') return false;
-    if (job.sort !== 'real') return isIdle;
+    if (job.sort === 'memory' || job.sort === 'emulated') return isIdle;
+    if (hasAlone) return false;
+    if (job.sort === 'alone') return real.length === 0;
     return real.length === 0 || (hasRoom && expected + coresOf(job, costs) <= budget);
   });
 }

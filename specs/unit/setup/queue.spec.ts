@@ -99,8 +99,9 @@ describe('the schedule', () => {
     ],
     ['a simulation on what is left', ['heavy', 'sim'], [job('heavy')], 'sim'],
     ['no simulation when nothing is left', ['sim'], [job('heavy'), job('sim')], undefined],
-    ['nothing beside a spec of latency', ['light', 'sim'], [job('latency')], undefined],
-    ['no spec of latency beside another job', ['latency'], [job('light')], undefined],
+    ['no real job beside a spec of latency', ['light', 'latency'], [job('latency')], undefined],
+    ['a simulation on what a spec of latency leaves', ['light', 'sim'], [job('latency')], 'sim'],
+    ['no spec of latency beside a real job', ['latency'], [job('light')], undefined],
     ['a spec of latency on an idle machine', ['latency'], [], 'latency'],
   ])('admits %s', (_name, waiting, running, expected) => {
     expect(next(waiting, running)).toBe(expected);
