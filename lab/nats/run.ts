@@ -129,6 +129,16 @@ export class NatsRun {
     while (this.instances.length < this.settings.instances) await this.addInstance();
   }
 
+  /** Starts a failed program again, for a run that has no settler. On a busy computer, its first requests can time out. */
+  async restartFailed(): Promise<void> {
+    const failed = (): Instance | undefined =>
+      this.instances.find(({ process }) => process?.ending && !process.hasSucceeded && !process.wasKilled);
+    while (this.exits < 2 && (await this.waitFor(() => failed() !== undefined)) && !this.#isClosed) {
+      this.exits += 1;
+      failed()?.launch(this.settings);
+    }
+  }
+
   async addInstance(): Promise<Instance> {
     const name = this.instances.length > 0 ? `program ${this.instances.length + 1}` : 'program';
     const command = [...(this.outside?.trace?.prefix ?? []), ...this.settings.command];

@@ -47,6 +47,7 @@ export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Prom
     ? new NatsRun({ ...settings, buckets }, scope, { isControl: true })
     : undefined;
   await control?.start();
+  void control?.restartFailed();
   if (control && settings.parallel === 1) {
     await systemClock().sleep(settings.settleMs, settings.signal);
     await Promise.all(control.instances.map((instance) => instance.kill()));

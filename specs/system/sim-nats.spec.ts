@@ -42,6 +42,14 @@ test.concurrent.each(Object.keys(INPUTS))('passes the correct service %s', async
   expectPassed(await run({ command: service(name), ...INPUTS[name] }));
 });
 
+test.concurrent('learns the heartbeat of a service whose first start fails', async () => {
+  const failsOnce = ['sh', '-c', 'if mkdir "$0"; then exit 1; fi; exec "$@"', join(directory, 'started')];
+  const command = [...failsOnce, ...service('shipper')];
+  const report = await run({ command, messages, only: ['ack-lost:ORDERS:1'] });
+  expectPassed(report);
+  expect(report.notCompared).toContain('subject alive.*: written without any input');
+});
+
 test.concurrent.each([
   ['shipper', 'no-id', 'ack-lost:ORDERS:1', 'repeated-work'],
   ['shipper', 'no-id', 'redelivery:ORDERS:3', 'repeated-work'],
