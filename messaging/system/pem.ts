@@ -1,5 +1,6 @@
 // Reads PEM certificates and certificate requests.
 import { type KeyObject, X509Certificate } from 'node:crypto';
+import { computed } from './settled.ts';
 
 export interface ParsedRequest {
   readonly commonNames: readonly string[];
@@ -11,8 +12,7 @@ export interface ParsedRequest {
 export async function parseCertificateRequest(pem: string): Promise<ParsedRequest> {
   const [block] = blocksOf(pem);
   if (block?.type !== 'CERTIFICATE REQUEST') throw new Error('PEM block type must be CERTIFICATE REQUEST');
-  const { parsePkcs10 } = await import('./pkcs10.ts');
-  return parsePkcs10(block.der);
+  return computed(import('./pkcs10.ts').then(({ parsePkcs10 }) => parsePkcs10(block.der)));
 }
 
 /** The reason why the text is not a chain of certificates, if any. */

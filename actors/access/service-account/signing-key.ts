@@ -14,6 +14,7 @@ import {
   type View,
   writePlainRecord,
 } from '../../runtime/index.ts';
+import { withJose } from './jose.ts';
 
 export const ALGORITHM = 'ES256';
 export const SIGNING_KEY_RECORD = { plural: 'signingkeys', namespace: '', name: 'serviceaccounts' } as const;
@@ -61,11 +62,12 @@ export async function readSigningKey(
   const ids = `${stored.kid} ${stored.previous?.kid}`;
   const cached = imported.get(view);
   if (cached?.ids === ids) return cached.key;
-  const { importJWK } = await import('jose');
+  const importKey = (jwk: JWK): Promise<CryptoKey | Uint8Array> =>
+    withJose(({ importJWK }) => importJWK(jwk, ALGORITHM));
   const publicKeys = new Map<string, CryptoKey | Uint8Array>();
   for (const jwk of [stored, stored.previous])
-    if (jwk) publicKeys.set(jwk.kid!, await importJWK(publicHalf(jwk), ALGORITHM));
-  const privateKey = await importJWK({ ...publicHalf(stored), d: stored.d }, ALGORITHM);
+    if (jwk) publicKeys.set(jwk.kid!, await importKey(publicHalf(jwk)));
+  const privateKey = await importKey({ ...publicHalf(stored), d: stored.d });
   const key = { id: stored.kid!, privateKey, publicKeys };
   imported.set(view, { ids, key });
   return key;
@@ -88,10 +90,11 @@ export async function ensureSigningKey(host: TokenHost): Promise<SigningKey> {
 }
 
 /** The key comes from the system's generator, never from a cluster's seed. */
-export async function newSigningKey(): Promise<JWK> {
-  const { calculateJwkThumbprint, exportJWK, generateKeyPair } = await import('jose');
-  const jwk = await exportJWK((await generateKeyPair(ALGORITHM, { extractable: true })).privateKey);
-  return { ...jwk, kid: await calculateJwkThumbprint(jwk) };
+export function newSigningKey(): Promise<JWK> {
+  return withJose(async ({ calculateJwkThumbprint, exportJWK, generateKeyPair }) => {
+    const jwk = await exportJWK((await generateKeyPair(ALGORITHM, { extractable: true })).privateKey);
+    return { ...jwk, kid: await calculateJwkThumbprint(jwk) };
+  });
 }
 
 export function signingKeyRecord(key: StoredKey): RecordOf<'signingkeys'> {

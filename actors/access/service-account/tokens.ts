@@ -8,6 +8,7 @@ import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
+import { withJose } from './jose.ts';
 import { ALGORITHM, ensureSigningKey, keyIdOf, readSigningKey, type TokenHost } from './signing-key.ts';
 
 /** The issuer of all tokens, and the audience of those that the API accepts. */
@@ -43,7 +44,7 @@ export async function signToken(
   audiences: readonly string[],
   seconds?: number,
 ): Promise<string> {
-  const [{ SignJWT }, key] = await Promise.all([import('jose'), ensureSigningKey(host)]);
+  const key = await ensureSigningKey(host);
   const now = Math.floor(host.world.clock.now() / 1_000);
   const claims: Claims = {
     aud: [...audiences],
@@ -55,13 +56,15 @@ export async function signToken(
     nbf: now,
     sub: `system:serviceaccount:${binding.namespace}:${binding.serviceaccount.name}`,
   };
-  return new SignJWT(claims).setProtectedHeader({ alg: ALGORITHM, kid: key.id }).sign(key.privateKey);
+  return withJose(({ SignJWT }) =>
+    new SignJWT(claims).setProtectedHeader({ alg: ALGORITHM, kid: key.id }).sign(key.privateKey),
+  );
 }
 
 export async function issuerKeys(host: TokenHost): Promise<IssuerKeys> {
-  const [{ exportJWK }, { publicKeys }] = await Promise.all([import('jose'), ensureSigningKey(host)]);
+  const { publicKeys } = await ensureSigningKey(host);
   const keys = [...publicKeys].map(async ([kid, key]) => ({
-    ...(await exportJWK(key)),
+    ...(await withJose(({ exportJWK }) => exportJWK(key))),
     use: 'sig',
     kid,
     alg: ALGORITHM,
@@ -104,22 +107,24 @@ export async function currentObject(
 
 async function verifiedClaims(token: string, host: TokenHost): Promise<Claims> {
   const id = keyIdOf(token);
-  const [{ jwtVerify, errors }, key] = await Promise.all([import('jose'), readSigningKey(host, id)]);
+  const key = await readSigningKey(host, id);
   const publicKey = key?.publicKeys.get(id ?? key.id);
   if (!publicKey) throw invalid('invalid bearer token');
-  try {
-    const { payload } = await jwtVerify<Claims>(token, publicKey, {
-      algorithms: [ALGORITHM],
-      issuer: ISSUER,
-      clockTolerance: LEEWAY_SECONDS,
-      currentDate: new Date(host.world.clock.now()),
-    });
-    return payload;
-  } catch (error) {
-    throw invalid(
-      error instanceof errors.JWTExpired ? 'service account token has expired' : 'invalid bearer token',
-    );
-  }
+  return withJose(async ({ jwtVerify, errors }) => {
+    try {
+      const { payload } = await jwtVerify<Claims>(token, publicKey, {
+        algorithms: [ALGORITHM],
+        issuer: ISSUER,
+        clockTolerance: LEEWAY_SECONDS,
+        currentDate: new Date(host.world.clock.now()),
+      });
+      return payload;
+    } catch (error) {
+      throw invalid(
+        error instanceof errors.JWTExpired ? 'service account token has expired' : 'invalid bearer token',
+      );
+    }
+  });
 }
 
 async function checkExists(

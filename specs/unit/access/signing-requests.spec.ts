@@ -1,6 +1,6 @@
 // CertificateSigningRequests through the real gateway and signer, and the OpenID discovery of token keys.
 import 'reflect-metadata';
-import { KeyObject, webcrypto, X509Certificate } from 'node:crypto';
+import { KeyObject, pbkdf2, webcrypto, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
@@ -166,6 +166,21 @@ test('a denied request is deleted after an hour, and a pending one is kept', asy
   expect(await names()).toEqual(['denied', 'pending']);
   await virtual.advance('15s');
   expect(await names()).toEqual(['pending']);
+});
+
+test('virtual time stands still while a signature is made or checked', async () => {
+  await using virtual = await startCluster({ nodes: 0, time: 'virtual' });
+  const { object } = await newRequest('instant', 'CN=a');
+  await virtual.create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'bot' } });
+  const startedAt = virtual.clock.now();
+  // Every thread of the pool is busy, as on a loaded computer.
+  const busy = () => Array.from({ length: 4 }, () => pbkdf2('a', 'b', 100_000, 32, 'sha256', () => {}));
+  busy();
+  await virtual.create(object);
+  busy();
+  const account = { plural: 'serviceaccounts', namespace: 'default', name: 'bot' };
+  await virtual.raw.ask('token', account, { body: { spec: {} } });
+  expect(virtual.clock.now() - startedAt).toBeLessThan(100);
 });
 
 test('a ServiceAccount verifies its token with the published keys', async () => {
