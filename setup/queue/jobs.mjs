@@ -57,6 +57,7 @@ const ON_BOTH_CONTAINERDS = [
   'system/nested-mounts',
   'system/pod-hybrid-cgroups',
   'system/pod-volumes',
+  'system/runtime-containerd',
 ];
 /** These start on Debian 12's containerd. All but the demo also choose containerd 2 themselves. */
 const ON_DEBIANS_CONTAINERD = [

@@ -91,13 +91,15 @@ test(
   async () => {
     const real = await startRealRuntime();
     try {
-      const runtime = withLostSandboxRecovery(real.runtime, real.containerd.socket);
+      const runtime = withLostSandboxRecovery(real.runtime, real.containerd.socket, real.clock);
       const id = await runSleeper(real, 'forgotten');
       const { pid = 0 } = await runtime.containerStatus(id);
       const [sandbox] = await runtime.listPodSandbox();
       await deleteRuntimeState(real, sandbox!.id);
       const failure = { code: 'RUNTIME', message: expect.stringContaining(sandbox!.id) };
-      await expect(runtime.stopPodSandbox(sandbox!.id)).rejects.toMatchObject(failure);
+      // containerd 2 reports no error, and waits for the sandbox's exit.
+      if ((await runtime.version()).runtimeVersion.startsWith('1.'))
+        await expect(runtime.stopPodSandbox(sandbox!.id)).rejects.toMatchObject(failure);
       const removed = async () => {
         await runtime.stopPodSandbox(sandbox!.id);
         await runtime.removePodSandbox(sandbox!.id);

@@ -229,7 +229,11 @@ async function openRuntime(
   const direct = { cgroups: podCgroups(), pidsOf: cgroupPids };
   if (!isPrivate) return { ...direct, runtime: cri };
   const paths = containerdPaths(realNodePaths(directory).containerd);
-  const runtime = await withSyncedLayers(withLostSandboxRecovery(cri, socket), { paths, clock, trace });
+  const runtime = await withSyncedLayers(withLostSandboxRecovery(cri, socket, clock), {
+    paths,
+    clock,
+    trace,
+  });
   return { ...direct, runtime: inDocker() ? withReadOnlySources(runtime) : runtime };
 }
 

@@ -1,27 +1,45 @@
 // Recovers sandboxes that the private containerd can no longer stop. On an overloaded computer, deleting a task can
 // outlast containerd's timeout. The OCI runtime then has no such task while containerd still tracks it, and every later
-// stop fails. Killing the sandbox's shim makes containerd refresh its state, so the next attempt succeeds. This applies
-// only to sandboxes that are being stopped, and only to the private containerd.
+// stop fails, or on containerd 2 waits for an exit that never comes. Killing the sandbox's shim makes containerd refresh
+// its state, so that attempt or the next succeeds. This applies only to sandboxes that are being stopped, and only to
+// the private containerd.
+import { existsSync } from 'node:fs';
+import type { Clock } from '../../../../../messaging/ports.ts';
 import type { Runtime } from '../../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from '../processes.ts';
 
 /** The errors of crun and runc for an unknown task. */
 const UNKNOWN_TASK = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;
+/** Where crun and runc keep the state of each task, in the mount namespace of containerd. */
+const TASKS = '/run/containerd/runc/k8s.io';
+/** A stop that takes longer is checked for a lost task. */
+const SLOW_STOP_MS = 10_000;
 
-/** Wraps a runtime so that a stop that fails with an unknown task kills the shim, and the retry succeeds. */
-export function withLostSandboxRecovery(runtime: Runtime, socket: string): Runtime {
+/** Wraps a runtime so that the stop of a sandbox whose task is lost kills its shim. */
+export function withLostSandboxRecovery(runtime: Runtime, socket: string, clock: Clock): Runtime {
+  const shimsFor = (id: string): number[] => shimsOf(socket).filter((pid) => shimTask(pid) === id);
   return {
     ...runtime,
-    stopPodSandbox: (id) =>
-      runtime.stopPodSandbox(id).catch((error: Error) => {
-        if (UNKNOWN_TASK.test(error.message)) killSandbox(socket, id);
+    async stopPodSandbox(id) {
+      const check = clock.after(SLOW_STOP_MS, () => kill(shimsFor(id).filter((pid) => hasLostTask(pid, id))));
+      try {
+        await runtime.stopPodSandbox(id);
+      } catch (error) {
+        if (UNKNOWN_TASK.test((error as Error).message)) kill(shimsFor(id));
         throw error;
-      }),
+      } finally {
+        check.cancel();
+      }
+    },
   };
 }
 
-/** Kills the shim and its descendants, which containerd can no longer stop. */
-function killSandbox(socket: string, id: string): void {
-  const shims = shimsOf(socket).filter((pid) => shimTask(pid) === id);
+function hasLostTask(shim: number, id: string): boolean {
+  const tasks = `/proc/${shim}/root${TASKS}`;
+  return existsSync(tasks) && !existsSync(`${tasks}/${id}`);
+}
+
+/** Kills the shims and their descendants, which containerd can no longer stop. */
+function kill(shims: readonly number[]): void {
   for (const pid of withDescendants(shims)) signalProcess(pid, 'SIGKILL');
 }
