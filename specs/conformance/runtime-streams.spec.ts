@@ -122,12 +122,14 @@ describe.each(
   });
 
   test('exec with a TTY applies the terminal size and merges stderr into stdout', async () => {
-    const process = await exec(['sh', '-c', 'read x; stty size; echo got $x >&2'], {
-      tty: true,
-      stderr: false,
-    });
+    const process = await exec(
+      ['sh', '-c', 'read x; until stty size 2>/dev/null | grep .; do sleep 0.05; done; echo got $x >&2'],
+      {
+        tty: true,
+        stderr: false,
+      },
+    );
     process.resize({ columns: 101, rows: 41 });
-    await world.clock.sleep(300);
     await process.write(Buffer.from('hey\r'));
     const [output, error] = await Promise.all([text(process.stdout), text(process.stderr)]);
     expect(output).toMatch(/41 101\r\ngot hey\r\n$/);

@@ -289,6 +289,11 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
+  async function isContainerd2(): Promise<boolean> {
+    const { runtimeName, runtimeVersion } = await world.runtime.version();
+    return runtimeName === 'containerd' && /^v?2\./.test(runtimeVersion);
+  }
+
   test('kills the containers of a stopped sandbox', async () => {
     const { id, sandbox, config } = await run('obedient');
     const unstarted = await world.runtime.createContainer(
@@ -299,8 +304,12 @@ describe.each(
     await world.runtime.stopPodSandbox(sandbox);
     expect(await kindOf(world.runtime.startContainer(unstarted))).toBe('other');
     expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137 });
-    const next = world.runtime.createContainer(sandbox, container('sleeping', { attempt: 1 }), config);
-    expect(await kindOf(next)).toBe('notFound');
+    const create = () =>
+      world.runtime.createContainer(sandbox, container('sleeping', { attempt: 1 }), config);
+    // containerd 2 refuses only the start.
+    if (await isContainerd2())
+      expect(await kindOf(world.runtime.startContainer(await create()))).toBe('other');
+    else expect(await kindOf(create())).toBe('notFound');
     await world.runtime.removePodSandbox(sandbox);
     expect(await kindOf(world.runtime.containerStatus(id))).toBe('notFound');
   });
@@ -420,7 +429,11 @@ describe.each(
       pid: before.pid,
       startedAt: before.startedAt,
     });
-    expect(await waitUntilExited(shortLived.id)).toMatchObject({ exitCode: 0, reason: 'Completed' });
+    // At its start, containerd 2 deletes a task without processes, and its exit code with it.
+    const exit = (await isContainerd2())
+      ? { exitCode: 255, reason: 'Unknown' }
+      : { exitCode: 0, reason: 'Completed' };
+    expect(await waitUntilExited(shortLived.id)).toMatchObject(exit);
     const later = await run('failing');
     expect(await exitOf(later.id)).toMatchObject({ exitCode: 3 });
     for (const { sandbox } of [longRunning, shortLived, later]) await world.runtime.removePodSandbox(sandbox);

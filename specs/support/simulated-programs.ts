@@ -23,7 +23,11 @@ export const EXEC_PROGRAMS = {
     for await (const chunk of input) await write(chunk);
     return 0;
   },
-  'sh -c read x; stty size; echo got $x >&2': async ({ input, write, size }) => {
+  'sh -c read x; until stty size 2>/dev/null | grep .; do sleep 0.05; done; echo got $x >&2': async ({
+    input,
+    write,
+    size,
+  }) => {
     for await (const chunk of input) {
       const { rows, columns } = size()!;
       await write(chunk);

@@ -76,7 +76,11 @@ test('exec passes stdin until EOF, and returns the output and exit code', async 
 
 test('exec with a TTY receives the terminal size', async () => {
   const fixture = await running();
-  const command = ['sh', '-c', 'read x; stty size; echo got $x >&2'];
+  const command = [
+    'sh',
+    '-c',
+    'read x; until stty size 2>/dev/null | grep .; do sleep 0.05; done; echo got $x >&2',
+  ];
   const stream = await fixture.open('exec', { ...WEB, command, stdin: true, tty: true });
   await stream.write('resize', Buffer.from('{"columns":101,"rows":41}'));
   await fixture.clock.advance(1);
