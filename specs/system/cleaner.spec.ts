@@ -73,8 +73,10 @@ async function agedService(nats: any) {
       throw new Error([error, ...logged].join('\n'));
     });
     expect(await read()).toEqual(before);
-    const { subjects = {} } = (await manager.streams.info('troupe_dev_facts', { subjects_filter: '>' }))
-      .state;
+    // This stream has an election of its own, during which NATS drops the request.
+    const factsInfo = () =>
+      manager.streams.info('troupe_dev_facts', { subjects_filter: '>' }).catch(() => undefined);
+    const { subjects = {} } = (await until('the facts have a leader', factsInfo, WITHIN_MS)).state;
     const facts = Object.entries(subjects).filter(([subject]) => subject.includes('.stored.carts_'));
     expect(new Set(facts.map(([, count]) => count))).toEqual(new Set([1]));
     expect(await add()).toEqual(NAMES.map(() => 2));
