@@ -1,5 +1,5 @@
 // Runs jobs as the schedule admits them, until all have ended or a signal stops the run.
-import { availableParallelism } from 'node:os';
+import { availableParallelism, cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stopSignal } from '../run.mjs';
 import { startJob } from './run-job.mjs';
@@ -15,6 +15,7 @@ export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
   const waiting = inOrder(jobs, costs);
   const running = new Set();
   const cores = availableParallelism();
+  const busyCores = computerMeter();
   let failure;
   let wake = () => {};
   const start = (job) => {
@@ -40,7 +41,13 @@ export async function runQueue(jobs, { run, costs, isSerial, onResult }) {
     });
   try {
     while (waiting.length + running.size > 0 && !stopSignal() && !failure) {
-      const job = nextJob({ waiting, running: [...running].map(measure), costs, cores });
+      const job = nextJob({
+        waiting,
+        running: [...running].map(measure),
+        costs,
+        cores,
+        busyCores: busyCores(),
+      });
       if (job && !(isSerial && running.size > 0)) start(job);
       await pause();
     }
@@ -59,12 +66,26 @@ const isInterrupted = ({ isKilled }) => isKilled || stopSignal() !== undefined;
 /** Returns the job with what it has used so far. */
 function measure({ job, started, startedAt, samples }) {
   const now = { seconds: (performance.now() - startedAt) / 1_000, cpuSeconds: started.cpuSeconds() };
-  if (now.cpuSeconds === undefined) return job;
+  return now.cpuSeconds === undefined ? job : { ...job, ...now, recentCores: recentCores(samples, now) };
+}
+
+/** Returns a function that tells how many of the cores for this process have been busy recently. */
+function computerMeter() {
+  const samples = [];
+  return () => {
+    const all = cpus();
+    const busyMs = all.reduce(
+      (total, { times }) => total + times.user + times.nice + times.sys + times.irq,
+      0,
+    );
+    const now = { seconds: performance.now() / 1_000, cpuSeconds: busyMs / 1_000 };
+    return ((recentCores(samples, now) ?? 0) * availableParallelism()) / Math.max(1, all.length);
+  };
+}
+
+function recentCores(samples, now) {
   samples.push(now);
   if (samples.length > RECENT_TICKS) samples.shift();
-  const [oldest] = samples;
-  const seconds = now.seconds - oldest.seconds;
-  const recentCores =
-    seconds < MIN_MEASURED_SECONDS ? undefined : (now.cpuSeconds - oldest.cpuSeconds) / seconds;
-  return { ...job, ...now, recentCores };
+  const seconds = now.seconds - samples[0].seconds;
+  return seconds < MIN_MEASURED_SECONDS ? undefined : (now.cpuSeconds - samples[0].cpuSeconds) / seconds;
 }

@@ -14,8 +14,8 @@ import { newLogName } from './results.mjs';
 const JOB_TIMEOUT_MS = 60 * 60_000;
 /** Jest's timeouts only catch hangs. They are written for a spec that runs alone, and jobs share the cores. */
 const TIMEOUT_FACTOR = 5;
-/** Jobs that do not depend on the real time give way to the others. */
-const CPU_WEIGHTS = { memory: 0.25, emulated: 0.25, real: 1, alone: 20 };
+/** Jobs that do not depend on the real time give way to the others, but get enough to end their child processes. */
+const CPU_WEIGHTS = { memory: 0.5, emulated: 0.5, real: 1, alone: 4 };
 
 /**
  * Starts a job. Returns `{ended, kill, cpuSeconds}`, where `ended` resolves to its result. `run` has the `root` of the

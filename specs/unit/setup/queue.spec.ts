@@ -72,12 +72,13 @@ describe('the schedule', () => {
     sort: { sim: 'memory', latency: 'alone' }[id] ?? 'real',
     ...more,
   });
-  const next = (waiting: string[], running: object[]) =>
+  const next = (waiting: string[], running: object[], busyCores = 0) =>
     inNode('queue/schedule.mjs', 'nextJob', {
       waiting: waiting.map((id) => job(id)),
       running,
       costs,
       cores: 2,
+      busyCores,
     })?.id;
 
   test('starts the longest first, and those that run alone last', () => {
@@ -90,6 +91,7 @@ describe('the schedule', () => {
     ['the first job that fits in 1.6 cores', ['medium', 'light'], [job('heavy')], 'light'],
     ['no job while the recent use is high', ['light'], [job('light', { recentCores: 1.7 })], undefined],
     ['a job while a heavy one is idle', ['medium'], [job('heavy', { recentCores: 0.1 })], 'medium'],
+    ['no fourth job while three start', ['light'], Array(3).fill(job('light', { seconds: 1 })), undefined],
     ['no seventh real job', ['light'], Array(6).fill(job('light')), undefined],
     [
       'by the use of a job without a record',
@@ -105,6 +107,11 @@ describe('the schedule', () => {
     ['a spec of latency on an idle machine', ['latency'], [], 'latency'],
   ])('admits %s', (_name, waiting, running, expected) => {
     expect(next(waiting, running)).toBe(expected);
+  });
+
+  test('leaves other programs the cores that they use', () => {
+    const starved = [job('light', { recentCores: 0.1 })];
+    expect([0.5, 1.9].map((busyCores) => next(['light'], starved, busyCores))).toEqual(['light', undefined]);
   });
 });
 
