@@ -204,7 +204,9 @@ test('down erases the data of hostPath volumes only with --volumes, and never a 
   expect(await user.run('troupe down 2>&1')).toContain(
     'kept the data of hostPath volumes; erase with "troupe down --volumes"',
   );
-  expect(await user.run('troupe down --volumes 2>&1')).toContain('kept the mounted volume ');
+  const output = await user.run('troupe down --volumes 2>&1');
+  expect(output).toContain('kept the mounted volume ');
+  expect(output).toContain(`removed the container and the volume ${name}`);
   expect(await user.run('docker volume ls --quiet')).not.toContain(name);
   expect(await mounted()).toBe(before);
 });
