@@ -9,18 +9,8 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-
-export interface CertificateRequest {
-  readonly usage: 'authority' | 'server' | 'client';
-  readonly name: string;
-  readonly groups?: readonly string[];
-  /** A server's IP addresses and DNS names. */
-  readonly hosts?: readonly string[];
-  readonly now: number;
-  readonly validForMs: number;
-  /** How long before `now` it becomes valid. Default: the tolerated clock skew. */
-  readonly backdateMs?: number;
-}
+import { computed } from '../../messaging/system/settled.ts';
+import type { CertificateRequest } from './x509.ts';
 
 /** A certificate and its private key, as PEM. */
 export interface CertificateWithKey {
@@ -77,7 +67,6 @@ export async function signClientKey(
   request: Omit<CertificateRequest, 'usage' | 'hosts'>,
   publicKey: KeyObject,
 ): Promise<string> {
-  const { signCertificate } = await import('./x509.ts');
   const issuerKey = createPrivateKey(authority.key);
   return signCertificate({ ...request, usage: 'client' }, publicKey, issuerKey, authority.certificate);
 }
@@ -115,10 +104,13 @@ async function issue(
   authority?: CertificateWithKey,
   keys = newKeys(),
 ): Promise<CertificateWithKey> {
-  const { signCertificate } = await import('./x509.ts');
   const issuerKey = authority ? createPrivateKey(authority.key) : keys.privateKey;
   const certificate = await signCertificate(request, keys.publicKey, issuerKey, authority?.certificate);
   return { certificate, key: pemOf(keys.privateKey) };
+}
+
+function signCertificate(...args: Parameters<typeof import('./x509.ts').signCertificate>): Promise<string> {
+  return computed(import('./x509-with-polyfill.ts').then((x509) => x509.signCertificate(...args)));
 }
 
 function newKeys() {

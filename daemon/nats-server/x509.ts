@@ -1,6 +1,5 @@
-// Signs X.509 certificates with @peculiar/x509. Import this module lazily: the library is slow to load, and needs
-// the global Reflect metadata polyfill. It exports no type, because users' compilers could not resolve that import.
-import 'reflect-metadata';
+// Signs X.509 certificates with @peculiar/x509. The library is slow to load and needs a polyfill, so import this
+// module lazily, through x509-with-polyfill.ts.
 import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
@@ -19,12 +18,23 @@ import {
   X509CertificateGenerator,
 } from '@peculiar/x509';
 import ipaddr from 'ipaddr.js';
-import type { CertificateRequest } from './certificate.ts';
 import { CLOCK_SKEW_MS, splitCertificates } from './pem.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** RFC 5280's upper bound for a common name or an organization. */
 const MAX_NAME_LENGTH = 64;
+
+export interface CertificateRequest {
+  readonly usage: 'authority' | 'server' | 'client';
+  readonly name: string;
+  readonly groups?: readonly string[];
+  /** A server's IP addresses and DNS names. */
+  readonly hosts?: readonly string[];
+  readonly now: number;
+  readonly validForMs: number;
+  /** How long before `now` it becomes valid. Default: the tolerated clock skew. */
+  readonly backdateMs?: number;
+}
 
 /** Returns PEM. `issuer` is the authority's certificate; without it the result is self-signed. */
 export async function signCertificate(

@@ -1,6 +1,6 @@
 // Reads a PKCS #10 certificate request. The library is slow to load, so import this module on first use.
-// The library needs the Reflect metadata polyfill when it loads. Users' compilers could not resolve that import, so this
-// module exports no type.
+// The library needs the Reflect metadata polyfill when it loads. Users' compilers could not resolve that import, so
+// this module exports no type.
 import 'reflect-metadata';
 import { createPublicKey } from 'node:crypto';
 import { Pkcs10CertificateRequest } from '@peculiar/x509';

@@ -16,8 +16,8 @@ export async function settled(): Promise<void> {
 }
 
 /**
- * Makes simulated clocks stand still until `work` settles, so that a computation on another thread, such as a signature,
- * takes no simulated time. `work` must not wait for such a clock.
+ * Makes `settled` wait for `work`, so that a computation on another thread, such as a signature, takes no virtual time.
+ * `work` must not wait for a virtual clock.
  */
 export function computed<T>(work: Promise<T>): Promise<T> {
   const forget = (): void => void computations.delete(work);
