@@ -98,7 +98,7 @@ test(
       await deleteRuntimeState(real, sandbox!.id);
       const failure = { code: 'RUNTIME', message: expect.stringContaining(sandbox!.id) };
       // containerd 2 reports no error, and waits for the sandbox's exit.
-      if ((await runtime.version()).runtimeVersion.startsWith('1.'))
+      if (/^v?1\./.test((await runtime.version()).runtimeVersion))
         await expect(runtime.stopPodSandbox(sandbox!.id)).rejects.toMatchObject(failure);
       const removed = async () => {
         await runtime.stopPodSandbox(sandbox!.id);
