@@ -129,7 +129,7 @@ export class NatsRun {
     while (this.instances.length < this.settings.instances) await this.addInstance();
   }
 
-  /** Starts a failed program again, for a run that has no settler. On a busy computer, its first requests can time out. */
+  /** Restarts the failed program of a run without a settler. On a busy computer, its first requests can time out. */
   async restartFailed(): Promise<void> {
     const failed = (): Instance | undefined =>
       this.instances.find(({ process }) => process?.ending && !process.hasSucceeded && !process.wasKilled);

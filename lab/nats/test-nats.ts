@@ -47,7 +47,8 @@ export async function testNats(options: NatsTestOptions<NatsFaultSubtype>): Prom
     ? new NatsRun({ ...settings, buckets }, scope, { isControl: true })
     : undefined;
   await control?.start();
-  void control?.restartFailed();
+  // The other runs report a program that cannot be started.
+  control?.restartFailed().catch(() => {});
   if (control && settings.parallel === 1) {
     await systemClock().sleep(settings.settleMs, settings.signal);
     await Promise.all(control.instances.map((instance) => instance.kill()));
