@@ -7,7 +7,7 @@ export const INDEX = 'docs/README.md';
 export const REFERENCE_INDEX = 'docs/reference/README.md';
 export const API = 'docs/api/';
 
-const UNLISTED = /^(\.|node_modules$|dist$)/;
+const UNLISTED = /^(\.|node_modules$|dist$|out$)/;
 
 export const isImage = (path) => /\.(png|jpe?g|gif|svg|webp)$/.test(path);
 

@@ -10,9 +10,9 @@ const JEST_OPTIONS_WITH_VALUE = ['-t', '--testNamePattern', '--seed', '--testTim
 
 /**
  * Returns `{areas, filters, isFiltered, jestArgs, selectsTitles, shard, commit, isSerial, action}`. `action` is `run`,
- * `summary` or `record`.
+ * `summary` or `record`. Jest's options need a filter, unless the suite `isSelection` of a few files.
  */
-export function queueArguments(words) {
+export function queueArguments(words, { isSelection = false } = {}) {
   const options = { areas: [], filters: [], jestArgs: [], isSerial: false, action: 'run' };
   const rest = [...words];
   while (rest.length > 0) {
@@ -32,7 +32,7 @@ export function queueArguments(words) {
   }
   const [jestFlag] = options.jestArgs;
   const isFiltered = options.filters.length + options.areas.length > 0;
-  if (jestFlag !== undefined && (!isFiltered || options.action !== 'run'))
+  if (jestFlag !== undefined && ((!isFiltered && !isSelection) || options.action !== 'run'))
     throw new SetupProblem(
       `${jestFlag} would go to Jest, which needs a filter or an area beside it\n${USAGE}`,
     );

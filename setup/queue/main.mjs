@@ -105,7 +105,7 @@ async function lockOrRefuse(folder) {
 
 /** Runs the specs of `paths` that `npm test` leaves out, and keeps no result. */
 export function runSelection(root, words, build, { paths, variables }) {
-  const options = queueArguments(words);
+  const options = queueArguments(words, { isSelection: true });
   if (options.commit !== undefined || options.action !== 'run')
     throw new SetupProblem('only "npm run test:system" takes --commit, --summary and --record');
   const jobs = jobsIn(root, paths).filter(({ area }) => area !== VERSIONS_AREA);

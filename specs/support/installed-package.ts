@@ -91,7 +91,7 @@ async function installFromCheckout(work: string): Promise<string> {
 
 /** Copies the working tree, including uncommitted changes, without anything installed or built. */
 async function copySources(target: string): Promise<string> {
-  const excluded = ['.git', 'node_modules', 'dist', 'coverage'].map((name) => join(ROOT, name));
+  const excluded = ['.git', 'node_modules', 'dist', 'coverage', 'out'].map((name) => join(ROOT, name));
   await cp(ROOT, target, { recursive: true, filter: (path) => !excluded.includes(path) });
   return target;
 }

@@ -306,7 +306,7 @@ const DISABLED_SPECS: checks.Restriction = {
 
 function filesBelow(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
-    if (['node_modules', 'dist', '.git', 'coverage'].includes(entry.name)) return [];
+    if (['node_modules', 'dist', '.git', 'coverage', 'out'].includes(entry.name)) return [];
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
     return entry.isDirectory() ? filesBelow(path) : [path];
   });
