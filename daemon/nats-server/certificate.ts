@@ -110,7 +110,7 @@ async function issue(
 }
 
 function signCertificate(...args: Parameters<typeof import('./x509.ts').signCertificate>): Promise<string> {
-  return computed(import('./x509-with-polyfill.ts').then((x509) => x509.signCertificate(...args)));
+  return computed(import('./x509.ts').then((x509) => x509.signCertificate(...args)));
 }
 
 function newKeys() {

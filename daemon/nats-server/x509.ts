@@ -1,5 +1,8 @@
-// Signs X.509 certificates with @peculiar/x509. The library is slow to load and needs a polyfill, so import this
-// module lazily, through x509-with-polyfill.ts.
+// Signs X.509 certificates with @peculiar/x509. Import this module lazily: the library is slow to load.
+import * as polyfill from 'reflect-metadata';
+
+// The polyfill must load before these. A bare import of it would stay in the shipped types, where users lack it.
+
 import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
@@ -19,6 +22,8 @@ import {
 } from '@peculiar/x509';
 import ipaddr from 'ipaddr.js';
 import { CLOCK_SKEW_MS, splitCertificates } from './pem.ts';
+
+void polyfill;
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** RFC 5280's upper bound for a common name or an organization. */
