@@ -1,4 +1,5 @@
 // The kubeconfigs of a cluster: the administrator's, with a client certificate, and a user's, with a token.
+import { createPrivateKey } from 'node:crypto';
 import { stringify } from 'yaml';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { ApiCertificates } from './certificates.ts';
@@ -9,6 +10,8 @@ export function kubeconfigText(cluster: string, server: string, certificates: Ap
   const name = `troupe-${cluster}`;
   const user = `${name}-admin`;
   const base64 = (text: string) => Buffer.from(text).toString('base64');
+  // fabric8 reads a key's algorithm from its PEM label, and takes every PKCS #8 key for RSA.
+  const key = createPrivateKey(administrator.key).export({ type: 'sec1', format: 'pem' }) as string;
   return stringify(
     {
       apiVersion: 'v1',
@@ -21,7 +24,7 @@ export function kubeconfigText(cluster: string, server: string, certificates: Ap
           name: user,
           user: {
             'client-certificate-data': base64(administrator.certificate),
-            'client-key-data': base64(administrator.key),
+            'client-key-data': base64(key),
           },
         },
       ],

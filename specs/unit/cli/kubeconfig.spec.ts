@@ -1,5 +1,5 @@
 // How kubectl reaches a cluster: the output of `troupe kubeconfig`, and the Endpoints of the `kubernetes` Service.
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,6 +45,19 @@ test('the kubeconfig names the cluster and embeds certificates that its CA verif
   for (const name of ['kubernetes', 'kubernetes.default.svc', 'kubernetes.default.svc.cluster.local']) {
     expect(server.checkHost(name)).toBe(name);
   }
+});
+
+test('the key in the kubeconfig is in SEC 1 with a named curve, which fabric8 needs', async () => {
+  const certificates = await issueApiCertificates('secret', 'dev', [], NOW);
+  const { user } = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', certificates)).users[0];
+  const [label, ...lines] = atob(user['client-key-data']).trim().split('\n');
+  expect(label).toBe('-----BEGIN EC PRIVATE KEY-----');
+  // The version, the private value, the identifier of P-256 and the public key.
+  expect(Buffer.from(lines.slice(0, -1).join(''), 'base64').toString('hex')).toMatch(
+    /^30770201010420.{64}a00a06082a8648ce3d030107a144/,
+  );
+  const certificate = new X509Certificate(atob(user['client-certificate-data']));
+  expect(certificate.checkPrivateKey(createPrivateKey(atob(user['client-key-data'])))).toBe(true);
 });
 
 test('the CA is derived from the cluster keys, or else from a private secret on the first machine', () => {
