@@ -2,6 +2,7 @@
 // `/api/*` as a non-resource URL, so a path that the router could parse differently is rejected.
 import { type Attributes, selectedName, withOwnNamespace } from '../schemas/access/attributes.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { isWatch, selectorsOf } from './query.ts';
 
 const VERBS: Readonly<Record<string, string>> = { HEAD: 'get', POST: 'create', PUT: 'update' };
 /** A WebSocket opens with GET, but read access must not allow running commands. */
@@ -43,11 +44,7 @@ export function requestAttributes(method: string, path: string, query: URLSearch
   if (!name && verb === 'delete') target.verb = 'deletecollection';
   if (!name && verb === 'get') {
     target.verb = isWatch(query) ? 'watch' : 'list';
-    target.name = selectedName(query.get('fieldSelector'));
+    target.name = selectedName(selectorsOf(query).fieldSelector);
   }
   return withOwnNamespace(target);
-}
-
-export function isWatch(query: URLSearchParams): boolean {
-  return ['true', '1'].includes(query.get('watch')?.toLowerCase() ?? '');
 }

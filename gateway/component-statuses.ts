@@ -7,10 +7,10 @@ import { orThrow } from '../schemas/or-throw.ts';
 import { text } from '../schemas/scalars.ts';
 import { matches, matchesFields, parseFieldSelector, parseSelector } from '../schemas/selector.ts';
 import { list, struct } from '../schemas/shape.ts';
-import { isWatch } from './attributes.ts';
 import type { Checks } from './health.ts';
 import { representationFor } from './objects/representation.ts';
 import { methodNotAllowed } from './objects/target.ts';
+import { isWatch, selectorsOf } from './query.ts';
 import type { GatewayRequest } from './request.ts';
 import type { JsonResponse } from './responses.ts';
 
@@ -56,7 +56,7 @@ export const COMPONENT_STATUSES = {
 /** Responds with the named component, or with the list. Errors: `NOT_FOUND`, `BAD_REQUEST` for an invalid selector. */
 export function componentStatuses(checks: Checks, request: GatewayRequest, name?: string): JsonResponse {
   const { query } = request;
-  if (isWatch(query)) throw methodNotAllowed();
+  if (name === undefined && isWatch(query)) throw methodNotAllowed();
   const all = Object.entries(checks).map(
     ([check, isOk]): ComponentStatus => ({
       apiVersion: KIND.apiVersion,
@@ -71,8 +71,9 @@ export function componentStatuses(checks: Checks, request: GatewayRequest, name?
     if (!found) throw new TroupeError('NOT_FOUND', `componentstatuses "${name}" not found`);
     return { value: representation.object(found) };
   }
-  const labels = orThrow(parseSelector(query.get('labelSelector') ?? ''));
-  const fields = orThrow(parseFieldSelector(query.get('fieldSelector') ?? '', KIND));
+  const { labelSelector = '', fieldSelector = '' } = selectorsOf(query);
+  const labels = orThrow(parseSelector(labelSelector));
+  const fields = orThrow(parseFieldSelector(fieldSelector, KIND));
   const items = all.filter((one) => matches(labels, {}) && matchesFields(fields, one));
   return { value: representation.list({ metadata: {}, items }) };
 }

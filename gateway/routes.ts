@@ -22,6 +22,7 @@ import { openapiDocument, openapiIndex } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
+import { checkTimeout, isWatch } from './query.ts';
 import type { GatewayRequest } from './request.ts';
 import type { GatewayResponse } from './responses.ts';
 import { serveLogs } from './streams/index.ts';
@@ -100,15 +101,9 @@ export function createRoutes(
   return withProxies(world, aggregation, async (request) => {
     const route = router.find(request.method as (typeof METHODS)[number], request.path);
     if (!route) throw resourceNotFound();
-    checkTimeout(request.query.get('timeout'));
+    if (!isWatch(request.query)) checkTimeout(request.query);
     return (route.store as Route)(request, route.params);
   });
-}
-
-/** The parameter is a Go duration, or seconds. It is only validated, because a client enforces its own timeout. */
-function checkTimeout(timeout: string | null): void {
-  if (timeout && !/^[-+]?(\d+|((\d+(\.\d*)?|\.\d+)([nuµμm]?s|m|h))+)$/.test(timeout))
-    throw new TroupeError('BAD_REQUEST', 'invalid timeout specified in the request URL');
 }
 
 function addDiscoveryRoutes(

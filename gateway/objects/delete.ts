@@ -5,9 +5,9 @@ import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayLimits } from '../limits.ts';
+import { booleanParam, integerParam, listOptionsOf, textParam } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { booleanParam, listOptionsOf, wholeNumberParam } from './read.ts';
 import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 import { parseDryRunValues } from './write.ts';
@@ -23,6 +23,14 @@ const ORPHANS_BY_DEFAULT = ['jobs', 'replicationcontrollers'];
 const JOB_WARNING =
   'child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set ' +
   'propagationPolicy=Orphan to suppress this warning';
+
+interface DeleteOptions {
+  readonly dryRun?: unknown;
+  readonly gracePeriodSeconds?: number;
+  readonly propagationPolicy?: string;
+  readonly orphanDependents?: boolean;
+  readonly preconditions?: object;
+}
 
 interface DeleteRequest {
   readonly warnings: readonly string[];
@@ -87,24 +95,40 @@ function isTerminating({ metadata }: KubeObject): boolean {
   return (metadata.deletionGracePeriodSeconds ?? 0) > 0 || (metadata.finalizers ?? []).length > 0;
 }
 
-async function parseDeleteRequest(request: GatewayRequest, { plural }: ActorId): Promise<DeleteRequest> {
+async function parseDeleteRequest(
+  request: GatewayRequest,
+  { plural, name }: ActorId,
+): Promise<DeleteRequest> {
   const { query } = request;
-  const given = ((await request.body()) ?? {}) as { dryRun?: unknown; propagationPolicy?: string };
+  // For a collection, `resourceVersion` is an option of the list.
+  const given = ((await request.body()) ?? (name ? preconditionsIn(query) : {})) as DeleteOptions;
   if (typeof given !== 'object' || Array.isArray(given)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be DeleteOptions');
   }
   const { dryRun, ...rest } = given;
-  const propagation = query.get('propagationPolicy');
   const body = {
-    gracePeriodSeconds: wholeNumberParam(query, 'gracePeriodSeconds'),
-    ...(propagation && { propagationPolicy: propagation }),
-    orphanDependents: booleanParam(query, 'orphanDependents'),
+    gracePeriodSeconds: integerParam(query, 'gracePeriodSeconds'),
+    ...(!hasPolicy(rest) && {
+      propagationPolicy: textParam(query, 'propagationPolicy'),
+      orphanDependents: booleanParam(query, 'orphanDependents'),
+    }),
     ...rest,
   };
+  // As in Kubernetes, a negative grace period is one second.
+  if ((body.gracePeriodSeconds ?? 0) < 0) body.gracePeriodSeconds = 1;
   const isDry = parseDryRunValues([...query.getAll('dryRun'), dryRun ?? []].flat());
   const options = isDry ? ({ dryRun: true } as const) : {};
-  const hasPolicy = (body.propagationPolicy ?? body.orphanDependents ?? null) !== null;
-  if (hasPolicy || !ORPHANS_BY_DEFAULT.includes(plural)) return { body, options, warnings: [] };
+  if (hasPolicy(body) || !ORPHANS_BY_DEFAULT.includes(plural)) return { body, options, warnings: [] };
   const orphaning = { ...body, orphanDependents: undefined, propagationPolicy: 'Orphan' };
   return { body: orphaning, options, warnings: plural === 'jobs' ? [JOB_WARNING] : [] };
+}
+
+function hasPolicy({ propagationPolicy, orphanDependents }: DeleteOptions): boolean {
+  return (propagationPolicy ?? orphanDependents ?? null) !== null;
+}
+
+function preconditionsIn(query: URLSearchParams): DeleteOptions {
+  const uid = textParam(query, 'uid');
+  const resourceVersion = textParam(query, 'resourceVersion');
+  return uid || resourceVersion ? { preconditions: { uid, resourceVersion } } : {};
 }

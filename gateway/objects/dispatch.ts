@@ -1,8 +1,8 @@
 // Dispatches a request for objects to its handler, by method and path.
 
-import { isWatch } from '../attributes.ts';
 import { getLease, listLeases } from '../kubelet/lease-reads.ts';
 import { includesNodeLeases } from '../kubelet/node-leases.ts';
+import { isWatch } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { GatewayResponse } from '../responses.ts';
 import { deleteCollection, deleteObject } from './delete.ts';

@@ -2,9 +2,9 @@
 import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { booleanParam } from '../query.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { booleanParam } from './read.ts';
 import { requestedForm } from './representation.ts';
 import type { Target } from './target.ts';
 import { writeOptions, writeResultResponse } from './write.ts';

@@ -4,9 +4,9 @@
 import { encodeContinueToken, parseContinueToken } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
 import { encode, statusOf } from '../../messaging/envelope.ts';
-import type { Options } from '../../messaging/verb-options.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { listOptionsOf, resourceVersionOf } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
 import { type Representation, representationFor } from './representation.ts';
@@ -19,7 +19,7 @@ export async function getObject(
   request: GatewayRequest,
   { kind, id }: Target,
 ): Promise<JsonResponse> {
-  const resourceVersion = wholeNumberParam(request.query, 'resourceVersion');
+  const resourceVersion = resourceVersionOf(request.query);
   // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list request
   // therefore waits for that revision first.
   if (resourceVersion) await raw.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
@@ -79,43 +79,4 @@ function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Uint8Array
   const elements = arrays.map((array) => array.subarray(1, -1)).filter(({ length }) => length > 0);
   const separated = elements.flatMap((bytes) => [COMMA, bytes]).slice(1);
   return [empty.subarray(0, -2), ...separated, empty.subarray(-2)];
-}
-
-/** Errors: `BAD_REQUEST`. */
-export function listOptionsOf(query: URLSearchParams): Options {
-  return {
-    ...selectorsOf(query),
-    limit: wholeNumberParam(query, 'limit'),
-    continue: query.get('continue') || undefined,
-    resourceVersion: wholeNumberParam(query, 'resourceVersion'),
-    resourceVersionMatch: query.get('resourceVersionMatch') || undefined,
-  };
-}
-
-/** Parses a boolean query parameter in any case: the Python client sends `True`. Errors: `BAD_REQUEST`. */
-export function booleanParam(query: URLSearchParams, name: string): boolean | undefined {
-  const text = query.get(name);
-  if (!text) return undefined;
-  if (/^(true|false|1|0)$/i.test(text)) return /^(true|1)$/i.test(text);
-  throw new TroupeError(
-    'BAD_REQUEST',
-    `${name}: Invalid value: ${JSON.stringify(text)}: must be true or false`,
-  );
-}
-
-export function selectorsOf(query: URLSearchParams): { labelSelector?: string; fieldSelector?: string } {
-  const labelSelector = query.get('labelSelector') || undefined;
-  const fieldSelector = query.get('fieldSelector') || undefined;
-  return { labelSelector, fieldSelector };
-}
-
-/** Parses a query parameter that is a non-negative integer. Errors: `BAD_REQUEST`. */
-export function wholeNumberParam(query: URLSearchParams, name: string): number | undefined {
-  const text = query.get(name);
-  if (text === null || text === '') return undefined;
-  if (/^\d{1,16}$/.test(text)) return Number(text);
-  throw new TroupeError(
-    'BAD_REQUEST',
-    `${name}: Invalid value: ${JSON.stringify(text)}: must be a whole number`,
-  );
 }

@@ -6,6 +6,7 @@ import type { WatchEvent } from '../../client/index.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { textParam } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import { type TableOptions, tableOf } from './table.ts';
 
@@ -63,7 +64,7 @@ const METADATA: Representation = {
 };
 
 function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Representation {
-  const includeObject = (query.get('includeObject') ?? undefined) as TableOptions['includeObject'];
+  const includeObject = textParam(query, 'includeObject') as TableOptions['includeObject'];
   const toTable = (objects: readonly KubeObject[]) =>
     tableOf(kind, objects, { nowMs: clock.now(), includeObject });
   let isFirst = true;

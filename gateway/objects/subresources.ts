@@ -8,11 +8,12 @@ import { isPlainObject } from '../../schemas/json.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { applyPatch, PATCH_MEDIA_TYPES } from '../../schemas/patch/apply-patch.ts';
+import { booleanParam } from '../query.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
 import { APPLY, patchObject } from './patch.ts';
 import { handlePodSubresource, POD_SPEC_SUBRESOURCES } from './pod-subresources.ts';
-import { booleanParam, getObject } from './read.ts';
+import { getObject } from './read.ts';
 import { resourceNotFound, type Target } from './target.ts';
 import { parseDryRunValues, writeOptions, writeResultResponse } from './write.ts';
 

@@ -11,9 +11,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { watchLeases } from '../kubelet/lease-reads.ts';
 import { includesNodeLeases, type NodeLeases } from '../kubelet/node-leases.ts';
 import type { GatewayLimits } from '../limits.ts';
+import { booleanParam, integerParam, resourceVersionOf, selectorsOf } from '../query.ts';
 import type { GatewayRequest } from '../request.ts';
 import { type StreamingResponse, statusResponse } from '../responses.ts';
-import { booleanParam, selectorsOf, wholeNumberParam } from './read.ts';
 import { representationFor } from './representation.ts';
 import type { SharedWatches } from './shared-watches.ts';
 import type { Target } from './target.ts';
@@ -40,7 +40,7 @@ export async function watchObjects(
   const { kind, id } = target;
   const { clock, random, limits } = world;
   const { client, query, limiter } = request;
-  const seconds = wholeNumberParam(query, 'timeoutSeconds') ?? 0;
+  const seconds = integerParam(query, 'timeoutSeconds') ?? 0;
   const durationMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
   const allowsBookmarks = booleanParam(query, 'allowWatchBookmarks') ?? false;
   const representation = representationFor(request, kind);
@@ -105,7 +105,7 @@ interface WatchStart {
 }
 
 async function resolveWatchStart({ raw }: Client, id: ActorId, query: URLSearchParams): Promise<WatchStart> {
-  const revision = wholeNumberParam(query, 'resourceVersion');
+  const revision = resourceVersionOf(query);
   const sendInitialEvents = booleanParam(query, 'sendInitialEvents');
   const match = query.get('resourceVersionMatch');
   if (sendInitialEvents && match !== 'NotOlderThan') {

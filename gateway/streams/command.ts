@@ -3,8 +3,9 @@
 import type { ExecOptions, RemoteProcess } from '../../client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { booleanParam } from '../query.ts';
 import { parseTerminalSizes } from './sizes.ts';
-import { flagParam, type PodStreamRequest, podKeyOf } from './stream-request.ts';
+import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
 export type Output = 'stdout' | 'stderr';
 
@@ -29,8 +30,8 @@ export interface CommandStreams {
 
 /** Errors: `BAD_REQUEST`. */
 export function requestedStreams(query: URLSearchParams): CommandStreams {
-  const [stdin, stdout, stderr, tty] = ['stdin', 'stdout', 'stderr', 'tty'].map((name) =>
-    flagParam(query, name),
+  const [stdin, stdout, stderr, tty] = ['stdin', 'stdout', 'stderr', 'tty'].map(
+    (name) => booleanParam(query, name) ?? false,
   );
   if (!stdin && !stdout && !stderr) {
     throw new TroupeError('BAD_REQUEST', 'you must specify at least 1 of stdin, stdout, stderr');

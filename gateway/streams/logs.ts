@@ -3,9 +3,10 @@
 import { once } from 'node:events';
 import type { WebSocket } from 'ws';
 import type { LogOptions } from '../../client/index.ts';
+import { booleanParam, integerParam, textParam } from '../query.ts';
 import type { ServerResponse } from '../server.ts';
 import { keepAlive } from './keep-alive.ts';
-import { flagParam, integerParam, type PodStreamRequest, podKeyOf } from './stream-request.ts';
+import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 import type { StreamTransport } from './transport.ts';
 import type { Upgrade } from './upgrade.ts';
 import { NORMAL_CLOSURE } from './websocket-channels.ts';
@@ -65,12 +66,12 @@ function optionsOf(query: URLSearchParams): LogOptions {
   return {
     // Without a container name, the cluster picks the default or returns an error that lists the choices.
     container: query.get('container') ?? '',
-    follow: flagParam(query, 'follow'),
-    previous: flagParam(query, 'previous'),
-    timestamps: flagParam(query, 'timestamps'),
+    follow: booleanParam(query, 'follow'),
+    previous: booleanParam(query, 'previous'),
+    timestamps: booleanParam(query, 'timestamps'),
     tailLines: integerParam(query, 'tailLines'),
     sinceSeconds: integerParam(query, 'sinceSeconds'),
-    sinceTime: query.get('sinceTime') ?? undefined,
+    sinceTime: textParam(query, 'sinceTime'),
     limitBytes: integerParam(query, 'limitBytes'),
   };
 }

@@ -1,5 +1,6 @@
 // Counts an operator's requests and watch events, and decides which of them a run's fault hits. It does no I/O.
-import { isWatch, requestAttributes } from '../../gateway/attributes.ts';
+import { requestAttributes } from '../../gateway/attributes.ts';
+import { isWatch } from '../../gateway/query.ts';
 import { type OperatorFault, type OperatorFaultType, supersededKey, verbOf } from './faults.ts';
 
 const VERBS = ['create', 'update', 'patch', 'delete', 'deletecollection', 'list', 'watch'];

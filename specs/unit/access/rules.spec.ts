@@ -53,6 +53,8 @@ test.each([
   ['GET /api/v1/namespaces/a', 'get |namespaces||a|a'],
   ['PUT /api/v1/namespaces/a/finalize', 'update |namespaces|finalize|a|a'],
   ['PATCH /apis/apps/v1/namespaces/a/deployments/x/scale', 'patch apps|deployments|scale|a|x'],
+  ['GET /api/v1/pods?watch=yes&watch=0', 'watch |pods|||'],
+  ['GET /api/v1/pods?watch=False&watch=1', 'list |pods|||'],
   ['GET /api/v1/namespaces/a/pods/x/exec', 'create |pods|exec|a|x'],
   ['GET /api/v1/namespaces/a/pods/x/proxy/b%2Fc//d', 'get |pods|proxy|a|x'],
 ])('%s needs %s', (line, expected) => {

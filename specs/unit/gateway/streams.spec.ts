@@ -48,6 +48,13 @@ test('returns a whole log, and applies tailLines, limitBytes and timestamps', as
   );
 });
 
+test.each(['False', 'FALSE', '0', 'false&follow=true'])('%s is false in a log and in an exec', async (no) => {
+  const log = await gateway.request('GET', `${POD}/log?follow=${no}&previous=${no}&timestamps=${no}`);
+  expect(log.text).toBe('one\ntwo\nthree\n');
+  const command = new SocketCommand(gateway, `${SEVEN}&tty=${no}&stdin=${no}`);
+  expect(await command.ended()).toEqual(['out\n', 'err\n', expect.objectContaining(EXIT_7)]);
+});
+
 test('sends the response headers for a followed log before any new line is written', async () => {
   const following = await gateway.open('GET', `${POD}/log?follow=true&tailLines=0`);
   expect(following.statusCode).toBe(200);
