@@ -7,6 +7,7 @@ import { isWatch, selectorsOf } from './query.ts';
 const VERBS: Readonly<Record<string, string>> = { HEAD: 'get', POST: 'create', PUT: 'update' };
 /** A WebSocket opens with GET, but read access must not allow running commands. */
 const CONNECTIONS = ['exec', 'attach', 'portforward'];
+const STREAMS = [...CONNECTIONS, 'log', 'proxy'];
 
 /** Errors: `BAD_REQUEST`. */
 export function unescapeUrl(text: string): string {
@@ -15,6 +16,10 @@ export function unescapeUrl(text: string): string {
   } catch {
     throw new TroupeError('BAD_REQUEST', `invalid URL escape in ${JSON.stringify(text)}`);
   }
+}
+
+export function isLongRunning({ verb, subresource = '' }: Attributes): boolean {
+  return verb === 'watch' || STREAMS.includes(subresource);
 }
 
 /** Errors: `BAD_REQUEST` for an ambiguous path. */

@@ -7,21 +7,19 @@ import type { AccessCheck } from '../messaging/access.ts';
 import type { Attributes } from '../schemas/access/attributes.ts';
 import { ANONYMOUS, UNAUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { requestAttributes } from './attributes.ts';
+import { isLongRunning, requestAttributes } from './attributes.ts';
 import type { JsonResponse } from './responses.ts';
-import type { Duplex, IncomingMessage, ServerResponse } from './server.ts';
+import type { IncomingMessage, ServerResponse } from './server.ts';
 import { withoutWatchPath } from './watch-path.ts';
 
-const LONG_RUNNING = ['attach', 'exec', 'log', 'portforward', 'proxy'];
 const MAX_FORWARDED_ADDRESSES = 16;
 /** The client closed the connection before there was a response. */
 const CLIENT_CLOSED_REQUEST = 499;
 
-const audits = new WeakMap<IncomingMessage | Duplex, RequestAudit>();
+const audits = new WeakMap<IncomingMessage, RequestAudit>();
 
-/** The audit of a request, or of the socket of an upgrade request. */
-export function auditOf(key: IncomingMessage | Duplex): RequestAudit | undefined {
-  return audits.get(key);
+export function auditOf(request: IncomingMessage): RequestAudit | undefined {
+  return audits.get(request);
 }
 
 /**
@@ -31,28 +29,26 @@ export function auditOf(key: IncomingMessage | Duplex): RequestAudit | undefined
 export function audited(
   log: AuditLog | undefined,
   request: IncomingMessage,
-  response: ServerResponse | Duplex,
+  response: ServerResponse,
   serve: () => Promise<void>,
 ): Promise<void> {
   if (!log) return serve();
   const audit = log.begin(describeRequest(request));
   audits.set(request, audit);
-  if ('writeHead' in response) {
-    response.setHeader('Audit-Id', audit.id);
-    // Logs and proxies write their own headers.
-    const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
-    response.writeHead = (code: number, ...rest: unknown[]) => {
-      audit.responded(code);
-      return writeHead(code, ...rest);
-    };
-  } else audits.set(response, audit);
+  response.setHeader('Audit-Id', audit.id);
+  // Logs, proxies and upgrades write their own headers.
+  const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
+  response.writeHead = (code: number, ...rest: unknown[]) => {
+    audit.responded(code);
+    return writeHead(code, ...rest);
+  };
   return serve().finally(() => audit.complete(CLIENT_CLOSED_REQUEST));
 }
 
 /** Records a JSON response. Others are recorded when their headers are written. */
-export function auditResponse(key: IncomingMessage | Duplex, result: JsonResponse): void {
+export function auditResponse(request: IncomingMessage, result: JsonResponse): void {
   const { status = 200, value, json } = result;
-  auditOf(key)?.responded(status, {
+  auditOf(request)?.responded(status, {
     bytes: json?.reduce((sum, { length }) => sum + length, 0),
     read: () => (json ? JSON.parse(String(Buffer.concat(json))) : value),
   });
@@ -110,7 +106,7 @@ function describeRequest({ method = 'GET', url = '/', headers, socket }: Incomin
     uri: url,
     attributes,
     apiVersion: path.split('/')[path.startsWith('/apis/') ? 3 : 2],
-    isLongRunning: attributes.verb === 'watch' || LONG_RUNNING.includes(attributes.subresource ?? ''),
+    isLongRunning: isLongRunning(attributes),
     // Only the last address is not the client's own claim.
     sourceIPs: [...new Set(forwarded.filter((address) => address !== peer)), peer],
     userAgent: headers['user-agent'],

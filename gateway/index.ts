@@ -14,8 +14,8 @@ import { Aggregation } from './proxy/aggregation.ts';
 import { handleHttpRequest } from './request-handler.ts';
 import { createRoutes } from './routes.ts';
 import { listen, type Tls } from './server.ts';
+import { Upgrade } from './streams/index.ts';
 import { GatewayTelemetry } from './telemetry.ts';
-import { handleUpgrade } from './upgrades.ts';
 
 export type { Tls } from './server.ts';
 
@@ -84,21 +84,14 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       flowControl.connections.add(socket);
       flowControl.handshakes.add(socket, startTls);
     },
-    onRequest: (request, response) =>
-      telemetry.observe(request, response, (requestClient) =>
+    onRequest: (request, response, head) => {
+      const upgrade = head && new Upgrade(response, head, shutdown.signal);
+      return telemetry.observe(request, response, (requestClient) =>
         audited(audit, request, response, () =>
-          handleHttpRequest(request, response, { ...world, client: requestClient }),
+          handleHttpRequest(request, response, { ...world, client: requestClient }, upgrade),
         ),
-      ),
-    onUpgrade: (request, socket, head) =>
-      void audited(audit, request, socket, () =>
-        handleUpgrade(
-          { client, random, aggregation, flowControl, signal: shutdown.signal },
-          request,
-          socket,
-          head,
-        ),
-      ),
+      );
+    },
   });
   const host = address.includes(':') ? `[${address}]` : address;
   return {

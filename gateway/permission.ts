@@ -49,12 +49,16 @@ export function checkAccess(client: Client, check: AccessCheck): Promise<UserInf
 }
 
 /** Errors: `UNAUTHORIZED`, `FORBIDDEN`, `BAD_REQUEST`. */
-export async function authorizeRequest(client: Client, request: IncomingMessage): Promise<AuthorizedCaller> {
+export async function authorizeRequest(
+  client: Client,
+  request: IncomingMessage,
+  isUpgrade = false,
+): Promise<AuthorizedCaller> {
   if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) {
     auditAllowed(request, undefined);
     return { user: undefined, client };
   }
-  const { user, token } = credentialsOf(request);
+  const { user, token } = credentialsOf(request, isUpgrade);
   auditOf(request)?.authenticated(user);
   const impersonate = impersonatedUser(request);
   const ended = new AbortController();

@@ -1,5 +1,5 @@
-// Handles one HTTP request from its headers to the end of its response. An error becomes a Status response if no
-// headers were sent yet, and otherwise aborts the response. No error escapes to the process.
+// Handles one HTTP request from its headers to the end of its response, or of its upgraded connection. An error becomes
+// a Status response if no headers were sent yet, and otherwise aborts the response. No error escapes to the process.
 
 import type { Client } from '../client/index.ts';
 import { combineSignals } from '../client/signals.ts';
@@ -16,6 +16,7 @@ import { statusResponse, writeResponse } from './responses.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 import { http2StreamOf } from './server-http2.ts';
+import type { Upgrade } from './streams/index.ts';
 import { withoutWatchPath } from './watch-path.ts';
 
 export interface HandlerContext {
@@ -34,6 +35,7 @@ export async function handleHttpRequest(
   request: IncomingMessage,
   response: ServerResponse,
   world: HandlerContext,
+  upgrade?: Upgrade,
 ): Promise<void> {
   const { routes, clock, limits, trace } = world;
   // Most requests never need a signal, and creating and aborting one is costly.
@@ -44,11 +46,17 @@ export async function handleHttpRequest(
   };
   response.on('error', () => {});
   if (request.method === 'GET') request.url &&= withoutWatchPath(request.url);
-  const writeContext = { response, clock, limits, acceptEncoding: request.headers['accept-encoding'] };
+  const writeContext = {
+    response,
+    upgrade,
+    clock,
+    limits,
+    acceptEncoding: request.headers['accept-encoding'],
+  };
   let caller: AuthorizedCaller | undefined;
   let limiter: RequestLimiter | undefined;
   try {
-    caller = await authorizeRequest(world.client, request);
+    caller = await authorizeRequest(world.client, request, upgrade !== undefined);
     const { user, client, flow } = caller;
     if (user) {
       limiter = new RequestLimiter(world.flowControl, user, signal);
@@ -56,6 +64,7 @@ export async function handleHttpRequest(
     }
     const apiRequest = new GatewayRequest({
       request,
+      upgrade,
       user,
       client,
       limiter,

@@ -8,12 +8,15 @@ import { auditOf } from './audit.ts';
 import { decodeChecked } from './bodies/field-validation.ts';
 import type { RequestLimiter } from './flow-control.ts';
 import type { IncomingMessage } from './server.ts';
+import type { Upgrade } from './streams/index.ts';
 
 export class GatewayRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
+  /** Defined if the client asks to switch protocols. */
+  readonly upgrade: Upgrade | undefined;
   /** Undefined only for public paths. */
   readonly user: UserInfo | undefined;
   /** A client that attributes its writes to the user. */
@@ -32,6 +35,7 @@ export class GatewayRequest {
     this.path = path;
     this.query = query;
     this.headers = init.request.headers;
+    this.upgrade = init.upgrade;
     this.user = init.user;
     this.client = init.client;
     this.limiter = init.limiter;
@@ -65,6 +69,7 @@ export class GatewayRequest {
 
 export interface GatewayRequestInit {
   readonly request: IncomingMessage;
+  readonly upgrade?: Upgrade;
   readonly user: UserInfo | undefined;
   readonly client: Client;
   readonly limiter: RequestLimiter | undefined;

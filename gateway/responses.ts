@@ -2,6 +2,7 @@
 // written as a Kubernetes Status. A slow client cannot exhaust memory: it is disconnected after `limits.unreadMs`
 // without reading, or when more than `limits.unreadBytes` are buffered.
 
+import type { Writable } from 'node:stream';
 import { createGzip } from 'node:zlib';
 import { statusOf } from '../messaging/envelope.ts';
 import { isRefusal } from '../messaging/outcome.ts';
@@ -11,6 +12,9 @@ import { auditResponse } from './audit.ts';
 import type { RequestLimiter } from './flow-control.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { ServerResponse } from './server.ts';
+import { isWebSocket } from './streams/transport.ts';
+import type { Upgrade } from './streams/upgrade.ts';
+import { type BodyWriter, openWebSocketLines } from './streams/websocket-lines.ts';
 
 export type GatewayResponse = JsonResponse | TextResponse | StreamingResponse | RawResponse;
 
@@ -37,6 +41,8 @@ export interface TextResponse {
 /** A response whose body is streamed. */
 export interface StreamingResponse {
   readonly type: string;
+  /** Each line of the body is an event. A client that asks for a WebSocket gets it as a message. */
+  readonly hasEvents?: boolean;
   /** Resolves when the body is complete. If it throws, the response is aborted. */
   writeBody(stream: ResponseStream): Promise<void>;
 }
@@ -62,6 +68,7 @@ export interface ResponseStream {
 
 export interface WriteContext {
   readonly response: ServerResponse;
+  readonly upgrade?: Upgrade;
   readonly acceptEncoding: string | string[] | undefined;
   readonly clock: Clock;
   readonly limits: GatewayLimits;
@@ -78,14 +85,7 @@ const SMALL_BYTES = 16 * 1_024;
 export async function writeResponse(result: GatewayResponse, context: WriteContext): Promise<void> {
   const { response } = context;
   if ('writeRaw' in result) return result.writeRaw(response);
-  if ('writeBody' in result) {
-    response.writeHead(200, { 'Content-Type': result.type, 'Cache-Control': 'no-cache, private' });
-    response.flushHeaders();
-    response.on('drain', () => context.limiter?.setUnread(0));
-    await result.writeBody(responseStream(context));
-    response.end();
-    return;
-  }
+  if ('writeBody' in result) return writeStream(result, context);
   if ('text' in result) {
     const { status = 200, type = 'text/plain; charset=utf-8' } = result;
     response.writeHead(status, { 'Content-Type': type });
@@ -94,6 +94,19 @@ export async function writeResponse(result: GatewayResponse, context: WriteConte
   }
   auditResponse(response.req, result);
   await writeJson(result, context);
+}
+
+async function writeStream(result: StreamingResponse, context: WriteContext): Promise<void> {
+  const { response, upgrade, limiter } = context;
+  let body: BodyWriter = response;
+  if (result.hasEvents && upgrade && isWebSocket(upgrade.request)) body = await openWebSocketLines(upgrade);
+  else {
+    response.writeHead(200, { 'Content-Type': result.type, 'Cache-Control': 'no-cache, private' });
+    response.flushHeaders();
+  }
+  bufferOf(context).on('drain', () => limiter?.setUnread(0));
+  await result.writeBody(responseStream(context, body));
+  body.end();
 }
 
 async function writeJson(result: JsonResponse, context: WriteContext): Promise<void> {
@@ -113,7 +126,7 @@ async function writeJson(result: JsonResponse, context: WriteContext): Promise<v
   response.writeHead(status, Object.assign(fields, headers));
   if (bytes <= SMALL_BYTES) return void response.end(body.length === 1 ? body[0] : Buffer.concat(body));
   limiter?.setUnread(bytes);
-  const { send } = responseStream(context);
+  const { send } = responseStream(context, response);
   for (const part of body) await send(part);
   response.end();
 }
@@ -161,25 +174,32 @@ function warningOf(text: string): string {
   return `299 - "${plain.replace(/["\\]/g, '\\$&')}"`;
 }
 
-function responseStream({ response, clock, limits, limiter }: WriteContext): ResponseStream {
+/** Where unread bytes wait. Node.js tells the response of an upgrade request nothing about its socket's buffer. */
+function bufferOf({ response, upgrade }: WriteContext): Writable {
+  return upgrade?.socket ?? response;
+}
+
+function responseStream(context: WriteContext, body: BodyWriter): ResponseStream {
+  const { clock, limits, limiter } = context;
+  const buffer = bufferOf(context);
   const put = (chunk: string | Uint8Array): boolean => {
-    if (response.destroyed || response.writableEnded) throw streamBroken('the client disconnected');
-    return response.write(chunk);
+    if (buffer.destroyed || buffer.writableEnded) throw streamBroken('the client disconnected');
+    return body.write(chunk);
   };
   // Without the cork, the bytes would be encrypted and sent only after the pacer has measured the write.
   const putNow = (chunk: string | Uint8Array): boolean => {
-    response.cork();
+    buffer.cork();
     try {
       put(chunk);
     } finally {
-      response.uncork();
+      buffer.uncork();
     }
-    return !response.writableNeedDrain;
+    return !buffer.writableNeedDrain;
   };
   const sendChunk = async (chunk: string | Uint8Array) => {
     const isLarge = limiter && chunk.length > SMALL_BYTES;
     const hasRoom = isLarge ? await limiter.pace(() => putNow(chunk)) : put(chunk);
-    if (!hasRoom && response.writableNeedDrain) await drained(response, clock, limits.unreadMs);
+    if (!hasRoom && buffer.writableNeedDrain) await drained(buffer, clock, limits.unreadMs);
   };
   return {
     async send(chunk) {
@@ -194,7 +214,7 @@ function responseStream({ response, clock, limits, limiter }: WriteContext): Res
     push(chunk) {
       if (typeof chunk === 'string') put(chunk);
       else putNow(chunk);
-      const unread = response.writableLength;
+      const unread = buffer.writableLength;
       if (unread > limits.unreadBytes || limiter?.setUnread(unread) === false)
         throw streamBroken('the client is not reading the response');
     },
@@ -202,12 +222,12 @@ function responseStream({ response, clock, limits, limiter }: WriteContext): Res
 }
 
 /** Resolves when the buffer drains or the connection closes. After a close, the next write throws. */
-function drained(response: ServerResponse, clock: Clock, withinMs: number): Promise<void> {
+function drained(buffer: Writable, clock: Clock, withinMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const cleanup = () => {
       timer.cancel();
-      response.off('drain', done);
-      response.off('close', done);
+      buffer.off('drain', done);
+      buffer.off('close', done);
     };
     const done = () => {
       cleanup();
@@ -217,8 +237,8 @@ function drained(response: ServerResponse, clock: Clock, withinMs: number): Prom
       cleanup();
       reject(streamBroken('the client is not reading the response'));
     });
-    response.on('drain', done);
-    response.on('close', done);
+    buffer.on('drain', done);
+    buffer.on('close', done);
   });
 }
 

@@ -25,7 +25,7 @@ import { withProxies } from './proxy/routes.ts';
 import { checkTimeout, isWatch } from './query.ts';
 import type { GatewayRequest } from './request.ts';
 import type { GatewayResponse } from './responses.ts';
-import { serveLogs } from './streams/index.ts';
+import { serveLogs, serveUpgrade } from './streams/index.ts';
 import type { GatewayTelemetry } from './telemetry.ts';
 
 type Route = (request: GatewayRequest, params: PathParams) => Promise<GatewayResponse> | GatewayResponse;
@@ -34,6 +34,7 @@ type Route = (request: GatewayRequest, params: PathParams) => Promise<GatewayRes
 export type Routes = (request: GatewayRequest) => Promise<GatewayResponse>;
 
 const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
+const POD_CONNECTION = /^\/api\/v1\/namespaces\/[^/]+\/pods\/[^/]+\/(exec|attach|portforward)\/?$/;
 /** The longest Kubernetes name, with every character percent-encoded. */
 const MAX_PARAM_LENGTH = 3 * 253;
 
@@ -80,17 +81,9 @@ export function createRoutes(
     handleBinding(request, namespace!),
   );
   const pod = '/api/v1/namespaces/:namespace/pods/:name';
-  only('GET', `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
-    writeRaw: (response) => {
-      const { client } = world;
-      return serveLogs({ client, namespace: namespace!, name: name!, verb: 'log', query, signal }, response);
-    },
-  }));
-  for (const part of ['exec', 'attach', 'portforward']) {
-    on(['GET', 'POST'], `${pod}/${part}`, () => {
-      throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
-    });
-  }
+  only('GET', `${pod}/log`, podStreamRoute(world, 'log'));
+  for (const verb of ['exec', 'attach', 'portforward'])
+    on(['GET', 'POST'], `${pod}/${verb}`, podStreamRoute(world, verb));
   for (const path of pathsBelow('/apis/metrics.k8s.io/v1beta1').filter((one) => !one.endsWith(':part'))) {
     on(['GET'], path, (request, params) => handleMetrics(world.client, request, params));
   }
@@ -100,10 +93,21 @@ export function createRoutes(
   }
   return withProxies(world, aggregation, async (request) => {
     const route = router.find(request.method as (typeof METHODS)[number], request.path);
-    if (!route) throw resourceNotFound();
+    // The body of an upgrade request is not read, so it must not reach a route that writes.
+    const isWrite = request.upgrade && request.method !== 'GET' && !POD_CONNECTION.test(request.path);
+    if (!route || isWrite) throw resourceNotFound();
     if (!isWatch(request.query)) checkTimeout(request.query);
     return (route.store as Route)(request, route.params);
   });
+}
+
+function podStreamRoute(world: WatchWorld, verb: string): Route {
+  return ({ client, query, signal, upgrade }, { namespace, name }) => {
+    const stream = { client, namespace: namespace!, name: name!, verb, query, signal };
+    if (upgrade) return { writeRaw: () => serveUpgrade(stream, upgrade) };
+    if (verb !== 'log') throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
+    return { writeRaw: (response) => serveLogs({ ...stream, client: world.client }, response) };
+  };
 }
 
 function addDiscoveryRoutes(

@@ -1,7 +1,7 @@
 // The gateway's HTTPS server: sockets, their limits and graceful shutdown. It does not interpret requests. It offers
 // HTTP/1.1, and HTTP/2, whose pings let a client notice that its watch has lost the server.
 import { constants } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -41,10 +41,11 @@ export interface ServerOptions {
   readonly limits: GatewayLimits;
   /** Called for each TCP connection. Its TLS handshake begins with `startTls`. */
   readonly onConnection: (socket: Socket, startTls: () => void) => void;
-  /** Must not reject. */
-  readonly onRequest: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
-  /** The handler must close the socket. */
-  readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
+  /**
+   * Must not reject. Only an upgrade request has a `head`, the bytes that followed its headers. Its handler either ends
+   * the response, or takes over the response's socket and closes it.
+   */
+  readonly onRequest: (request: IncomingMessage, response: ServerResponse, head?: Buffer) => Promise<void>;
 }
 
 export interface HttpsServer {
@@ -57,7 +58,7 @@ export interface HttpsServer {
 
 /** Errors: `SETUP` if it cannot listen on the address. */
 export async function listen(options: ServerOptions): Promise<HttpsServer> {
-  const { address, port, tls, clock, limits, trace, onRequest, onUpgrade } = options;
+  const { address, port, tls, clock, limits, trace, onRequest } = options;
   const server = createServer({
     ...contextOf(tls),
     // A client without a valid certificate is rejected over HTTP instead of TLS, so that tools can show the error.
@@ -80,11 +81,11 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
   const sockets = new Set<TLSSocket>();
   const clients = new ClientCertificates(tls);
   const inFlight = new InFlightResponses();
-  const serve: ServerOptions['onRequest'] = (request, response) => {
+  const serve: ServerOptions['onRequest'] = (request, response, head) => {
     inFlight.add(response);
     clients.checkExpiry(request);
     clients.warn(request, response);
-    return onRequest(request, response);
+    return onRequest(request, response, head);
   };
   const http2 = new Http2Connections({ clock, limits, onRequest: serve });
   const http1 = server.listeners('secureConnection');
@@ -99,9 +100,9 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
   server.on('upgrade', (request, socket, head) => {
     // The client can disconnect before the handler has added an error listener.
     socket.on('error', () => {});
-    inFlight.add(socket);
-    clients.checkExpiry(request);
-    onUpgrade(request, socket, head);
+    const response = upgradeResponse(request, socket as Socket);
+    if (response) void serve(request, response, head);
+    else socket.destroy();
   });
   server.on('tlsClientError', (error) => trace.log('debug', 'no TLS connection', { message: error.message }));
   await bind(server, address, port);
@@ -113,6 +114,18 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     },
     close: () => shutDown(server, http2, sockets, inFlight, options),
   };
+}
+
+/** The last response of a connection. Undefined if the client has not waited for the response before it. */
+function upgradeResponse(request: IncomingMessage, socket: Socket): ServerResponse | undefined {
+  const response = new ServerResponse(request);
+  response.shouldKeepAlive = false;
+  try {
+    response.assignSocket(socket);
+  } catch {
+    return undefined;
+  }
+  return response.once('finish', () => socket.end(() => socket.destroy()));
 }
 
 /** A TLS server wraps each TCP connection in its own `connection` listener, with the bytes received so far. */
@@ -147,13 +160,13 @@ function bind(server: Server, address: string, port: number): Promise<void> {
   });
 }
 
-/** Tracks the responses and upgraded sockets that are in flight. */
+/** Tracks the responses that are in flight. That of an upgrade closes with its socket. */
 class InFlightResponses {
-  private readonly responses = new Set<ServerResponse | Duplex>();
+  private readonly responses = new Set<ServerResponse>();
   private readonly idle = new AbortController();
   private isDraining = false;
 
-  add(exchange: ServerResponse | Duplex): void {
+  add(exchange: ServerResponse): void {
     this.responses.add(exchange);
     exchange.once('close', () => {
       this.responses.delete(exchange);

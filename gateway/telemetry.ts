@@ -8,7 +8,7 @@ import { METRICS_TYPE, RequestMetrics, single } from '../messaging/telemetry/met
 import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { BUILT_IN } from '../schemas/kinds.ts';
-import { requestAttributes } from './attributes.ts';
+import { isLongRunning, requestAttributes } from './attributes.ts';
 import type { PathParams } from './objects/target.ts';
 import { type GatewayRequest, splitUrl } from './request.ts';
 import type { GatewayResponse } from './responses.ts';
@@ -128,12 +128,11 @@ function requestLabels(request: IncomingMessage, code: number): RequestLabels {
   const { path, query } = splitUrl(request);
   try {
     const target = requestAttributes(request.method ?? 'GET', path, query);
-    const { resource = '', subresource } = target;
+    const { resource = '' } = target;
     const isNamed =
-      (code >= 200 && code < 300) || (code !== 401 && BUILT_IN.find(resource)?.plural === resource);
+      (code > 100 && code < 300) || (code !== 401 && BUILT_IN.find(resource)?.plural === resource);
     const verb = [...READS, ...WRITES].includes(target.verb) ? target.verb : 'other';
-    const isStream = verb === 'watch' || subresource === 'log' || subresource === 'proxy';
-    return { verb, resource: isNamed ? resource : '', isStream };
+    return { verb, resource: isNamed ? resource : '', isStream: isLongRunning(target) };
   } catch {
     return { verb: 'other', resource: '', isStream: false };
   }

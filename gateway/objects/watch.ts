@@ -55,6 +55,7 @@ export async function watchObjects(
     start.derived = await world.nodeLeases.list(selectorsOf(query), request.signal);
   return {
     type: 'application/json;stream=watch',
+    hasEvents: true,
     async writeBody(stream) {
       const stopped = new AbortController();
       const stop = () => stopped.abort(ABORTED);

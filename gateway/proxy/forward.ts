@@ -5,9 +5,9 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { type HttpRequest, type HttpTarget, openRequest } from '../../messaging/system/http.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { auditOf } from '../audit.ts';
 import type { Duplex, IncomingMessage, ServerResponse } from '../server.ts';
 import { http2StreamOf } from '../server-http2.ts';
+import type { Upgrade } from '../streams/index.ts';
 import { rewriteLinks } from './rewrite-links.ts';
 
 type Headers = HttpRequest['headers'];
@@ -59,10 +59,11 @@ export async function forward(
  */
 export async function forwardUpgrade(
   upstream: Upstream,
-  request: IncomingMessage,
-  socket: Duplex,
+  upgrade: Upgrade,
   signal: AbortSignal,
 ): Promise<void> {
+  const { request, socket, head } = upgrade;
+  socket.unshift(head);
   const headers = { ...upstream.headers, connection: 'Upgrade', upgrade: request.headers.upgrade };
   const sent = open({ ...upstream, headers }, request, signal).end();
   socket.once('close', () => sent.destroy());
@@ -73,7 +74,7 @@ export async function forwardUpgrade(
   const lines = Object.entries(shown).flatMap(([name, value = []]) =>
     [value].flat().map((one) => `${name}: ${one}\r\n`),
   );
-  auditOf(socket)?.responded(reply.statusCode!);
+  upgrade.takeOver(reply.statusCode!);
   socket.write(`HTTP/1.1 ${reply.statusCode} ${reply.statusMessage}\r\n${lines.join('')}\r\n`);
   if (upgraded) socket.pipe(upgraded);
   await pipeline(upgraded ?? reply, socket, { signal }).catch(() => {});

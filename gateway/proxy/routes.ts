@@ -5,18 +5,21 @@ import type { GatewayRequest } from '../request.ts';
 import type { GatewayResponse } from '../responses.ts';
 import type { Routes } from '../routes.ts';
 import type { Aggregation } from './aggregation.ts';
-import { forward, type Upstream } from './forward.ts';
+import { forward, forwardUpgrade, type Upstream } from './forward.ts';
 import { PROXY_PATH, type ProxyWorld, proxyUpstream } from './subresource.ts';
 
 /** APIServices are consulted only for a path that `local` does not serve. */
 export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: Routes): Routes {
   return async (request) => {
-    const { path, user, client } = request;
+    const { path, user, client, upgrade } = request;
     const proxyTo = (upstream: Upstream): GatewayResponse => ({
-      writeRaw: (response) => forward(upstream, response, request.signal),
+      writeRaw: (response) =>
+        upgrade
+          ? forwardUpgrade(upstream, upgrade, request.signal)
+          : forward(upstream, response, request.signal),
     });
-    if (PROXY_PATH.test(path) && !PROXY_PATH.exec(path)![5] && ['GET', 'HEAD'].includes(request.method))
-      return redirectToRoot(request);
+    const mayRedirect = !upgrade && ['GET', 'HEAD'].includes(request.method);
+    if (mayRedirect && PROXY_PATH.test(path) && !PROXY_PATH.exec(path)![5]) return redirectToRoot(request);
     if (PROXY_PATH.test(path))
       return proxyTo(await proxyUpstream({ ...world, client }, path, request.signal));
     try {

@@ -1,5 +1,5 @@
-// Pod streams for Kubernetes clients: logs over HTTP, and exec, attach and port-forward over upgraded connections.
+// Streams for Kubernetes clients: logs, exec, attach and port-forward, and the upgraded connections that carry them.
 
 export { serveLogs } from './logs.ts';
 export { serveUpgrade } from './serve-upgrade.ts';
-export { refuseUpgrade } from './upgrade.ts';
+export { Upgrade } from './upgrade.ts';

@@ -16,6 +16,8 @@ export const STREAM_LIMITS = {
    * message.
    */
   messageBytes: 32 * 1024 * 1024,
+  /** The maximum size of a message from the client of a watch, which is discarded. */
+  watchMessageBytes: 64 * 1024,
   /** The ports of one plain WebSocket. Each takes two channels, and a base64 channel must be an ASCII character. */
   webSocketPorts: 40,
 } as const;

@@ -50,8 +50,15 @@ export async function serveWebSocketLogs(
     });
     return opening;
   };
-  const onOpen = () => void open().catch((error) => upgrade.fail(error));
-  for await (const bytes of client.logs(podKeyOf(request), { ...optionsOf(query), signal, onOpen })) {
+  // A failed handshake ends the log, and the last `open` then throws its error.
+  const failed = new AbortController();
+  const onOpen = () => void open().catch(() => failed.abort());
+  const reading = AbortSignal.any([signal, failed.signal]);
+  for await (const bytes of client.logs(podKeyOf(request), {
+    ...optionsOf(query),
+    signal: reading,
+    onOpen,
+  })) {
     const socket = await open();
     const message = protocol.startsWith('base64.') ? Buffer.from(bytes).toString('base64') : bytes;
     await new Promise((resolve) => socket.send(message, resolve));

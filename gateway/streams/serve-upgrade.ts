@@ -3,8 +3,6 @@
 
 import { createWebSocketStream } from 'ws';
 import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
-import { combineSignals } from '../../client/signals.ts';
-import type { IncomingMessage, TLSSocket } from '../server.ts';
 import { relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive } from './keep-alive.ts';
 import { serveWebSocketLogs } from './logs.ts';
@@ -12,30 +10,19 @@ import { PortForwards } from './port-forward.ts';
 import { SpdyCommandClient } from './spdy-command-client.ts';
 import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 import { negotiateTransport, type StreamTransport, TUNNELED_SPDY } from './transport.ts';
-import { Upgrade } from './upgrade.ts';
+import type { Upgrade } from './upgrade.ts';
 import { WebSocketCommandClient } from './websocket-command-client.ts';
 import { forwardPorts, requestedPorts } from './websocket-ports.ts';
 
-/** Resolves when the connection has closed. Never throws. */
-export async function serveUpgrade(
-  streamRequest: PodStreamRequest,
-  request: IncomingMessage,
-  socket: TLSSocket,
-  head: Buffer,
-): Promise<void> {
-  const disconnected = new AbortController();
-  socket.once('close', () => disconnected.abort());
-  if (socket.destroyed) disconnected.abort();
-  const combined = combineSignals(disconnected.signal, streamRequest.signal);
-  const upgrade = new Upgrade(request, socket, head);
+/** Resolves when the stream has ended. Throws only before the protocol switch. A later error closes the connection. */
+export async function serveUpgrade(streamRequest: PodStreamRequest, upgrade: Upgrade): Promise<void> {
   try {
-    const transport = negotiateTransport(request, streamRequest.verb);
+    const transport = negotiateTransport(upgrade.request, streamRequest.verb);
     const serve = { portforward: servePorts, log: serveWebSocketLogs }[streamRequest.verb] ?? serveCommand;
-    await serve({ ...streamRequest, signal: combined.signal }, upgrade, transport);
+    await serve(streamRequest, upgrade, transport);
   } catch (error) {
-    upgrade.fail(error);
-  } finally {
-    combined.release();
+    if (upgrade.isPending) throw error;
+    upgrade.socket.destroy();
   }
 }
 

@@ -40,32 +40,27 @@ const SUBPROTOCOLS: Readonly<Record<string, Subprotocols>> = {
   },
 };
 
-/** Errors: `BAD_REQUEST` if no offered protocol is supported, `FORBIDDEN` for a cross-origin request. */
+/** Errors: `BAD_REQUEST` if no offered protocol is supported. */
 export function negotiateTransport(request: IncomingMessage, verb: string): StreamTransport {
-  const { headers } = request;
-  const upgrade = (headers.upgrade ?? '').toLowerCase();
-  const type = upgrade === 'websocket' ? 'websocket' : upgrade === 'spdy/3.1' ? 'spdy' : undefined;
+  const isSpdy = request.headers.upgrade?.toLowerCase() === 'spdy/3.1';
+  const type = isWebSocket(request) ? 'websocket' : isSpdy ? 'spdy' : undefined;
   const supported = SUBPROTOCOLS[verb];
   if (!type || !supported) throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
-  checkOrigin(request);
-  const names = headers[type === 'spdy' ? 'x-stream-protocol-version' : 'sec-websocket-protocol'];
-  const offered = String(names ?? '')
-    .split(',')
-    .map((name) => name.trim());
-  const protocol = supported[type].find((name) => offered.includes(name));
+  const offered = subprotocolsOf(request, isSpdy ? 'x-stream-protocol-version' : undefined);
+  const protocol = supported[type].find((name) => (name ? offered.includes(name) : offered.length === 0));
   if (protocol !== undefined) return { type, protocol };
   const [theirs, ours] = [offered, supported[type]].map((names) => `[${names.join(' ').trim()}]`);
   throw new TroupeError('BAD_REQUEST', `unable to upgrade: the client offers ${theirs}, the server ${ours}`);
 }
 
-/**
- * A browser lets any page open a WebSocket, and presents the user's client certificate for it. Without this check, any
- * website could run commands in pods.
- */
-function checkOrigin({ headers }: IncomingMessage): void {
-  const { origin, host } = headers;
-  if (origin === undefined || (URL.canParse(origin) && new URL(origin).host === host)) return;
-  // Go's WebSocket clients send this placeholder. A page cannot change the browser's User-Agent.
-  if (origin === 'http://localhost' && !headers['user-agent']?.startsWith('Mozilla/')) return;
-  throw new TroupeError('FORBIDDEN', 'cross-origin stream requests are not allowed');
+export function isWebSocket({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === 'websocket';
+}
+
+/** The subprotocols that the client offers. */
+export function subprotocolsOf({ headers }: IncomingMessage, header = 'sec-websocket-protocol'): string[] {
+  return String(headers[header] ?? '')
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '');
 }

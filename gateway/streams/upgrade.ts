@@ -2,46 +2,57 @@
 
 import { type WebSocket, WebSocketServer } from 'ws';
 import { TroupeError } from '../../schemas/errors.ts';
-import { auditOf, auditResponse } from '../audit.ts';
-import { statusResponse } from '../responses.ts';
-import type { IncomingMessage, TLSSocket } from '../server.ts';
+import type { IncomingMessage, ServerResponse, TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';
 
 const WEB_SOCKETS = {
   noServer: true,
   clientTracking: false,
-  maxPayload: STREAM_LIMITS.messageBytes,
   closeTimeout: STREAM_LIMITS.clientCloseMs,
 };
 
+/** Each layer of a stream listens for the end of its socket, which exceeds the ten listeners that Node.js expects. */
+const MAX_CLOSE_LISTENERS = 20;
+
 export class Upgrade {
+  readonly request: IncomingMessage;
   readonly socket: TLSSocket;
   /** The bytes that followed the request's headers. */
   readonly head: Buffer;
-  private readonly request: IncomingMessage;
-  private isUpgraded = false;
+  /** Aborted when the gateway shuts down. */
+  readonly shutdown: AbortSignal;
+  private readonly response: ServerResponse;
 
-  constructor(request: IncomingMessage, socket: TLSSocket, head: Buffer) {
-    this.request = request;
-    this.socket = socket;
+  constructor(response: ServerResponse, head: Buffer, shutdown: AbortSignal) {
+    this.request = response.req;
+    this.socket = response.socket as TLSSocket;
     this.head = head;
+    this.shutdown = shutdown;
+    this.response = response;
+    this.socket.setMaxListeners(MAX_CLOSE_LISTENERS);
+  }
+
+  /** False if an error can no longer be sent as an HTTP response. */
+  get isPending(): boolean {
+    return !this.response.headersSent && !this.socket.destroyed;
   }
 
   /** Errors: `BAD_REQUEST` for an invalid WebSocket handshake, `UNAVAILABLE` if the client has disconnected. */
-  toWebSocket(protocol: string): Promise<WebSocket> {
+  toWebSocket(protocol: string, maxPayload: number = STREAM_LIMITS.messageBytes): Promise<WebSocket> {
     const { request, socket, head } = this;
     return new Promise((resolve, reject) => {
       const onClose = () => reject(new TroupeError('UNAVAILABLE', 'the client disconnected'));
       if (socket.destroyed) onClose();
       socket.once('close', onClose);
-      const server = new WebSocketServer(WEB_SOCKETS);
+      const server = new WebSocketServer({ ...WEB_SOCKETS, maxPayload });
       server.on('wsClientError', (error) => reject(new TroupeError('BAD_REQUEST', error.message)));
       // `ws` accepts only tokens as protocol names, and the port-forward protocol contains a slash.
       delete request.headers['sec-websocket-protocol'];
-      if (protocol) server.on('headers', (lines) => lines.push(`Sec-WebSocket-Protocol: ${protocol}`));
+      server.on('headers', (lines) => {
+        if (protocol) lines.push(`Sec-WebSocket-Protocol: ${protocol}`);
+        lines.push(...this.takeOver(101));
+      });
       server.handleUpgrade(request, socket, head, (accepted) => {
-        this.isUpgraded = true;
-        auditOf(socket)?.responded(101);
         // A protocol error closes the connection, and 'close' follows.
         accepted.on('error', () => {});
         resolve(accepted);
@@ -55,30 +66,18 @@ export class Upgrade {
       'Connection: Upgrade',
       'Upgrade: SPDY/3.1',
       `X-Stream-Protocol-Version: ${protocol}`,
+      ...this.takeOver(101),
     ];
-    this.isUpgraded = true;
-    auditOf(this.socket)?.responded(101);
     this.socket.write(`${lines.join('\r\n')}\r\n\r\n`);
   }
 
-  /** Closes the connection. Before the protocol switch, the client receives the error as an HTTP response. */
-  fail(error: unknown): void {
-    if (this.isUpgraded) this.socket.destroy();
-    else refuseUpgrade(this.socket, error);
+  /**
+   * Records the status for the audit log and the metrics, without sending it. The caller writes the response to the
+   * socket, with the returned header lines.
+   */
+  takeOver(status: number): string[] {
+    const lines = Object.entries(this.response.getHeaders()).map(([name, value]) => `${name}: ${value}`);
+    this.response.writeHead(status);
+    return lines;
   }
-}
-
-/** Rejects an upgrade request with an error response, and closes its connection. */
-export function refuseUpgrade(socket: TLSSocket, error: unknown): void {
-  const { status, value, headers = {} } = statusResponse(error);
-  auditResponse(socket, { status, value });
-  const body = JSON.stringify(value);
-  const lines = [
-    `HTTP/1.1 ${status} Refused`,
-    'Content-Type: application/json',
-    `Content-Length: ${Buffer.byteLength(body)}`,
-    ...Object.entries(headers).map(([name, text]) => `${name}: ${text}`),
-    'Connection: close',
-  ];
-  socket.end(`${lines.join('\r\n')}\r\n\r\n${body}`, () => socket.destroy());
 }

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Duplex } from 'node:stream';
-import { WebSocket } from 'ws';
+import { type ClientOptions, WebSocket } from 'ws';
 import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-program.ts';
 import { SpdyConnection } from '../../actors/node/drivers/spdy/connection.ts';
 import { type ClusterGateway, type SpecGateway, startSpecGateway } from './gateway.ts';
@@ -39,6 +39,13 @@ export async function startStreamGateway(): Promise<StreamGateway> {
     await streams.write(`${rows} ${columns}`);
     return 0;
   };
+  const echoRequest: SimulatedProgram = async ({ input, write }) => {
+    for await (const request of input) {
+      await write(`HTTP/1.1 200 OK\r\nContent-Length: ${request.length}\r\n\r\n${Buffer.from(request)}`);
+      break;
+    }
+    return 0;
+  };
   const programs: Readonly<Record<string, SimulatedProgram>> = { ...EXEC_PROGRAMS, yes, size };
   const run = {
     log: ['one', 'two', 'three'],
@@ -47,13 +54,23 @@ export async function startStreamGateway(): Promise<StreamGateway> {
       return { exitCode: 0, program: programs[line] ?? longRunning(line) };
     },
     attached: EXEC_PROGRAMS.cat,
-    ports: { 80: EXEC_PROGRAMS.cat },
+    ports: { 80: EXEC_PROGRAMS.cat, 8080: echoRequest },
   };
   const gateway = await startSpecGateway({ nodes: 1, images: { web: { run } } });
   const spec = { containers: [{ name: 'main', image: 'web' }] };
   await gateway.cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec } as never);
   await gateway.cluster.pod('web').until(({ status }) => status?.phase === 'Running');
   return { ...gateway, runningCommands, writtenBytes: () => writtenBytes };
+}
+
+export function openWebSocket(
+  { url, authority, admin }: SpecGateway,
+  path: string,
+  protocols: string[] = [],
+  options: ClientOptions = {},
+): WebSocket {
+  const trust = { ca: authority.certificate, cert: admin.certificate, key: admin.key };
+  return new WebSocket(url.replace('https', 'wss') + path, protocols, { ...trust, ...options });
 }
 
 /** A command over a WebSocket: collects the output of each channel, and sends input. */
@@ -63,9 +80,8 @@ export class SocketCommand {
   /** Resolves to the WebSocket close code. */
   readonly closed: Promise<number>;
 
-  constructor({ url, authority, admin }: SpecGateway, path: string, protocol = 'v5.channel.k8s.io') {
-    const trust = { ca: authority.certificate, cert: admin.certificate, key: admin.key };
-    this.socket = new WebSocket(`${url.replace('https', 'wss')}${POD}/${path}`, [protocol], trust);
+  constructor(gateway: SpecGateway, path: string, protocol = 'v5.channel.k8s.io') {
+    this.socket = openWebSocket(gateway, `${POD}/${path}`, [protocol]);
     this.socket.on('message', (data: Buffer) => {
       this.channels[data[0]!] += data.subarray(1).toString();
     });

@@ -182,6 +182,21 @@ describe('the HTTPS API', () => {
     );
   });
 
+  test('records a watch over a WebSocket with the user of its token, and without the token', async () => {
+    const encoded = Buffer.from(ann.token).toString('base64url');
+    const found = await eventsOf(async () => {
+      const protocols = ['any', `base64url.bearer.authorization.k8s.io.${encoded}`];
+      const url = `wss://127.0.0.1:${endpoint.port}${IN}/pods?watch=1`;
+      const socket = new WebSocket(url, protocols, { ca: endpoint.ca });
+      await once(socket, 'open');
+      socket.close();
+    }, 2);
+    expect(lines(found)).toEqual(
+      ['Started', 'Complete'].map((stage) => `Response${stage} ann watch ${IN}/pods?watch=1 101`),
+    );
+    for (const secret of [encoded, ann.token]) expect(JSON.stringify(found)).not.toContain(secret);
+  });
+
   test('records a port-forward while it is still open', async () => {
     const headers = {
       connection: 'Upgrade',

@@ -33,7 +33,6 @@ test('a watch outlasts 3,000 stopped watches of its client', async () => {
       await once(response, 'close');
       watches.delete(response);
     },
-    onUpgrade: (_request, socket) => socket.destroy(),
   });
   const client = new Http2Client(
     `https://127.0.0.1:${server.port}`,

@@ -181,7 +181,7 @@ test.each([
     SEVEN,
     { ...V5, Origin: 'https://example.com' },
     403,
-    'cross-origin stream requests are not allowed',
+    'cross-origin stream requests are not allowed with a client certificate: use a bearer token',
   ],
   [
     'a bad key',
@@ -190,10 +190,23 @@ test.each([
     400,
     'Missing or invalid Sec-WebSocket-Key header',
   ],
-  ['a subresource without streams', 'status', V5, 404, 'the server could not find the requested resource'],
+  [
+    'a method that writes',
+    'eviction',
+    { Upgrade: 'SPDY/3.1' },
+    404,
+    'the server could not find the requested resource',
+  ],
 ])('rejects an upgrade with %s as an HTTP error', async (_, path, headers, status, message) => {
   const { answer, text } = await upgrade(gateway, path, headers);
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
+});
+
+test('a read that has no stream ignores the request for an upgrade', async () => {
+  const { answer, text } = await upgrade(gateway, 'status', V5);
+  expect([answer.statusCode, JSON.parse(text).kind]).toEqual([200, 'Pod']);
+  const badKey = await upgrade(gateway, 'log?follow=true', { ...WEB_SOCKET, 'Sec-WebSocket-Key': 'x' });
+  expect(badKey.answer.statusCode).toBe(400);
 });
 
 test.each([

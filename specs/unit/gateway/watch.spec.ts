@@ -1,8 +1,13 @@
-// Watches over HTTPS: every change once and in order, from the requested resourceVersion until the timeout.
-import { once } from 'node:events';
+// Watches over HTTPS and WebSockets: every change once and in order, from the requested resourceVersion until the timeout.
+import { on, once } from 'node:events';
+import { Readable } from 'node:stream';
 import { Backlog } from '../../../actors/runtime/store/backlog.ts';
+import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, type OpenReply, startSpecGateway } from '../../support/gateway.ts';
+import { openWebSocket } from '../../support/gateway-streams.ts';
+import { grantOf, rule } from '../../support/rbac.ts';
+import { until } from '../../support/real-cluster.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const map = (name: string, data?: object) => ({
@@ -163,4 +168,111 @@ test.each([
     ['b', 'a'].map((other) => [other, 'last'].map((suffix) => ['ADDED', named(suffix)])),
   );
   for (const events of watches) await events.return(undefined);
+});
+
+describe('over a WebSocket', () => {
+  async function watch(...args: Parameters<typeof openWebSocket>) {
+    const socket = openWebSocket(...args);
+    const messages = on(socket, 'message', { close: ['close'] });
+    const closed = new Promise((resolve) => socket.once('close', resolve));
+    await once(socket, 'open');
+    async function* events(): AsyncGenerator<any> {
+      for await (const [data, isBinary] of messages) {
+        expect([isBinary, String(data).indexOf('\n')]).toEqual([false, String(data).length - 1]);
+        yield JSON.parse(data);
+      }
+    }
+    return { socket, events: events(), closed };
+  }
+
+  async function viewerOf({ cluster, authority }: ClusterGateway) {
+    await cluster.apply(grantOf('ann', [rule('watch', 'configmaps')]));
+    const ann = await newClientCertificate(authority, { name: 'ann', groups: [] }, Date.now(), 600_000);
+    return { cert: ann.certificate, key: ann.key };
+  }
+
+  test.each(['', 'base64.binary.k8s.io'])('each event is one text message, with "%s"', async (protocol) => {
+    const big = 'é'.repeat(300_000);
+    const name = (suffix: string) => `socket${protocol.length}-${suffix}`;
+    const create = (suffix: string, data?: object) =>
+      gateway.cluster.create({
+        ...map('', data),
+        metadata: { name: name(suffix), labels: { [name('x')]: '' } },
+      } as never);
+    await create('old', { big });
+    const query = `watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&labelSelector=${name('x')}`;
+    const { socket, events, closed } = await watch(gateway, `${MAPS}?${query}`, protocol ? [protocol] : []);
+    expect(socket.protocol).toBe(protocol);
+    socket.send('ignored');
+    expect((await events.next()).value).toMatchObject({ type: 'ADDED', object: { data: { big } } });
+    expect((await events.next()).value.type).toBe('BOOKMARK');
+    const suffixes = [...'abcdefgh'];
+    await Promise.all(suffixes.map((suffix) => create(suffix)));
+    expect((await take(events, 8)).sort()).toEqual(suffixes.map((suffix) => ['ADDED', name(suffix)]));
+    socket.close(1_000);
+    expect(await closed).toBe(1_000);
+  });
+
+  test.each([
+    ['ConfigMap', 'application/json'],
+    ['Table', 'application/json;as=Table;v=v1;g=meta.k8s.io'],
+    ['PartialObjectMetadata', 'application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io'],
+  ])('a deprecated path sends a %s, and closes normally at timeoutSeconds', async (kind, accept) => {
+    await gateway.cluster.apply(map('single') as never);
+    const path = '/api/v1/watch/namespaces/default/configmaps/single?timeoutSeconds=1';
+    const { events, closed } = await watch(gateway, path, [], { headers: { accept } });
+    expect(await Readable.from(events).toArray()).toMatchObject([{ type: 'ADDED', object: { kind } }]);
+    expect(await closed).toBe(1_000);
+  });
+
+  test('a compacted resourceVersion gets an ERROR event, and a bad request an HTTP error', async () => {
+    const changes = jest.spyOn(Backlog.prototype, 'since').mockImplementation(() => {
+      throw new TroupeError('GONE', 'too old resource version: 1 (5)');
+    });
+    const { events, closed } = await watch(gateway, `${MAPS}?watch=true&resourceVersion=1`);
+    const all = await Readable.from(events).toArray();
+    changes.mockRestore();
+    expect([all, await closed]).toMatchObject([[{ type: 'ERROR', object: { code: 410 } }], 1_000]);
+    await expect(watch(gateway, `${MAPS}?watch=1&sendInitialEvents=true`)).rejects.toThrow('422');
+    await expect(watch(gateway, `${MAPS}?watch=1`, ['a', 'b'])).rejects.toThrow('400');
+    await expect(watch(gateway, '/apis/no.example.com/v1/things?watch=1')).rejects.toThrow('404');
+  });
+
+  test('counts as a stream until it closes, appears in the metrics, and ends at a shutdown', async () => {
+    const small = await startSpecGateway({ limits: { streams: 2 } });
+    try {
+      const ann = await viewerOf(small);
+      const open = () => watch(small, `${MAPS}?watch=1`, [], ann);
+      const first = await open();
+      await expect(open()).rejects.toThrow('429');
+      first.socket.terminate();
+      const counted = /^troupe_gateway_requests_total{verb="watch",resource="configmaps",code="101"} 1$/m;
+      await until(
+        'it is counted',
+        async () => counted.exec((await small.request('GET', '/metrics')).text)?.[0],
+      );
+      const second = await open();
+      await small.stop();
+      expect(await second.closed).toBe(1_000);
+    } finally {
+      await small.close();
+    }
+  });
+
+  test('is aborted at its buffer limit, and when its permission is removed [long]', async () => {
+    const small = await startSpecGateway({ limits: { unreadBytes: 100_000 } });
+    try {
+      const revoked = await watch(small, `${MAPS}?watch=1&labelSelector=none`, [], await viewerOf(small));
+      await small.cluster.delete('clusterrolebindings', 'ann');
+      const unread = await watch(small, `${MAPS}?watch=1`);
+      unread.socket.pause();
+      const big = 'x'.repeat(200_000);
+      for (let index = 0; index < 60; index += 1)
+        await small.cluster.create(map(`big-${index}`, { big }) as never);
+      unread.socket.resume();
+      expect([await unread.closed, await revoked.closed]).toEqual([1_006, 1_006]);
+    } finally {
+      await small.close();
+    }
+  }, 60_000);
 });
