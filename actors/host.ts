@@ -4,7 +4,7 @@
 import { withinAccount } from '../messaging/account-needs.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import type { Bucket } from '../messaging/ports.ts';
-import { onCodes } from '../messaging/retry.ts';
+import { exponential, onCodes, retryUntilAborted } from '../messaging/retry.ts';
 import { isUnanswered, whileProgressing } from '../messaging/start-up.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { Family } from '../messaging/telemetry/metrics.ts';
@@ -13,6 +13,7 @@ import { DEVICE_KINDS } from '../schemas/device-resources.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { leaseKind } from '../schemas/lease.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { DNS_SERVICE } from '../schemas/service/dns-service.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { podTemplateKind } from '../schemas/workload/template-kind.ts';
 import { auditNatsRequest } from './access/audit/nats-api.ts';
@@ -204,6 +205,8 @@ export interface StartHostOptions
   readonly loadBalancerPool?: string;
   /** @internal The pool while the cluster has none. Unlike `loadBalancerPool`, it is not stored. */
   readonly defaultPool?: string;
+  /** @internal If true, the host creates the Service `kube-dns` when it starts, unless one exists. */
+  readonly hasDnsService?: boolean;
   /** If true, a new cluster gets a default local-path StorageClass. Default: false. */
   readonly defaultStorageClass?: boolean;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
@@ -344,10 +347,10 @@ async function start(options: StartHostOptions): Promise<RunningHost> {
  * `wanted` is the configured pool and `is` the stored one.
  */
 async function createInitialObjects(
-  { router, view, world }: Host,
+  { router, view, world, stopped }: Host,
   ranges: ServiceRanges,
   pool: KubeObject | undefined,
-  { defaultStorageClass, isNew }: StartHostOptions & { readonly isNew: boolean },
+  { defaultStorageClass, hasDnsService, isNew }: StartHostOptions & { readonly isNew: boolean },
 ): Promise<void> {
   const namespace = (name: string) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
   const create = async (plural: string, body: KubeObject) => {
@@ -374,6 +377,13 @@ async function createInitialObjects(
     create('services', kubernetesService(ranges)),
     ...(isNew ? INITIAL_NAMESPACES : []).map((name) => create('serviceaccounts', defaultAccount(name))),
   ]);
+  if (hasDnsService) {
+    const onRetry = (error: unknown) =>
+      world.trace.log('warn', 'the Service kube-dns cannot be created yet', { message: String(error) });
+    // In the background: a webhook, a quota or a full range can refuse it, and the host must start nevertheless.
+    const policy = { clock: world.clock, delayMs: exponential(1_000, 600_000), onRetry };
+    void retryUntilAborted(policy, stopped, () => create('services', DNS_SERVICE));
+  }
   if (pool === undefined) return;
   await create('configmaps', pool);
   const [wanted, is] = [poolTextIn(pool), poolTextIn(view.get(POOL_KEY)?.record.object)];

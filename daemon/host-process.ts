@@ -78,6 +78,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       cluster: context.cluster,
       name,
       defaultStorageClass: true,
+      hasDnsService: !options.apiOnly,
       defaultPool: inDocker()?.defaultPool,
       ...hostStoreOptions(options),
       ...{ ...given, apiOnly: options.apiOnly, computerFamilies: backupFamilies(options) },

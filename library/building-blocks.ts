@@ -51,6 +51,7 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   services: cluster.services,
   loadBalancerPool: cluster.loadBalancerPool,
   defaultStorageClass: boolean,
+  hasDnsService: hidden,
   historyRetention: checkedLater(cluster.historyRetention.expected!),
   factRetention: checkedLater(cluster.factRetention.expected!),
   door: hidden,

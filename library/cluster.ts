@@ -235,6 +235,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
         await worldOf('gateway'),
         options.apiOnly,
         computer?.apiSecret(),
+        computer && members.hosts[0]?.kernel.view,
       );
       closers.push(api.close);
       kubeconfigPath = api.kubeconfigPath;
@@ -312,6 +313,7 @@ async function startMembers(
     disabledControllers: options.disabledControllers,
     apiOnly: options.apiOnly,
     defaultStorageClass: options.defaultStorageClass,
+    hasDnsService: computer !== undefined,
     limits,
     historyRetention,
     factRetention,

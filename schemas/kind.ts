@@ -82,6 +82,8 @@ export interface Kind<Plural extends string = string, Own = any> {
   readonly prepareUpdate?: (before: Own, wanted: Own) => KubeObject;
   /** Reports changes that are not allowed. */
   readonly updateRules?: (before: Own, after: Own, findings: Findings) => void;
+  /** @internal True for a stored default that a create or apply of the same name replaces. */
+  readonly isPlaceholder?: (object: KubeObject) => boolean;
 }
 
 export type ConvertAll = (objects: readonly KubeObject[]) => Promise<KubeObject[]>;

@@ -95,7 +95,8 @@ export class NamespaceRestore {
         `install the definition of ${object.kind} in ${object.apiVersion} first`,
       );
     const live = await this.#find(object, object.metadata.name);
-    if (live && !this.#isNewDefaultAccount(saved)) return this.#keep(saved, live);
+    const givesWay = live && kind.isPlaceholder?.(live) && !kind.isPlaceholder(object);
+    if (live && !givesWay && !this.#isNewDefaultAccount(saved)) return this.#keep(saved, live);
     if (await this.#hasLiveController(saved)) return this.#print(saved, 'left out', 'its controller exists');
     this.#checkPrerequisites(saved);
     const { patch, note } = plural === CLAIMS ? await this.#fill(saved) : { patch: {}, note: noteOn(saved) };

@@ -2,6 +2,9 @@
 // Each gateway adds its own address and periodically restores it. It also removes unresponsive gateways, because a
 // killed host cannot remove itself. The EndpointSlices are mirrored from the Endpoints.
 //
+// While no gateway is exposed, each node relays the Service for its own pods. The Endpoints then list the Service's own
+// address, which is the only one at which the pods of every node reach the API.
+//
 // When a node becomes late, one failed probe is enough. That probe needs a TLS handshake, because the kernel accepts
 // the connections of a frozen host. A gateway that was removed by mistake adds itself again.
 import { lookup } from 'node:dns/promises';
@@ -14,6 +17,8 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { updateWithRetry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
+import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.ts';
 
@@ -25,6 +30,9 @@ const PROBE_TIMEOUT_MS = 2_000;
 const MAX_FAILED_PROBES = 3;
 /** Gateways that start at the same time conflict on their updates. */
 const MAX_ATTEMPTS = 20;
+const SERVICE_PORT = 443;
+// COMPAT(0.10.0): its agents would route the Service to its own address, instead of to their relay.
+const ROUTES_TO_ITSELF = /^v?0\.(\d|10)\./;
 
 export interface GatewayEndpointOptions {
   readonly client: Client;
@@ -32,12 +40,18 @@ export interface GatewayEndpointOptions {
   readonly trace: Trace;
   readonly address: string;
   readonly port: number;
+  /** The cluster IP of the `kubernetes` Service. */
+  readonly serviceIP?: string;
   /** The host's view, which reports late nodes. */
   readonly view?: View;
   /** The reconcile interval. Default: 15,000. */
   readonly checkIntervalMs?: number;
   /** Probes another gateway. Default: a TCP connection attempt. */
   readonly isReachable?: (gateway: Address) => Promise<boolean>;
+}
+
+interface RelayOptions extends Pick<GatewayEndpointOptions, 'client' | 'trace' | 'serviceIP'> {
+  readonly view: Pick<View, 'get' | 'all'>;
 }
 
 export interface Address {
@@ -72,7 +86,7 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
   const stopListening = options.view && probeWhenLate(options, options.view, localAddress);
   while (!signal.aborted) {
     try {
-      for (const other of await register(client, localAddress)) {
+      for (const other of await register(options, localAddress)) {
         const key = `${other.ip} ${other.port}`;
         failedProbes.set(key, (await isReachable(other)) ? 0 : (failedProbes.get(key) ?? 0) + 1);
         if (failedProbes.get(key)! >= MAX_FAILED_PROBES)
@@ -89,12 +103,12 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
 }
 
 /**
- * Removes unresponsive gateways for a gateway on loopback. No exposed gateway may be left to do so, as after a restore
- * on new computers, and nodes relay the API only while the Endpoints are empty. A firewall may hide a live gateway from
- * this host, so one that adds itself again stays until it has answered a probe.
+ * Maintains the Endpoints for a gateway on loopback. It removes unresponsive gateways: no exposed one may be left to do
+ * so, as after a restore on new computers, and nodes relay the API only while none is listed. A firewall may hide a
+ * live gateway from this host, so one that adds itself again stays until it has answered a probe.
  */
-export async function removeLostGateways(
-  options: Omit<GatewayEndpointOptions, 'address' | 'port' | 'view'> & { readonly view: Pick<View, 'get'> },
+export async function maintainRelayedEndpoints(
+  options: Omit<GatewayEndpointOptions, 'address' | 'port' | 'view'> & RelayOptions,
   signal: AbortSignal,
 ): Promise<void> {
   const { client, clock, trace, view, checkIntervalMs = RECONCILE_MS } = options;
@@ -111,12 +125,33 @@ export async function removeLostGateways(
     failedProbes.set(gateway, failures);
   };
   while (!signal.aborted) {
-    const gateways = gatewayAddressesIn(view.get(KEY)?.record.object as Endpoints | undefined);
+    const gateways = addressesInView(view).filter(({ ip }) => ip !== options.serviceIP);
     await Promise.all(gateways.map(probe)).catch((error: unknown) =>
       trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) }),
     );
+    if (!signal.aborted) await listServiceAddress(options);
     await clock.sleep(checkIntervalMs, signal);
   }
+}
+
+/** Lists the Service's own address if no gateway is listed, and removes it otherwise. Logs a failure. */
+export async function listServiceAddress({ client, trace, view, serviceIP }: RelayOptions): Promise<void> {
+  if (serviceIP === undefined) return;
+  const isOlder = ({ status }: Node) => ROUTES_TO_ITSELF.test(status?.nodeInfo?.kubeletVersion ?? '');
+  const hasOlderNode = [...view.all('nodes')].some(({ record }) => isOlder(record.object));
+  const wanted = (listed: Address[]) => {
+    const gateways = listed.filter(({ ip }) => ip !== serviceIP);
+    return gateways.length > 0 || hasOlderNode ? gateways : [{ ip: serviceIP, port: SERVICE_PORT }];
+  };
+  const listed = addressesInView(view);
+  if (sameJson(wanted(listed), listed)) return;
+  await updateEndpoints(client, wanted).catch((error: unknown) =>
+    trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) }),
+  );
+}
+
+function addressesInView(view: Pick<View, 'get'>): Address[] {
+  return gatewayAddressesIn(view.get(KEY)?.record.object as Endpoints | undefined);
 }
 
 /** Reads the view, so that the probes do not wait for an election. Returns a function that stops it. */
@@ -143,14 +178,17 @@ function probeWhenLate(
   };
   return lateNodes.onChange((node, change) => {
     if (change !== 'late' || !lateNodes.isLate(node)) return;
-    const endpoints = view.get(KEY)?.record.object as Endpoints | undefined;
-    for (const other of without(gatewayAddressesIn(endpoints), own)) void probe(other);
+    for (const other of without(addressesInView(view), own)) void probe(other);
   });
 }
 
 /** Adds this gateway's address, and resolves to the addresses of the others. */
-async function register(client: Client, localAddress: Address): Promise<Address[]> {
-  const gateways = await updateEndpoints(client, (now) => {
+async function register(
+  { client, serviceIP }: GatewayEndpointOptions,
+  localAddress: Address,
+): Promise<Address[]> {
+  const gateways = await updateEndpoints(client, (listed) => {
+    const now = listed.filter(({ ip }) => ip !== serviceIP);
     const isReachable = now.some(({ ip, port }) => ip === localAddress.ip && port === localAddress.port);
     return isReachable ? now : [...now, localAddress];
   });
@@ -167,7 +205,7 @@ async function updateEndpoints(client: Client, to: (gateways: Address[]) => Addr
     });
     const before = gatewayAddressesIn(current as Endpoints | undefined);
     const after = to(before);
-    if (current && after.length === before.length) return after;
+    if (current && sameJson(after, before)) return after;
     const resourceVersion = current?.metadata.resourceVersion;
     const object = gatewayEndpoints(after, resourceVersion);
     await (current ? client.replace(object) : client.create(object));

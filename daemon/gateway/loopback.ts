@@ -7,6 +7,7 @@ import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
+import type { View } from '../../actors/runtime/index.ts';
 import { clientOf } from '../../client/index.ts';
 import { type Gateway, startGateway, type Tls } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
@@ -16,6 +17,7 @@ import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { type ApiCertificates, type ApiSecret, issueApiCertificates, RENEW_MS } from './certificates.ts';
+import { listServiceAddress } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
@@ -31,12 +33,13 @@ export function checkKubeconfigDirectory(): Promise<void> {
   return access(tmpdir(), constants.W_OK);
 }
 
-/** The authority is derived from `secret`. */
+/** The authority is derived from `secret`. With a host's `view`, the `kubernetes` Service gets its Endpoints. */
 export async function serveOnLoopback(
   cluster: string,
   world: World,
   apiOnly = false,
   secret: ApiSecret = randomBytes(32).toString('hex'),
+  view?: View,
 ): Promise<LoopbackApi> {
   const { bus, random, trace } = world;
   // Keys never come from the seed. Certificates and timeouts use real time; only ages use the cluster's clock.
@@ -82,6 +85,7 @@ export async function serveOnLoopback(
         signal: stopping.signal,
       });
       closeTunnels = acceptTunnels({ bus, clock }, cluster, { host: '127.0.0.1', port: gateway.port });
+      if (view) await listServiceAddress({ client, trace, view, serviceIP: addresses[0] });
     }
     const kubeconfigPath = join(directory, 'kubeconfig');
     await writeFile(kubeconfigPath, kubeconfigText(cluster, gateway.url, certificates), { mode: 0o600 });

@@ -16,7 +16,7 @@ import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../
 import { waitAtMost } from '../waits.ts';
 import { API_NAMES, type HostNames } from './alternative-names.ts';
 import { apiAuthoritySecret, RENEW_MS } from './certificates.ts';
-import { publishGatewayEndpoint, removeLostGateways } from './endpoints.ts';
+import { maintainRelayedEndpoints, publishGatewayEndpoint } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, serviceAddresses } from './in-cluster.ts';
 import { CertificateRenewer } from './renewer.ts';
@@ -129,14 +129,14 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
       (attempt) => open(task, client, attempt),
     );
     if (!opened) return;
-    const { gateway, address } = opened;
+    const { gateway, address, serviceIP } = opened;
     const { url, port } = gateway;
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: paths.kubeconfig });
     const withdraw = isLoopback(address)
       ? undefined
-      : publishGatewayEndpoint({ client, clock, trace, address, port, view: task.view });
+      : publishGatewayEndpoint({ client, clock, trace, address, port, serviceIP, view: task.view });
     if (!withdraw && task.view && !task.apiOnly)
-      void removeLostGateways({ client, clock, trace, view: task.view }, signal);
+      void maintainRelayedEndpoints({ client, clock, trace, serviceIP, view: task.view }, signal);
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     const publish = () =>
@@ -163,6 +163,7 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
 interface RunningGateway {
   readonly gateway: Gateway;
   readonly address: string;
+  readonly serviceIP: string | undefined;
 }
 
 async function open(task: GatewayTask, client: Client, attempt: number): Promise<RunningGateway> {
@@ -171,10 +172,10 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
   // Loaded lazily, so that a starting host serves its actors first.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
-  const addresses = [address, ...(await serviceAddresses(client))];
+  const serviceIPs = await serviceAddresses(client);
   const previousPort = attempt < SAME_PORT_ATTEMPTS ? savedPort(paths) : 0;
   const port = listen ? (listen.port ?? PORT) : previousPort;
-  const tls = await renewer.issue(addresses);
+  const tls = await renewer.issue([address, ...serviceIPs]);
   const gateway = await startGateway({
     client,
     address,
@@ -190,7 +191,7 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
     omitsItemTypes: task.apiOnly,
   });
   if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
-  return { gateway, address };
+  return { gateway, address, serviceIP: serviceIPs[0] };
 }
 
 function renewUntilDone(task: GatewayTask): Promise<void> {

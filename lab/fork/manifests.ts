@@ -4,6 +4,7 @@ import { CHECKED_RELEASE, HOSTED } from '../../schemas/custom/definition.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
+import { isDnsPlaceholder } from '../../schemas/service/dns-service.ts';
 import { hasCondition, isKind, pathOf } from '../engine/objects.ts';
 import type { NodeLayout } from '../scenarios/scenario.ts';
 
@@ -70,6 +71,7 @@ function isBuiltIn(object: KubeObject): boolean {
   const { kind, metadata } = object;
   if (kind === 'PriorityClass') return metadata.name.startsWith('system-');
   if (kind === 'ConfigMap') return metadata.name === 'kube-root-ca.crt';
+  if (kind === 'Service' && isDnsPlaceholder(object)) return true;
   return ['Service', 'Endpoints', 'EndpointSlice'].includes(kind) && pathOf(object) === 'default/kubernetes';
 }
 

@@ -6,6 +6,7 @@ import { meta } from '../meta.ts';
 import { serviceNameErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { serviceDefaults } from './defaults.ts';
+import { isDnsPlaceholder } from './dns-service.ts';
 import { prepareServiceUpdate } from './prepare-update.ts';
 import { checkService } from './rules.ts';
 import { type ServiceSpec, type ServiceStatus, serviceSpec, serviceStatus } from './spec.ts';
@@ -32,4 +33,5 @@ export const serviceKind: Kind<'services', Service> = {
   rules: checkService,
   prepareUpdate: prepareServiceUpdate,
   updateRules: checkServiceUpdate,
+  isPlaceholder: isDnsPlaceholder,
 };

@@ -1,9 +1,11 @@
 // Validates updates of a Service: its cluster IP and a few other fields are immutable.
 import type { Findings } from '../findings.ts';
 import { hasHealthPort } from './defaults.ts';
+import { isDnsPlaceholder } from './dns-service.ts';
 import type { Service } from './kind.ts';
 
 export function checkServiceUpdate(before: Service, after: Service, findings: Findings): void {
+  if (isDnsPlaceholder(before)) return;
   const [oldSpec, newSpec] = [before.spec ?? {}, after.spec ?? {}];
   if (oldSpec.type !== 'ExternalName' && newSpec.type !== 'ExternalName') {
     const [former, now] = [oldSpec.clusterIPs ?? [], newSpec.clusterIPs ?? []];

@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { sliceOf } from '../support/fake-service-view.ts';
 import { podWithProgram } from '../support/host-program.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
+import { kubectl } from '../support/kubectl.ts';
 
 jest.setTimeout(240_000);
 
@@ -45,6 +46,24 @@ for (const host of [53, 3, 4, 5]) {
 }
 require('net').createServer((socket) => socket.on('error', () => {}).on('data', (bytes) =>
   respond(packet.streamDecode(bytes), true, false, (one) => socket.write(packet.streamEncode(one))))).listen(53, '127.0.0.53');`;
+/** As nginx does with `resolver kube-dns…`: looks up that name, and asks its address. */
+const RESOLVER_CLIENT = `const dns = require('dns/promises');
+dns.lookup('kube-dns.kube-system.svc.cluster.local').then(async ({ address }) => {
+  const resolver = new dns.Resolver({ timeout: 2000, tries: 1 });
+  resolver.setServers([address]);
+  console.log(address, (await resolver.resolve4(process.argv[2])).length);
+});`;
+/** As Patroni does with `bypass_api_service`: reads the API's Endpoints, and connects to their address. */
+const ENDPOINTS_CLIENT = `const read = (name) => require('fs').readFileSync('/var/run/secrets/kubernetes.io/serviceaccount/' + name);
+const get = (host, port, path) => new Promise((resolve) => require('https').get(
+  { host, port, path, ca: read('ca.crt'), headers: { authorization: 'Bearer ' + read('token') } },
+  (response) => resolve(require('stream/consumers').json(response))));
+const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env;
+get(host, port, '/api/v1/namespaces/default/endpoints/kubernetes').then(async ({ subsets: [{ addresses, ports }] }) => {
+  const path = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes';
+  const slice = await get(addresses[0].ip, ports.find(({ name }) => name === 'https').port, path);
+  console.log(slice.kind, slice.endpoints[0].addresses[0] === addresses[0].ip);
+});`;
 const TROUPE = 'troupe --context-file state/context.json';
 const CLIENTS = ['glibc', 'glibc-tcp', 'musl', 'node'];
 const HEADLESS = ['198.51.100.1', '198.51.100.2'];
@@ -73,6 +92,9 @@ const useServers = (...servers: string[]) =>
     'cat > resolv.conf; sleep 1',
     `${servers.map((one) => `nameserver ${one}\n`).join('')}search .\n`,
   );
+const inPod = (script: string) => `${TROUPE} exec client -- ${process.execPath} /program/${script}`;
+const apply = (...items: object[]) =>
+  machine.run(`${TROUPE} apply -f -`, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
 const forAll = (result: string) => CLIENTS.map(() => result);
 
 beforeAll(async () => {
@@ -80,6 +102,8 @@ beforeAll(async () => {
   writeFileSync(`${machine.directory}/client.c`, C_CLIENT);
   writeFileSync(`${machine.directory}/upstreams.cjs`, UPSTREAMS);
   await machine.run('mkdir clients; cat > clients/client.cjs', NODE_CLIENT);
+  await machine.run('cat > clients/resolver.cjs', RESOLVER_CLIENT);
+  await machine.run('cat > clients/endpoints.cjs', ENDPOINTS_CLIENT);
   await useServers('127.0.0.53');
   await machine.run(`gcc -o clients/glibc client.c; musl-gcc -static -o clients/musl client.c
     ip link add eth0 type veth peer eth1; ip address add 192.0.2.1/24 dev eth0
@@ -100,8 +124,7 @@ beforeAll(async () => {
     metadata: { name: 'db' },
     spec: { clusterIP: 'None' },
   };
-  const items = [service, sliceOf('db', HEADLESS), pod];
-  await machine.run(`${TROUPE} apply -f -`, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  await apply(service, sliceOf('db', HEADLESS), pod);
   await machine.eventually(`${TROUPE} exec client -- true`);
 });
 afterAll(async () => {
@@ -123,6 +146,62 @@ test('clients spread over the pods of a headless Service', async () => {
   expect(await lookUp('db.default.svc.cluster.local', 30)).toEqual(
     forAll(HEADLESS.map((one) => `2 ${one}`).join(' ')),
   );
+});
+
+test("a pod reaches the API at the address in its Endpoints, with the cluster's CA", async () => {
+  const rbac = { apiVersion: 'rbac.authorization.k8s.io/v1', metadata: { name: 'reader' } };
+  const resources = ['endpoints', 'endpointslices'];
+  await apply(
+    { ...rbac, kind: 'Role', rules: [{ apiGroups: ['*'], resources, verbs: ['get'] }] },
+    {
+      ...rbac,
+      kind: 'RoleBinding',
+      roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'reader' },
+      subjects: [{ kind: 'ServiceAccount', name: 'default', namespace: 'default' }],
+    },
+  );
+  expect(await machine.run(inPod('endpoints.cjs'))).toBe('EndpointSlice true');
+});
+
+test('kube-dns answers over UDP and TCP, also for a pod that may reach only DNS', async () => {
+  const service = await machine.run(`${TROUPE} get service kube-dns -n kube-system -o json`);
+  const { clusterIP } = JSON.parse(service).spec;
+  // An answer with 100 addresses needs TCP.
+  const ask = () =>
+    machine.run(
+      `${inPod('resolver.cjs db.default.svc.cluster.local')}; ${inPod('resolver.cjs n100.a.test')}`,
+    );
+  expect(await ask()).toBe(`${clusterIP} 2\n${clusterIP} 100`);
+
+  const namespaceSelector = { matchLabels: { 'kubernetes.io/metadata.name': 'kube-system' } };
+  const to = [{ namespaceSelector, podSelector: { matchLabels: { 'k8s-app': 'kube-dns' } } }];
+  const ports = ['UDP', 'TCP'].map((protocol) => ({ protocol, port: 53 }));
+  await apply({
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'NetworkPolicy',
+    metadata: { name: 'only-dns' },
+    spec: { podSelector: {}, policyTypes: ['Egress'], egress: [{ to, ports }] },
+  });
+  await machine.eventually(`! ${TROUPE} exec client -- nc -w 1 10.96.0.1 443 -e true`);
+  expect(await ask()).toBe(`${clusterIP} 2\n${clusterIP} 100`);
+  await machine.run(`${TROUPE} delete networkpolicy only-dns`);
+});
+
+test("a user's kube-dns takes the place of the cluster's, also through the patch of kubectl apply", async () => {
+  const metadata = { name: 'kube-dns', namespace: 'kube-system' };
+  const ports = [{ port: 53, protocol: 'UDP' }];
+  const items = [
+    { apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None', ports } },
+    {
+      apiVersion: 'v1',
+      kind: 'Endpoints',
+      metadata,
+      subsets: [{ addresses: [{ ip: '10.244.0.1' }], ports }],
+    },
+  ];
+  const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
+  await machine.run(`${kubectl} --kubeconfig state/kubeconfig --cache-dir cache apply -f -`, list);
+  await machine.eventually(`${inPod('resolver.cjs db.default.svc.cluster.local')} | grep -x '10.244.0.1 2'`);
 });
 
 test("a slow server's answer counts, although the next server denies the name at once", async () => {

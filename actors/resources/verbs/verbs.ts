@@ -88,6 +88,9 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admiss
   }
   const document = documentOf(body, context);
   checkRevision(request.options.resourceVersion, context);
+  const isReplaceable = context.current && context.definition.kind.isPlaceholder?.(context.current.object);
+  if (isReplaceable && verb !== 'replace' && !subresource && document.spec)
+    return yield* replacePlaceholder(document, request, context);
   if (isApply) return yield* applyServerSide(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
     return yield* create(verb, document, request, context);
@@ -100,11 +103,24 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admiss
   return yield* update(applyDocument(current.object, own, lastAppliedFor(own, context)), request, context);
 }
 
+/** A create or apply takes over nothing from a placeholder but its UID, and what `prepareUpdate` carries over. */
+function* replacePlaceholder(
+  document: KubeObject,
+  request: VerbRequest,
+  context: VerbContext,
+): AdmissionSteps<VerbOutcome> {
+  const own = stripServerMetadata(document);
+  if (request.verb === 'create') return { ...(yield* update(own, request, context)), result: 'created' };
+  if (request.options.serverSide) return yield* applyServerSide(document, request, context, true);
+  return yield* update(withLastApplied(asApplied(own), lastAppliedFor(own, context)), request, context);
+}
+
 /** Server-side apply. If the manifest has a resourceVersion, it must match the object's. */
 function* applyServerSide(
   document: KubeObject,
   request: VerbRequest,
   context: VerbContext,
+  isReplacement = false,
 ): AdmissionSteps<VerbOutcome> {
   const { current, now, definition } = context;
   if (current) checkUid(document.metadata.uid, current.object);
@@ -112,7 +128,8 @@ function* applyServerSide(
   const { fieldManager: manager = '', force = false, subresource } = request.options;
   checkManager(manager);
   const applying = { kind: definition.kind, manager, force, now, subresource };
-  const wanted = serverSideApply(current?.object, stripServerMetadata(document), applying);
+  const live = isReplacement ? undefined : current?.object;
+  const wanted = serverSideApply(live, stripServerMetadata(document), applying);
   if (subresource) return yield* updateStatus(wanted, request, context);
   return current
     ? yield* update(wanted, request, context)

@@ -103,6 +103,12 @@ const lateWatch: Watch = {
 
 export const WATCHES: readonly Watch[] = [serviceWatch, podWatch, sliceWatch, zoneWatch, lateWatch];
 
+/** Programs read the slice of the `kubernetes` Service by that name. */
+function fixedSliceName(id: ActorId, view: View): string | undefined {
+  if (id.namespace !== 'default' || id.name !== 'kubernetes') return undefined;
+  return view.get(keyOf({ ...id, plural: endpointSliceKind.plural })) ? undefined : id.name;
+}
+
 export function observeBackends({
   self,
   context,
@@ -134,5 +140,6 @@ export function observeBackends({
     slices,
     zoneOf,
     revision: view.revision,
+    sliceName: fixedSliceName(self, view),
   } satisfies BackendsObserved;
 }

@@ -38,6 +38,8 @@ export interface BackendsObserved {
   readonly zoneOf: (node: string) => string | undefined;
   /** Revision of the view. It seeds the names of new slices. */
   readonly revision: number;
+  /** The name of the next new slice, in place of a generated one. */
+  readonly sliceName?: string;
 }
 
 /** Undefined when the Service selects no pods. */
@@ -71,7 +73,7 @@ export function planEndpoints(
 }
 
 function sliceWrites(
-  { service, slices, revision }: BackendsObserved,
+  { service, slices, revision, sliceName }: BackendsObserved,
   managedBy: string,
   groups: readonly EndpointGroup[],
 ): Write[] {
@@ -88,7 +90,9 @@ function sliceWrites(
     return [{ key: entry.key, type: 'object.replace', body: { ...wanted, metadata } }];
   });
   const creations = plan.create.map((content, index) => {
-    const name = generatedName(`${service.metadata.name}-`, `${revision}/${index}/${service.metadata.uid}`);
+    const name =
+      (index === 0 && sliceName) ||
+      generatedName(`${service.metadata.name}-`, `${revision}/${index}/${service.metadata.uid}`);
     return createObject(endpointSliceKind, sliceFor(service, name, managedBy, content));
   });
   return [...updates, ...creations];

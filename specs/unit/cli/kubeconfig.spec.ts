@@ -11,8 +11,9 @@ import {
   type Address,
   gatewayAddressesIn,
   gatewayEndpoints,
+  listServiceAddress,
+  maintainRelayedEndpoints,
   publishGatewayEndpoint,
-  removeLostGateways,
 } from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
 import { type ClusterPlan, statePaths } from '../../../daemon/state/state-directory.ts';
@@ -147,17 +148,54 @@ test('a gateway on loopback removes lost gateways, but not one that adds itself 
     if (round === 3) object = await cluster.replace(gatewayEndpoints([hidden!, live!]));
     if (round === 8) stopping.abort();
   };
-  await removeLostGateways(
+  await maintainRelayedEndpoints(
     {
       client: cluster,
       clock: { sleep } as any,
       trace: silentTrace,
-      view: { get: () => ({ record: { object } }) as any },
+      view: { get: () => ({ record: { object } }) as any, all: () => [] },
       isReachable: async ({ ip }) => ip === live!.ip,
     },
     stopping.signal,
   );
   expect([listed[1], listed[2], listed[7]]).toEqual([[lost, hidden, live], [live], [hidden, live]]);
+});
+
+test("the Endpoints list the Service's own address only while no gateway is exposed and no node runs 0.10", async () => {
+  await using cluster = await startCluster({ nodes: 0 });
+  const { view } = cluster.hosts[0]!.kernel;
+  const options = { client: cluster, clock: cluster.clock, trace: silentTrace, serviceIP: '10.96.0.1' };
+  const listWith = (kubeletVersion: string) => {
+    const node = { record: { object: { status: { nodeInfo: { kubeletVersion } } } } };
+    return listServiceAddress({
+      ...options,
+      view: { get: (key: string) => view.get(key), all: () => [node] } as any,
+    });
+  };
+  const untilSliceHas = async (expected: string) => {
+    for await (const { object } of cluster.watch('endpointslices')) {
+      const { metadata, endpoints = [], ports = [] } = object as any;
+      if (
+        `${metadata.name} ${endpoints.map(({ addresses }: any) => addresses)}:${ports[0]?.port}` === expected
+      )
+        break;
+    }
+  };
+  await listWith('0.11.0');
+  await untilSliceHas('kubernetes 10.96.0.1:443');
+  await listWith('0.10.0');
+  expect(gatewayAddressesIn((await cluster.get('endpoints', 'kubernetes')) as Endpoints)).toEqual([]);
+  await view.reach(Number((await cluster.get('endpoints', 'kubernetes')).metadata.resourceVersion));
+  await listWith('0.11.0');
+  await untilSliceHas('kubernetes 10.96.0.1:443');
+
+  const withdraw = publishGatewayEndpoint({ ...options, address: '10.0.0.1', port: 6443 });
+  await untilSliceHas('kubernetes 10.0.0.1:6443');
+  await listWith('0.11.0');
+  expect(gatewayAddressesIn((await cluster.get('endpoints', 'kubernetes')) as Endpoints)).toEqual([
+    { ip: '10.0.0.1', port: 6443 },
+  ]);
+  await withdraw();
 });
 
 test('--api-listen requires an address that other machines can reach', () => {

@@ -53,6 +53,72 @@ test('recreates a deleted `kubernetes` Service with the same IP', async () => {
   expect([api.spec.clusterIP, api.metadata.uid === metadata.uid]).toEqual(['10.96.0.1', false]);
 });
 
+describe('the Service kube-dns', () => {
+  const NAME = 'kube-system/kube-dns';
+  const own = (spec: object): KubeObject => ({
+    ...service('kube-dns', { ports: [{ port: 53, protocol: 'UDP' }], ...spec }),
+    metadata: { name: 'kube-dns', namespace: 'kube-system' },
+  });
+  const stored = (): Promise<any> => until(client.get('services', NAME));
+  const startHost = async (name: string) => {
+    await world.host(name, { hasDnsService: true });
+    await world.clock.advance(1_000);
+  };
+
+  test('has the usual label and ports, and is created again only when a host starts', async () => {
+    await startHost('h2');
+    const { metadata, spec } = await stored();
+    expect(metadata.labels['k8s-app']).toBe('kube-dns');
+    expect(spec.ports.map(({ name, port, protocol }: any) => `${name} ${port}/${protocol}`)).toEqual([
+      'dns 53/UDP',
+      'dns-tcp 53/TCP',
+    ]);
+    await until(client.delete('services', NAME));
+    await world.clock.advance(10_000);
+    await expect(stored()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await startHost('h3');
+    expect((await stored()).spec.clusterIP).toBe(spec.clusterIP);
+  });
+
+  test("does not change a user's Service", async () => {
+    await until(client.create(own({ clusterIP: 'None' })));
+    const before = await stored();
+    await startHost('h2');
+    expect(await stored()).toEqual(before);
+  });
+
+  describe.each([
+    ['create', {}],
+    ['apply', {}],
+    ['apply', { serverSide: true, fieldManager: 'user' }],
+  ] as const)('gives way to one %s with %j', (verb, options) => {
+    test.each(['None', '10.96.0.10'])('that asks for the address %s', async (clusterIP) => {
+      await startHost('h2');
+      const former = (await stored()).spec.clusterIP;
+      const id = { plural: 'services', namespace: 'kube-system', name: 'kube-dns' };
+      const write = (spec: object) => until(client.raw.ask(verb, id, { body: own(spec), options }));
+      await write({ clusterIP });
+      await world.clock.advance(1_000);
+      const { metadata, spec } = await stored();
+      expect([metadata.labels, spec.clusterIP, spec.ports.length]).toEqual([undefined, clusterIP, 1]);
+      expect(await holder('address', former)).toBeUndefined();
+      await expect(write({ clusterIP: '10.96.0.11' })).rejects.toMatchObject({
+        code: verb === 'create' ? 'ALREADY_EXISTS' : 'INVALID',
+      });
+    });
+  });
+
+  test('waits for an address without delaying the host', async () => {
+    await until(Promise.all(Array.from({ length: 29 }, (_, i) => client.create(service(`s${i}`)))));
+    await startHost('h2');
+    await expect(stored()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    const { spec } = (await until(client.get('services', 's0'))) as any;
+    await until(client.delete('services', 's0'));
+    await world.clock.advance(10_000);
+    expect((await stored()).spec.clusterIP).toBe(spec.clusterIP);
+  });
+});
+
 test('50 concurrent creates never share an IP, and fail when the range is full', async () => {
   const names = Array.from({ length: 50 }, (_, i) => `s${i}`);
   const results = await until(Promise.allSettled(names.map((name) => client.create(service(name)))));

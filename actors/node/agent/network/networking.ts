@@ -185,8 +185,9 @@ export class NodeNetworking {
       return undefined;
     });
     if (this.scope.signal.aborted) this.apiRelay?.close();
-    this.proxy?.open(podCIDR, relay);
-    await this.nameServer?.open(gatewayAddress(podCIDR));
+    const address = gatewayAddress(podCIDR);
+    this.proxy?.open(podCIDR, relay, this.nameServer && address);
+    await this.nameServer?.open(address);
   }
 
   /** Starts routing to other nodes' pods, once local pods can get addresses. */

@@ -232,6 +232,8 @@ export class Registration {
       'kubernetes.io/hostname': node,
       'kubernetes.io/os': operatingSystem,
       'kubernetes.io/arch': architecture,
+      'beta.kubernetes.io/os': operatingSystem,
+      'beta.kubernetes.io/arch': architecture,
     };
     return {
       apiVersion: 'v1',

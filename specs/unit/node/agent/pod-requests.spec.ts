@@ -161,6 +161,8 @@ test('accepts no pods until it has a pod CIDR, then reports Ready', async () => 
     'kubernetes.io/hostname': 'n1',
     'kubernetes.io/os': 'linux',
     'kubernetes.io/arch': 'amd64',
+    'beta.kubernetes.io/os': 'linux',
+    'beta.kubernetes.io/arch': 'amd64',
   });
   expect(host.nodeReports.at(-1).status).toMatchObject({
     capacity: { cpu: '4', memory: '8Gi', pods: '110' },

@@ -48,7 +48,8 @@ export function compileServiceRoutes(
     }
     if (!isPort(port.port)) return [];
     const lower = protocol === 'TCP' ? ('tcp' as const) : ('udp' as const);
-    const all = endpointsOf(slices, port, protocol, node);
+    // While nodes relay the API, the `kubernetes` Service lists its own address.
+    const all = endpointsOf(slices, port, protocol, node).filter(({ ip }) => ip !== spec.clusterIP);
     return [
       {
         id: `${namespace}/${name}/${lower}/${port.port}`,

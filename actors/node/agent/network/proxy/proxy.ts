@@ -6,6 +6,8 @@
 
 import { backgroundOf } from '../../../../../messaging/background-clock.ts';
 import type { Timer } from '../../../../../messaging/ports.ts';
+import { DNS_PORT } from '../../../../../schemas/service/dns-service.ts';
+import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { PacketRules, PortRoutes, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
@@ -27,6 +29,7 @@ const GROWTH_BATCH_MS = 1_000;
 /** An Event is kept for an hour, and a conflict can last longer. */
 const CONFLICT_REPEAT_MS = 1_800_000;
 const API_SERVICE = 'default/kubernetes';
+const DNS_SERVICE = 'kube-system/kube-dns';
 
 /** By Service key, why it does not get a port of the node that another Service has. */
 export type PortConflicts = (routes: PortRoutes) => ReadonlyMap<string, string>;
@@ -54,6 +57,7 @@ export class ServiceProxy {
   /** This node's pod CIDR. Undefined until it is allocated. */
   private podCIDR: string | undefined;
   private apiRelay: Target | undefined;
+  private nameServer: string | undefined;
   private zone: string | undefined;
   private stopListening: (() => void) | undefined;
   /** Undefined if the next write must not wait. */
@@ -74,13 +78,15 @@ export class ServiceProxy {
     this.delivery = new Delivery({ clock, limits, send: () => this.sync() });
   }
 
-  /** Starts proxying. `podCIDR` is this node's pod CIDR. */
-  open(podCIDR: string, apiRelay?: Target): void {
+  /** Starts proxying. `podCIDR` is this node's pod CIDR, and `nameServer` the address of its DNS server. */
+  open(podCIDR: string, apiRelay?: Target, nameServer?: string): void {
     const isFirst = this.podCIDR === undefined;
     if (this.podCIDR === podCIDR) return;
     this.podCIDR = podCIDR;
     this.apiRelay = apiRelay;
+    this.nameServer = nameServer;
     if (apiRelay) this.changed.add(API_SERVICE);
+    if (nameServer) this.changed.add(DNS_SERVICE);
     this.isWriteDue = true;
     this.lastWrite = undefined;
     if (isFirst) void this.begin();
@@ -157,13 +163,7 @@ export class ServiceProxy {
     for (const key of this.changed) {
       const service = services.service(key);
       const compiled = service
-        ? compileServiceRoutes(
-            service,
-            services.slices(key),
-            node,
-            this.zone,
-            key === API_SERVICE ? this.apiRelay : undefined,
-          )
+        ? compileServiceRoutes(service, services.slices(key), node, this.zone, this.fallbackOf(key, service))
         : { routes: [], problems: [] };
       const before = this.table.problems(key);
       if (this.table.set(key, compiled)) this.isWriteDue = true;
@@ -171,6 +171,15 @@ export class ServiceProxy {
         this.recordOnService(key, 'Warning', 'PortNotLed', message);
     }
     this.changed.clear();
+  }
+
+  /** The node's own server for a Service without endpoints. A `kube-dns` that selects pods is not the node's. */
+  private fallbackOf(key: string, { spec }: Service): Target | undefined {
+    if (key === API_SERVICE) return this.apiRelay;
+    if (key !== DNS_SERVICE || !this.nameServer || Object.keys(spec?.selector ?? {}).length > 0)
+      return undefined;
+    const isOnlyDns = spec?.ports?.every(({ port }) => port === DNS_PORT);
+    return isOnlyDns ? { ip: this.nameServer, port: DNS_PORT, isLocal: true } : undefined;
   }
 
   /** Checks whether another program has changed the rules. */
