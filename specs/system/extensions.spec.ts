@@ -17,7 +17,7 @@ import {
   webhookConfiguration,
 } from '../support/extension-server.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
-import { busybox, type RealCluster, startRealCluster } from '../support/real-cluster.ts';
+import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(90_000);
 
@@ -118,6 +118,25 @@ test('pods and Services are proxied', async () => {
     /ServiceUnavailable.*connection refused/,
   );
   expect((await run(`get --raw ${CORE}/services/web:81/proxy/`)).stderr).toContain('no service port 81');
+});
+
+test.each([
+  ['address', '$IP'],
+  ['loopback', '127.0.0.1'],
+])("the proxies reach a server that binds only its pod's %s", async (name, host) => {
+  const pod = busybox(name, [
+    'sh',
+    '-c',
+    `mkdir /www && echo ${name} > /www/a && httpd -f -p ${host}:80 -h /www`,
+  ]);
+  const env = [{ name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
+  const containers = (pod.spec as any).containers.map((container: object) => ({ ...container, env }));
+  await apply({ ...pod, metadata: { name, labels: { name } }, spec: { ...pod.spec, containers } });
+  await output(`expose pod ${name} --port 80`);
+  for (const target of [`pods/${name}`, `services/${name}:80`]) {
+    const page = async () => (await run(`get --raw ${CORE}/${target}/proxy/a`)).stdout || undefined;
+    expect(await until(`${target} answers`, page)).toBe(`${name}\n`);
+  }
 });
 
 test('a WebSocket passes through the proxy', async () => {

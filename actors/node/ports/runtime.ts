@@ -172,8 +172,11 @@ export interface Runtime {
   endCommands?(containerId: string): Promise<void>;
   /** Attaches to the main process of a running container. `stdin` requires a container that was created with it. */
   attach(request: AttachRequest): Promise<Process>;
-  /** Connects to a port on the pod's localhost. {@link Connection.failed} reports a refused connection. */
-  portForward(sandboxId: string, port: number): Promise<Connection>;
+  /**
+   * Connects to a port on the pod's localhost, or on `podIP` if that refuses. {@link Connection.failed} reports that
+   * both have refused.
+   */
+  portForward(sandboxId: string, port: number, podIP?: string): Promise<Connection>;
 
   containerStats(id: string): Promise<ContainerStats>;
   listContainerStats(filter?: Omit<ContainerFilter, 'state'>): Promise<ContainerStats[]>;

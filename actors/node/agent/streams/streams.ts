@@ -153,7 +153,8 @@ export class NodeStreams {
     const worker = findPod(this.options.podWorkers, request);
     const id = sandboxId(worker);
     const { node } = this.options;
-    const connection = await node.runtime.call((runtime) => runtime.portForward(id, request.port));
+    const { podIP } = worker.status();
+    const connection = await node.runtime.call((runtime) => runtime.portForward(id, request.port, podIP));
     const stop = this.failWhenGone(worker, stream, () => sandboxEndReason(worker, id));
     try {
       stream.accept();

@@ -28,6 +28,7 @@ import { imageCalls } from './cri-images.ts';
 import * as shapes from './cri-shapes.ts';
 import { openConnection, openProcess } from './cri-streams.ts';
 import { ExecProcesses } from './exec-processes.ts';
+import { dialAddress, withFallback } from './pod-connection.ts';
 
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
@@ -246,9 +247,10 @@ function streamCalls(
       const attach = () => openProcess('Attach', url, request);
       return request.stdin ? attachToTask(tasks, clock, request.containerId, attach) : attach();
     },
-    async portForward(sandboxId, port) {
+    async portForward(sandboxId, port, podIP) {
       const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });
-      return openConnection(url, port);
+      const loopback = await openConnection(url, port);
+      return podIP ? withFallback(loopback, () => dialAddress(podIP, port), clock) : loopback;
     },
   };
 }
