@@ -63,6 +63,14 @@ const toCore = (object: KubeObject) => ({
   apiVersion: 'v1',
 });
 
+/** events.k8s.io requires `eventTime`, with microseconds, but a stored Event of v1 need not have it. */
+function withEventTime(object: KubeObject): KubeObject {
+  const { eventTime, firstTimestamp, metadata } = object as Event;
+  if (eventTime || !metadata?.creationTimestamp) return object;
+  const first = new Date(firstTimestamp || metadata.creationTimestamp).toJSON();
+  return { ...object, eventTime: first?.replace('Z', '000Z') };
+}
+
 const core: Kind = {
   kind: 'Event',
   apiVersion: 'v1',
@@ -113,7 +121,7 @@ const grouped: Kind = {
     struct('Event', renamed(event.required, NEW_NAMES), renamed(event.optional, NEW_NAMES)),
     'An Event of v1 with other field names.',
   ),
-  convert: (object) => ({ ...renamed(object, NEW_NAMES), apiVersion: 'events.k8s.io/v1' }),
+  convert: (object) => ({ ...renamed(withEventTime(object), NEW_NAMES), apiVersion: 'events.k8s.io/v1' }),
   storedField: (field) => renamedPath(field, CORE_NAMES),
   rules(object: KubeObject, findings) {
     // A stored Event may come from v1, which requires none of these.

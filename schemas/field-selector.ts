@@ -65,10 +65,11 @@ export function isInState(state: unknown, path: string): boolean {
   );
 }
 
-/** A stored field can list alternatives, as in `a|b`. The first one that is set counts. */
+/** A stored field can list alternatives, as in `a|b|=0`. The first one that is set counts, and `=0` is a constant. */
 export function fieldText(object: KubeObject, path: string): string {
   if (path === STUCK) return String(stuckConditionOf(object) !== undefined);
   if (path.includes('|')) return path.split('|').reduce((text, one) => text || fieldText(object, one), '');
+  if (path.startsWith('=')) return path.slice(1);
   let value: unknown = object;
   for (const key of path.split('.')) {
     value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined;

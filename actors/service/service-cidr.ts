@@ -15,7 +15,7 @@ export function serviceCidrDefinitions({ network }: ServiceRanges): ActorDefinit
   const status = ({ context: { object } }: State<{ object: ServiceCIDR }>) => {
     const ready =
       object.spec!.cidrs.join() === network
-        ? { status: 'True', message: 'Kubernetes default Service CIDR is ready' }
+        ? { status: 'True', reason: 'Ready', message: 'Kubernetes default Service CIDR is ready' }
         : { status: 'False', reason: 'NotSupported', message: `Services get addresses only from ${network}` };
     return {
       conditions: [{ type: 'Ready', ...ready, lastTransitionTime: object.metadata.creationTimestamp }],

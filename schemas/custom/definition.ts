@@ -203,6 +203,10 @@ export const definitionKind: Kind<'customresourcedefinitions'> = {
     const own = definition.spec!;
     own.names.singular ||= own.names.kind.toLowerCase();
     own.names.listKind ||= `${own.names.kind}List`;
+    for (const version of own.versions) {
+      version.served ??= false;
+      version.storage ??= false;
+    }
     own.conversion = { strategy: 'None', ...own.conversion };
     const service = own.conversion.webhook?.clientConfig.service;
     if (service) service.port ??= HTTPS_PORT;

@@ -55,6 +55,8 @@ export const jobKind: Kind<'jobs', Job> = {
   shortNames: [],
   namespaced: true,
   categories: ['all'],
+  selectableFields: ['status.successful'],
+  storedField: (field) => (field === 'status.successful' ? 'status.succeeded|=0' : field),
   columns: [name, ...WORKLOAD_COLUMNS.job, age, ...WORKLOAD_COLUMNS.template],
   codec: meta(
     objectOf('Job', 'batch/v1', jobSpec, jobStatus),
