@@ -58,11 +58,17 @@ export class Api {
     });
   }
 
-  /** The response with any status. `type` is the subtype of the body's media type. */
-  exchange(method: string, path: string, type: string, body?: object): Promise<Http2Response> {
+  /** The response with any status. `type` is the subtype of the body's media type, and `more` has other headers. */
+  exchange(
+    method: string,
+    path: string,
+    type: string,
+    body?: object,
+    more: object = {},
+  ): Promise<Http2Response> {
     const text = body ? JSON.stringify(body) : '';
     const headers = { 'content-type': `application/${type}`, 'content-length': Buffer.byteLength(text) };
-    return this.#client.request(method, path, headers, text);
+    return this.#client.request(method, path, { ...headers, ...more }, text);
   }
 
   /** The resource version of a collection. */
