@@ -1,9 +1,14 @@
 // Connects a command in a container to its client, over either transport. Forwards stdin, stdout and stderr, and
 // finally sends a Status with the exit code in the format that kubectl expects.
+//
+// Before version 5 of the WebSocket protocol, a client can end its input only by closing the connection. So after a
+// clean close, a command with input and no terminal gets the rest of it and may finish. Any other close kills it.
 import type { ExecOptions, RemoteProcess } from '../../client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
+import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { booleanParam } from '../query.ts';
+import { STREAM_LIMITS } from './limits.ts';
 import { parseTerminalSizes } from './sizes.ts';
 import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
@@ -14,6 +19,11 @@ export interface CommandClient {
   readonly stdin: AsyncIterable<Uint8Array>;
   /** The client's terminal sizes, as JSON. */
   readonly sizes: AsyncIterable<Uint8Array>;
+  /**
+   * Resolves when the client has disconnected, to true if it did so cleanly. That is before `stdin` ends for this
+   * reason, so that the command does not take a part of its input for the whole.
+   */
+  readonly closed: Promise<boolean>;
   /** Resolves when the client can accept more. Output is dropped after the client disconnects. */
   write(output: Output, bytes: Uint8Array): Promise<void>;
   /** Sends the final status and closes the connection. Resolves when it is closed. */
@@ -39,6 +49,10 @@ export function requestedStreams(query: URLSearchParams): CommandStreams {
   return { stdin: stdin!, stdout: stdout!, stderr: stderr! && !tty, tty: tty! };
 }
 
+export function mayOutlastClient({ stdin, tty }: CommandStreams): boolean {
+  return stdin && !tty;
+}
+
 /** Starts the command, or attaches to the container. Aborting `signal` ends the session. */
 export function startCommand(
   request: PodStreamRequest,
@@ -56,15 +70,20 @@ export function startCommand(
 
 /**
  * Resolves when the command has exited and the client has received the status or disconnected. `signal` is the one
- * passed to {@link startCommand}.
+ * passed to {@link startCommand}, and is aborted by a shutdown.
  */
 export async function relayCommand(
   remote: RemoteProcess,
   caller: CommandClient,
   requested: CommandStreams,
   signal: AbortSignal,
+  clock: Clock,
 ): Promise<void> {
-  // If a client is still connected after the abort, the cause was a gateway shutdown.
+  const exited = new AbortController();
+  void caller.closed.then(async (isClean) => {
+    if (isClean && mayOutlastClient(requested)) await clock.sleep(STREAM_LIMITS.finishMs, exited.signal);
+    await remote.close();
+  });
   const stopped = new TroupeError('UNAVAILABLE', 'the stream was closed because the server is shutting down');
   // A failure in these ends the command's stream, and is reported below.
   pumpInput(remote, caller, requested).catch(() => {});
@@ -75,6 +94,7 @@ export async function relayCommand(
   const status = await Promise.all([pumpOutput('stdout'), pumpOutput('stderr')])
     .then(() => remote.exit)
     .then(statusOfExit, (error: unknown) => statusOf(signal.aborted ? stopped : asTroupeError(error)));
+  exited.abort();
   await caller.end(status);
 }
 

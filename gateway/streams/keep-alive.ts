@@ -6,22 +6,31 @@ import { STREAM_LIMITS } from './limits.ts';
 /**
  * Pings the client every few seconds, and destroys the socket if the client stays silent. A paused socket receives
  * nothing, so in that case a dead client is detected when writing the ping fails.
+ *
+ * With `mayLeaveEarly`, the client may close its socket while its input is still waiting to be read. Its kernel then
+ * answers any data with a reset, and drops that input. So there are no pings while delayed input keeps arriving.
  */
-export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void): void {
+export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void, mayLeaveEarly = false): void {
   let lastBytesRead = socket.bytesRead;
   let lastReadAt = clock.monotonic();
+  let silentSince = lastReadAt;
+  let wasPaused = false;
+  socket.on('pause', () => {
+    wasPaused = true;
+  });
   const tick = () => {
     if (socket.destroyed) return;
     const now = clock.monotonic();
-    if (socket.bytesRead !== lastBytesRead || socket.isPaused()) {
-      lastBytesRead = socket.bytesRead;
-      lastReadAt = now;
-    }
-    if (now - lastReadAt >= STREAM_LIMITS.silenceMs) {
+    if (socket.bytesRead !== lastBytesRead) lastReadAt = now;
+    if (lastReadAt === now || socket.isPaused()) silentSince = now;
+    lastBytesRead = socket.bytesRead;
+    if (now - silentSince >= STREAM_LIMITS.silenceMs) {
       socket.destroy();
       return;
     }
-    ping();
+    const hasDelayedInput = (wasPaused || socket.isPaused()) && now - lastReadAt < STREAM_LIMITS.silenceMs;
+    wasPaused = socket.isPaused();
+    if (!mayLeaveEarly || !hasDelayedInput) ping();
     timer = clock.after(STREAM_LIMITS.pingMs, tick);
   };
   let timer = clock.after(STREAM_LIMITS.pingMs, tick);

@@ -11,6 +11,8 @@ export const STREAM_LIMITS = {
    * The time for a client to disconnect after it receives the exit status, before the gateway closes the connection.
    */
   clientCloseMs: 10_000,
+  /** The time for a command to finish after its client has closed the connection. It holds a stream of its node. */
+  finishMs: 600_000,
   /**
    * The maximum size of a WebSocket message. The same as in Kubernetes, because some clients send a file as one
    * message.

@@ -1,9 +1,10 @@
 // Serves the upgrade requests: exec, attach, port-forward and logs. The operation starts before the protocol switch, so
-// that an error can still be an ordinary HTTP response. Closing the connection ends all that was started for it.
+// that an error can still be an ordinary HTTP response. Closing the connection ends all that was started for it,
+// except for a command that may finish; see command.ts.
 
 import { createWebSocketStream } from 'ws';
 import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
-import { relayCommand, requestedStreams, startCommand } from './command.ts';
+import { mayOutlastClient, relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive } from './keep-alive.ts';
 import { serveWebSocketLogs } from './logs.ts';
 import { PortForwards } from './port-forward.ts';
@@ -33,17 +34,19 @@ async function serveCommand(
 ): Promise<void> {
   const requested = requestedStreams(streamRequest.query);
   const { clock } = streamRequest.client;
-  await using remote = await startCommand(streamRequest, requested, streamRequest.signal);
+  const { socket, shutdown } = upgrade;
+  await using remote = await startCommand(streamRequest, requested, shutdown);
+  if (socket.destroyed) return;
   if (transport.type === 'websocket') {
     const webSocket = await upgrade.toWebSocket(transport.protocol);
-    keepAlive(clock, upgrade.socket, () => webSocket.ping());
+    keepAlive(clock, socket, () => webSocket.ping(), mayOutlastClient(requested));
     const caller = new WebSocketCommandClient(webSocket, transport.protocol);
-    await relayCommand(remote, caller, requested, streamRequest.signal);
+    await relayCommand(remote, caller, requested, shutdown, clock);
   } else {
     upgrade.toSpdy(transport.protocol);
     const caller = new SpdyCommandClient(upgrade, requested, clock);
-    keepAlive(clock, upgrade.socket, () => caller.connection.ping());
-    if (await caller.opened()) await relayCommand(remote, caller, requested, streamRequest.signal);
+    keepAlive(clock, socket, () => caller.connection.ping(), mayOutlastClient(requested));
+    if (await caller.opened()) await relayCommand(remote, caller, requested, shutdown, clock);
   }
 }
 

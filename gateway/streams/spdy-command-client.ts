@@ -10,6 +10,10 @@ import type { Upgrade } from './upgrade.ts';
 
 export class SpdyCommandClient implements CommandClient {
   readonly connection: SpdyConnection;
+  private onClose!: (isClean: boolean) => void;
+  readonly closed = new Promise<boolean>((resolve) => {
+    this.onClose = resolve;
+  });
   private readonly clock: Clock;
   private readonly streams = new Map<string, SpdyStream>();
   private readonly streamTypes: readonly string[];
@@ -26,6 +30,7 @@ export class SpdyCommandClient implements CommandClient {
     this.connection = new SpdyConnection(socket, head, (stream, headers) =>
       this.accept(stream, headers.streamtype ?? ''),
     );
+    void this.connection.closed.then(() => this.onClose(false));
   }
 
   /** Resolves to false, and closes the connection, if the client does not open the requested streams in time. */
@@ -72,8 +77,11 @@ export class SpdyCommandClient implements CommandClient {
       return;
     }
     this.streams.set(type, stream);
-    // A reset of any stream means that the client is disconnecting. It must not be forwarded as the end of stdin.
-    stream.signal.addEventListener('abort', () => this.connection.close());
+    // A reset of any stream means that the client is disconnecting. Only a GOAWAY before it makes that a clean close.
+    stream.signal.addEventListener('abort', () => {
+      this.onClose(this.connection.hasGoneAway);
+      this.connection.close();
+    });
     if (this.streams.size === this.streamTypes.length) this.onAllStreamsOpen();
   }
 }

@@ -4,17 +4,21 @@ import type { WebSocket } from 'ws';
 
 const DIGIT_ZERO = 48;
 export const NORMAL_CLOSURE = 1_000;
+/** Reported for a close frame without a code, which is a browser's default. */
+const NO_STATUS_RECEIVED = 1_005;
 
 export class WebSocketChannels {
-  /** Resolves when the connection has closed. */
-  readonly closed: Promise<void>;
+  /** Resolves when the connection has closed: to true after a normal close frame, which follows all messages. */
+  readonly closed: Promise<boolean>;
   private readonly socket: WebSocket;
   private readonly isBase64: boolean;
 
   constructor(socket: WebSocket, protocol: string, onMessage: (channel: number, bytes: Buffer) => void) {
     this.socket = socket;
     this.isBase64 = protocol.includes('base64.');
-    this.closed = new Promise((resolve) => socket.once('close', () => resolve()));
+    this.closed = new Promise((resolve) =>
+      socket.once('close', (code) => resolve(code === NORMAL_CLOSURE || code === NO_STATUS_RECEIVED)),
+    );
     socket.on('message', (message: Buffer) => {
       if (message.length === 0) return;
       if (this.isBase64)
@@ -33,8 +37,8 @@ export class WebSocketChannels {
     });
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
     this.socket.close(NORMAL_CLOSURE);
-    return this.closed;
+    await this.closed;
   }
 }

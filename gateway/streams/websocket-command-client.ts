@@ -9,6 +9,7 @@ const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255
 export class WebSocketCommandClient implements CommandClient {
   readonly stdin: ChunkQueue;
   readonly sizes: ChunkQueue;
+  readonly closed: Promise<boolean>;
   private readonly channels: WebSocketChannels;
   /** Before version 4, the status channel carries only the message of a failure. */
   private readonly hasJsonStatus: boolean;
@@ -21,7 +22,8 @@ export class WebSocketCommandClient implements CommandClient {
     this.channels = new WebSocketChannels(socket, protocol, (channel, bytes) =>
       this.onMessage(channel, bytes),
     );
-    void this.channels.closed.then(() => {
+    this.closed = this.channels.closed;
+    void this.closed.then(() => {
       this.stdin.end();
       this.sizes.end();
     });

@@ -13,6 +13,9 @@ export const POD = '/api/v1/namespaces/default/pods/web';
 export interface StreamGateway extends ClusterGateway {
   /** The long-running commands that have not been terminated yet. */
   readonly runningCommands: Set<string>;
+  /** What each `save NAME` has read, once it has finished or been killed. It first waits for `mayRead`. */
+  readonly saved: Map<string, { readonly bytes: number; readonly isKilled: boolean }>;
+  readonly control: { mayRead?: Promise<void> };
   /** Number of bytes that `yes` has written. */
   writtenBytes(): number;
 }
@@ -39,6 +42,19 @@ export async function startStreamGateway(): Promise<StreamGateway> {
     await streams.write(`${rows} ${columns}`);
     return 0;
   };
+  const saved: StreamGateway['saved'] = new Map();
+  const control: StreamGateway['control'] = {};
+  const save =
+    (name: string): SimulatedProgram =>
+    async ({ input, write, signal }) => {
+      await control.mayRead;
+      let bytes = 0;
+      for await (const chunk of input) bytes += chunk.length;
+      // More than the windows on the way hold.
+      if (!signal.aborted) await write(Buffer.alloc(3_000_000));
+      saved.set(name, { bytes, isKilled: signal.aborted });
+      return 0;
+    };
   const echoRequest: SimulatedProgram = async ({ input, write }) => {
     for await (const request of input) {
       await write(`HTTP/1.1 200 OK\r\nContent-Length: ${request.length}\r\n\r\n${Buffer.from(request)}`);
@@ -50,6 +66,7 @@ export async function startStreamGateway(): Promise<StreamGateway> {
   const run = {
     log: ['one', 'two', 'three'],
     exec: (command: readonly string[]) => {
+      if (command[0] === 'save') return { exitCode: 0, program: save(command[1]!) };
       const line = command.join(' ');
       return { exitCode: 0, program: programs[line] ?? longRunning(line) };
     },
@@ -60,7 +77,7 @@ export async function startStreamGateway(): Promise<StreamGateway> {
   const spec = { containers: [{ name: 'main', image: 'web' }] };
   await gateway.cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec } as never);
   await gateway.cluster.pod('web').until(({ status }) => status?.phase === 'Running');
-  return { ...gateway, runningCommands, writtenBytes: () => writtenBytes };
+  return { ...gateway, runningCommands, saved, control, writtenBytes: () => writtenBytes };
 }
 
 export function openWebSocket(

@@ -1,11 +1,8 @@
 // Webhooks, APIServices and proxies that reach real pods, with the real kubectl. The pod `hook` uses the host network,
 // so that this process can be its HTTPS server.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import type { TLSSocket } from 'node:tls';
-import { WebSocket, WebSocketServer } from 'ws';
-import { parse } from 'yaml';
-import { statePaths } from '../../daemon/state/state-directory.ts';
+import { WebSocketServer } from 'ws';
 import {
   apiService,
   type ExtensionServer,
@@ -16,6 +13,7 @@ import {
   startExtensionServer,
   webhookConfiguration,
 } from '../support/extension-server.ts';
+import { openAdminSocket } from '../support/kubeconfig-socket.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
@@ -139,28 +137,19 @@ test.each([
   }
 });
 
-test('a WebSocket passes through the proxy', async () => {
+test('a WebSocket passes through the proxy, and to an APIService', async () => {
   new WebSocketServer({ server: server.server }).on('connection', (peer, { url }) =>
     peer.on('message', (text) => peer.send(`${url} ${text}`)),
   );
-  const {
-    clusters: [{ cluster: api }],
-    users: [{ user }],
-  } = parse(readFileSync(statePaths(cluster.directory).kubeconfig, 'utf8'));
-  const [ca, cert, key] = [
-    api['certificate-authority-data'],
-    user['client-certificate-data'],
-    user['client-key-data'],
-  ].map(atob);
-  const socket = new WebSocket(`${api.server}${CORE}/services/https:hook:443/proxy/echo?a=1`, {
-    ca,
-    cert,
-    key,
-  });
-  await once(socket, 'open');
-  socket.send('hello');
-  expect(String((await once(socket, 'message'))[0])).toBe('/echo?a=1 hello');
-  socket.terminate();
+  for (const [prefix, path] of [
+    [`${CORE}/services/https:hook:443/proxy`, '/echo?a=1'],
+    ['', `${SHOP}/carts?watch=1`],
+  ] as const) {
+    const socket = await openAdminSocket(cluster.directory, prefix + path);
+    socket.send('hello');
+    expect(String((await once(socket, 'message'))[0])).toBe(`${path} hello`);
+    socket.terminate();
+  }
 });
 
 test('kubectl apply --prune and cluster-info dump find every kind that they list', async () => {

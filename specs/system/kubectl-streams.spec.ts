@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { statePaths } from '../../daemon/state/state-directory.ts';
+import { openAdminSocket } from '../support/kubeconfig-socket.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
@@ -192,6 +193,74 @@ describe.each(TRANSPORTS)('over %s', (transport, extraEnv) => {
       1,
       expect.stringContaining('connection refused'),
     ]);
+  });
+});
+
+describe('a client of protocol v4 that closes its WebSocket to end the input', () => {
+  const open = (path: string) =>
+    openAdminSocket(cluster.directory, `/api/v1/namespaces/default/pods/${path}&stdin=true&stdout=true`, [
+      'v4.channel.k8s.io',
+    ]);
+  const exec = (script: string) => `web/exec?command=sh&command=-c&command=${encodeURIComponent(script)}`;
+  const outputOf = async (script: string) =>
+    (await cluster.client.pod('web').run(['sh', '-c', script])).stdout;
+
+  /** Like Python's client, it waits three seconds for the server's close frame. */
+  async function send(path: string, input: Buffer): Promise<void> {
+    const socket = await open(path);
+    for (let at = 0; at < input.length; at += 2 ** 20) {
+      const message = Buffer.concat([Buffer.of(0), input.subarray(at, at + 2 ** 20)]);
+      await new Promise((resolve) => socket.send(message, resolve));
+    }
+    socket.close(1_000);
+    const timer = setTimeout(() => socket.terminate(), 3_000);
+    await new Promise((resolve) => socket.once('close', resolve));
+    clearTimeout(timer);
+  }
+
+  test.each([
+    [1_000, 0],
+    [20_000_000, 0],
+    // The close frame is still behind the input when the client leaves, and when a ping is due.
+    [5_000_000, 12],
+  ])(
+    '%i bytes reach a command that starts reading after %i s',
+    async (size, seconds) => {
+      const input = randomBytes(size);
+      const file = `/tmp/sum-${size}`;
+      await send(
+        exec(`sleep ${seconds}; sum=$(sha256sum); yes | head -c 3000000; echo $sum >${file}`),
+        input,
+      );
+      const sum = await until(
+        'the command has finished',
+        async () => (await outputOf(`cat ${file}`)) || undefined,
+        60_000,
+      );
+      expect(sum).toBe(`${sha(input)} -\n`);
+    },
+    90_000,
+  );
+
+  test('an attached container gets all of it', async () => {
+    const pod: any = busybox('reader', ['sha256sum']);
+    Object.assign(pod.spec.containers[0], { stdin: true, stdinOnce: true });
+    await cluster.client.create({ ...pod, spec: { ...pod.spec, restartPolicy: 'Never' } });
+    const reader = cluster.client.pod('reader');
+    await reader.until(({ status }) => status?.phase === 'Running');
+    const input = randomBytes(5_000_000);
+    await send('reader/attach?', input);
+    await reader.until(({ status }) => status?.phase === 'Succeeded');
+    expect((await run('logs reader')).out).toBe(`${sha(input)}  -\n`);
+  }, 90_000);
+
+  test('a lost connection kills the command before its input ends', async () => {
+    const socket = await open(exec('cat >/dev/null; touch /tmp/ended-4321'));
+    const isRunning = async () => (await outputOf('ps')).includes('ended-4321');
+    await until('it runs', async () => (await isRunning()) || undefined);
+    socket.terminate();
+    await until('it is gone', async () => !(await isRunning()) || undefined);
+    expect(await outputOf('ls /tmp')).not.toContain('ended-4321');
   });
 });
 

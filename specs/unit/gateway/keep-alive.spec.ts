@@ -14,14 +14,15 @@ class FakeSocket extends EventEmitter {
   }
 }
 
-function startKeepAlive(onPing: (socket: FakeSocket) => void) {
+function startKeepAlive(onPing: (socket: FakeSocket) => void, mayLeaveEarly = false) {
   const clock = new ManualClock();
   const socket = new FakeSocket();
   let pings = 0;
-  keepAlive(clock, socket as never, () => {
+  const ping = () => {
     pings += 1;
     onPing(socket);
-  });
+  };
+  keepAlive(clock, socket as never, ping, mayLeaveEarly);
   return { clock, socket, pings: () => pings };
 }
 
@@ -48,4 +49,20 @@ test('pings a paused socket without timing it out, and stops pinging after it cl
   socket.destroy();
   await clock.advance(60_000);
   expect(pings()).toBe(17);
+});
+
+test('does not ping a client that may have left while its delayed input arrives, but does after a stall', async () => {
+  const { clock, socket, pings } = startKeepAlive(() => {}, true);
+  await clock.advance(5_000);
+  expect(pings()).toBe(1);
+  for (let count = 0; count < 20; count += 1) {
+    socket.bytesRead += 1_000;
+    socket.emit('pause');
+    await clock.advance(5_000);
+  }
+  socket.isListening = false;
+  await clock.advance(25_000);
+  expect(pings()).toBe(1);
+  await clock.advance(10_000);
+  expect([socket.destroyed, pings()]).toEqual([false, 3]);
 });

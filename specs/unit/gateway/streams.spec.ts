@@ -1,11 +1,15 @@
 // Logs, exec and port-forward through the gateway over real HTTPS, in every protocol that clients use. Includes clients
 // that disconnect, do not read, or send invalid frames.
 import { createHash } from 'node:crypto';
-import { openFrame } from '../../../actors/node/drivers/spdy/frames.ts';
+import { once } from 'node:events';
+import { SpdyConnection } from '../../../actors/node/drivers/spdy/connection.ts';
+import { CONTROL, controlFrame, openFrame, resetFrame } from '../../../actors/node/drivers/spdy/frames.ts';
 import { HeaderWriter } from '../../../actors/node/drivers/spdy/headers.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
+import { STREAM_LIMITS } from '../../../gateway/streams/limits.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 import {
+  openWebSocket,
   POD,
   SocketCommand,
   type StreamGateway,
@@ -287,6 +291,86 @@ test('invalid frames close only their own connection', async () => {
   }
   await until('its command has ended', () => !gateway.runningCommands.has('sleep rubbish') || undefined);
   expect((await gateway.request('GET', `${POD}/log`)).status).toBe(200);
+});
+
+describe('a client that leaves after sending input', () => {
+  const save = (name: string) => `${commandOf('save', name)}&stdin=true`;
+  const savedBy = (name: string) => until('the command has ended', () => gateway.saved.get(name));
+  async function open(path: string, protocol = 'v4.channel.k8s.io') {
+    const socket = openWebSocket(gateway, `${POD}/${path}`, protocol ? [protocol] : []);
+    await once(socket, 'open');
+    return socket;
+  }
+  afterEach(() => jest.restoreAllMocks());
+
+  test.each(['v5.channel.k8s.io', 'v4.channel.k8s.io', 'v4.base64.channel.k8s.io', 'channel.k8s.io', ''])(
+    'after a close frame of "%s", the command reads all of it and finishes',
+    async (protocol) => {
+      const socket = await open(save(`whole ${protocol}`), protocol);
+      const part = protocol.includes('base64') ? `0${btoa('x'.repeat(100_000))}` : Buffer.alloc(100_001);
+      for (let count = 0; count < 30; count += 1) socket.send(part);
+      socket.close(protocol ? 1_000 : undefined);
+      expect(await savedBy(`whole ${protocol}`)).toEqual({ bytes: 3_000_000, isKilled: false });
+    },
+  );
+
+  test('input that waits for the command arrives after the client has closed its socket', async () => {
+    let startReading!: () => void;
+    gateway.control.mayRead = new Promise((resolve) => {
+      startReading = resolve;
+    });
+    const { socket } = await upgrade(gateway, save('late'), V5);
+    await once(socket!, 'data');
+    const frames = Array<Buffer>(16_000).fill(message(Buffer.alloc(101)));
+    await new Promise((resolve) =>
+      socket!.write(Buffer.concat([...frames, Buffer.of(0x88, 0x80, 0, 0, 0, 0)]), resolve),
+    );
+    await once(socket!.destroy(), 'close');
+    startReading();
+    expect(await savedBy('late')).toEqual({ bytes: 1_600_000, isKilled: false });
+  });
+
+  test.each<[string, string, number | undefined]>([
+    ['a lost connection', '', undefined],
+    ['a close frame with an error', '', 1_011],
+    ['a terminal', '&tty=true', 1_000],
+  ])('with %s, the command is killed and sees no end of input', async (name, more, code) => {
+    const socket = await open(save(name) + more);
+    await new Promise((resolve) => socket.send(Buffer.alloc(10), resolve));
+    if (code) socket.close(code);
+    else socket.terminate();
+    expect((await savedBy(name)).isKilled).toBe(true);
+  });
+
+  test.each([
+    ['without input', '', STREAM_LIMITS.finishMs],
+    ['that does not finish in time', '&stdin=true', 50],
+  ])('a clean close kills a command %s', async (name, more, finishMs) => {
+    jest.replaceProperty(STREAM_LIMITS as { finishMs: number }, 'finishMs', finishMs);
+    const socket = await open(commandOf('sleep', name) + more);
+    await until('it runs', () => gateway.runningCommands.has(`sleep ${name}`) || undefined);
+    socket.close(1_000);
+    await until('it has ended', () => !gateway.runningCommands.has(`sleep ${name}`) || undefined);
+  });
+
+  const goAway = controlFrame(CONTROL.goAway, Buffer.alloc(8));
+  test.each([
+    ['a GOAWAY', [goAway], false],
+    ['a reset before the GOAWAY', [resetFrame(3), goAway], true],
+    ['no GOAWAY', [], true],
+  ])('over SPDY, only a clean close lets the command finish: %s', async (name, frames, isKilled) => {
+    const headers = { Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': 'v4.channel.k8s.io' };
+    const { socket } = await upgrade(gateway, save(name), headers);
+    const connection = new SpdyConnection(socket!, Buffer.alloc(0));
+    const [, stdin] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) =>
+      connection.open({ streamtype }),
+    );
+    await stdin!.write(Buffer.alloc(1_000_000));
+    // This writes the queued frames.
+    connection.ping();
+    socket!.end(Buffer.concat(frames));
+    expect(await savedBy(name)).toEqual({ bytes: isKilled ? expect.any(Number) : 1_000_000, isKilled });
+  });
 });
 
 test('a gateway shutdown ends running commands with ServiceUnavailable', async () => {

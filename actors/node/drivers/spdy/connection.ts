@@ -36,6 +36,8 @@ export class SpdyConnection {
   private nextPing: number;
   private lastAcceptedId = 0;
   private reason: Error | undefined;
+  /** True if the peer has announced that it closes the connection. */
+  hasGoneAway = false;
   /** Resolves with the error that ended the connection, or undefined if either side closed it normally. */
   readonly closed: Promise<Error | undefined>;
 
@@ -110,6 +112,7 @@ export class SpdyConnection {
       if (body.length === 4 && !isOwn) this.writer.control(controlFrame(type, body));
       return;
     }
+    if (type === CONTROL.goAway) this.hasGoneAway = true;
     if (type === CONTROL.synStream) this.acceptStream(isLast, body);
     if (type !== CONTROL.synReply && type !== CONTROL.reset) return;
     if (body.length < 4) throw new SpdyError(`a control frame of type ${type} is truncated`);
