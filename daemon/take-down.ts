@@ -17,6 +17,7 @@ import {
   checkCanErase,
   dataFolder,
   eraseLinkedVolumes,
+  hasVolumeFolders,
   unlinkVolumes,
 } from '../actors/node/drivers/storage/real-locations.ts';
 import type { Clock } from '../messaging/ports.ts';
@@ -159,11 +160,11 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const existed = await stopCluster({ ...options, maxGraceSeconds });
   if (keepData) return existed;
   await removeUnit(paths.directory);
-  // A cluster that was taken down before may have left its volumes.
+  // A cluster that was taken down before may have left its volumes, and the files beside them.
   const hasVolumes = persistentVolumes(paths.node).length > 0;
   const plan = readPlanToErase(paths);
-  if (!existed && !plan && (keepVolumes || !hasVolumes)) return false;
   const { persistent } = realNodePaths(paths.node);
+  if (!existed && !plan && (keepVolumes || !hasVolumeFolders(persistent))) return false;
   if (!keepVolumes) await checkCanErase(persistent);
   await beginErasing(paths);
   // A service manager of the user's may have restarted the supervisor while it still had its plan.

@@ -87,6 +87,18 @@ test('down keeps persistent volumes unless --volumes is given', async () => {
   expect(fs.existsSync(directory)).toBe(false);
 });
 
+test('down --volumes erases what lay beside kept volumes that are gone, and no other folder of that name', async () => {
+  write('node/persistent/notes');
+  await troupe('down --volumes');
+  expect(files()).toEqual(['node/persistent/notes']);
+  writePlan();
+  write(VOLUME, 'node/persistent/snapshot-writer.json');
+  await troupe('down');
+  fs.rmSync(dirname(join(directory, VOLUME)), { recursive: true });
+  await troupe('down --volumes');
+  expect(fs.existsSync(directory)).toBe(false);
+});
+
 test("down keeps the user's files, even inside Troupe's directories", async () => {
   const userFiles = [
     '.git/HEAD',

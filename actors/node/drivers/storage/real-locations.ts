@@ -91,6 +91,11 @@ function entriesIn(directory: string, folders = FOLDERS): string[] {
     .flatMap((folder) => (existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : []));
 }
 
+/** True once the provisioners have used this directory, also if it has no volume any more. */
+export function hasVolumeFolders(directory: string): boolean {
+  return FOLDERS.some((folder) => existsSync(join(directory, folder)));
+}
+
 /** The data of the volumes that were provisioned for this directory. */
 export function provisionedVolumes(directory: string): string[] {
   return entriesIn(directory)
