@@ -21,6 +21,7 @@ import {
 import {
   ADDRESS,
   BRIDGE,
+  GATEWAY,
   memoryWorld,
   type NetnsPacketWorld,
   netnsPacketWorld,
@@ -231,13 +232,15 @@ describeReal('in the kernel', () => {
     expect(await tables()).toBe(before);
   });
 
-  test('returns a warning for UDP Services if conntrack is not installed', async () => {
+  test('returns a warning for UDP Services with pods if conntrack is not installed', async () => {
     const rules = new RealPacketRules({
       bridge: BRIDGE,
       run: async (program, args, input) =>
         program === 'conntrack' ? { exitCode: 127, stdout: '', stderr: '' } : world.run(program, args, input),
     });
     expect(await rules.reconcile(OWN_POD_CIDR, many(1))).toEqual([]);
+    const dns = route({ protocol: 'udp', port: 53, targets: [{ ip: GATEWAY, port: 53, isLocal: true }] });
+    expect(await rules.reconcile(OWN_POD_CIDR, routesOf(dns))).toEqual([]);
     const warnings = await rules.reconcile(OWN_POD_CIDR, routesOf(route({ protocol: 'udp' })));
     expect(warnings).toEqual([expect.stringMatching(/^conntrack is not installed: /)]);
     expect(await world.send({ from: 'p2', to: IP, port: 80, protocol: 'udp' })).toHaveLength(1);

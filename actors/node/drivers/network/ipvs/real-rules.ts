@@ -78,7 +78,7 @@ export class IpvsPacketRules implements PacketRules {
     await kernel.bind(services, addresses);
     this.applied = { ownCIDR, routes, virtuals, filter, node, services: addresses, hasExternalIPs };
     // IPVS routes every packet, but conntrack does not change the source translation of an existing flow.
-    return this.flows.deleteStale(routes);
+    return this.flows.deleteStale(ownCIDR, routes);
   }
 
   async isIntact(): Promise<boolean> {

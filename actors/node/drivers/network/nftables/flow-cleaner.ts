@@ -1,6 +1,7 @@
 // Deletes the conntrack entries of UDP flows that are routed to the wrong target or not at all, so that their next
 // packet is routed again. flows.ts selects them.
 import type { PortRoutes } from '../../../ports/proxy.ts';
+import { gatewayAddress } from '../gateway.ts';
 import { parseInterfaceAddresses } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
 import { mayLeaveStaleFlows, staleFlows, type UdpFrontends, udpFrontendsOf } from './flows.ts';
@@ -27,13 +28,13 @@ export class UdpFlowCleaner {
   }
 
   /** Deletes the flows that the new routes make stale. Resolves to warnings; the routes apply regardless. */
-  async deleteStale(routes: PortRoutes): Promise<string[]> {
+  async deleteStale(ownCIDR: string, routes: PortRoutes): Promise<string[]> {
     const { frontends: before = new Map(), run, podNetwork } = this;
     const now = udpFrontendsOf(routes);
     this.frontends = now;
     if (!mayLeaveStaleFlows(before, now)) return [];
     const { exitCode, stdout } = await run('conntrack', ['-L', '-p', 'udp']);
-    if (exitCode === 127) return [NO_CONNTRACK];
+    if (exitCode === 127) return hasPodTarget(now, ownCIDR) ? [NO_CONNTRACK] : [];
     const { node } = parseInterfaceAddresses((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
     for (const { to, port, replySource: answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
       const selector = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
@@ -42,4 +43,10 @@ export class UdpFlowCleaner {
     }
     return [];
   }
+}
+
+/** Every node routes `kube-dns` to its own DNS server, whose address does not change. */
+function hasPodTarget(frontends: UdpFrontends, ownCIDR: string): boolean {
+  const nameServer = gatewayAddress(ownCIDR);
+  return [...frontends.values()].some((route) => route?.targets.some(({ ip }) => ip !== nameServer));
 }

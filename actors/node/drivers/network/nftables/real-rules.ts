@@ -67,7 +67,7 @@ export class RealPacketRules implements PacketRules {
       : baseTableScript(base) + nftChangeScript(this.table, emptyContent(), desired);
     if (text !== '') await this.write(text);
     this.applied = desired;
-    return this.flows.deleteStale(routes);
+    return this.flows.deleteStale(ownCIDR, routes);
   }
 
   async isIntact(): Promise<boolean> {
