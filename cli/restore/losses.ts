@@ -7,6 +7,7 @@ import { isConditionTrue } from '../../schemas/conditions.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { isDnsPlaceholder } from '../../schemas/service/dns-service.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 
@@ -32,6 +33,8 @@ export function objectLosses(current: Snapshot, backup: Snapshot): string[] {
   const changed: KubeObject[] = [];
   const live = objectsOf(current);
   for (const [key, object] of live) {
+    // A host creates it again.
+    if (object.kind === 'Service' && isDnsPlaceholder(object)) continue;
     if (!saved.has(key)) deleted.push(object);
     else if (!sameJson(object, saved.get(key))) changed.push(object);
   }

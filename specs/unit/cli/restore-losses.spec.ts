@@ -9,6 +9,7 @@ import { clusterKey } from '../../../daemon/store/object-stream.ts';
 import { ReplacedStores } from '../../../daemon/store/replaced-stores.ts';
 import { volumeChanges, withNewerVolumes } from '../../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../../daemon/store/saved-objects.ts';
+import { DNS_SERVICE } from '../../../schemas/service/dns-service.ts';
 import { LOCAL_PATH, PROVISIONED_BY, RELEASED_FOR_RESTORE } from '../../../schemas/volume/local-path.ts';
 
 interface Moment {
@@ -143,4 +144,16 @@ test('the Jobs that have finished since the backup are listed, because they can 
     'These Jobs have finished or been deleted since the backup, and can run again: shop/gone, shop/mail, shop/pay',
   ]);
   expect(objectLosses(backup, backup)).toEqual([]);
+});
+
+test("a backup without kube-dns loses only a user's Service of that name", () => {
+  const backup = { cluster: 'dev', revision: 1, records: [] };
+  const lossesAt = (generation: number) => {
+    const service = { ...DNS_SERVICE, metadata: { ...DNS_SERVICE.metadata, uid: 'dns', generation } };
+    const value = encodeRecord(plainRecord(service));
+    const records = [{ key: 'services.kube-system.kube-dns', revision: 1, value }];
+    return objectLosses({ ...backup, records }, backup);
+  };
+  expect(lossesAt(1)).toEqual([]);
+  expect(lossesAt(2).slice(1)).toEqual(['  Service: kube-system/kube-dns']);
 });
