@@ -64,7 +64,12 @@ export class GatewayTelemetry {
     const { requester } = this.client.raw;
     const metrics = (text: string) => ({ text, type: METRICS_TYPE });
     const inFlight = () =>
-      single('gauge', 'gateway_requests_in_flight', 'Open HTTPS requests, with watches.', this.inFlight);
+      single(
+        'gauge',
+        'gateway_requests_in_flight',
+        'Open requests, with watches and streams.',
+        this.inFlight,
+      );
     return {
       '/metrics': async () =>
         metrics(
