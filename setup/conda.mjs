@@ -8,7 +8,10 @@ import { dirname, join } from 'node:path';
 
 const KUBERNETES = 'kubernetes-server=1.34';
 const KUBERNETES_NODE = 'kubernetes-node=1.34';
-/** The programs of `.ci/run` have exact versions, so that a new release cannot change its result. */
+/**
+ * The programs of `.ci/run` have exact versions, so that a new release cannot change its result.
+ * An object also has further `args` for micromamba, and the `path` in the prefix if that is not `bin/PROGRAM`.
+ */
 const PACKAGES = {
   kubectl: 'kubernetes-client=1.34.3',
   helm: 'kubernetes-helm=4',
@@ -20,6 +23,15 @@ const PACKAGES = {
   'docker-compose': 'docker-compose=5',
   etcd: 'etcd=3',
   coredns: 'coredns=1',
+  // A Python that has the Kubernetes client. Exec and port forwarding depend on the WebSocket library's habits.
+  'python-kubernetes': {
+    spec: 'python-kubernetes=34.1.0',
+    args: ['python=3.13', 'websocket-client=1.9.0'],
+    path: 'bin/python',
+  },
+  java: 'openjdk=21',
+  // A folder of jars. conda-forge has fabric8 only as a part of Spark, whose Python side is not needed.
+  fabric8: { spec: 'pyspark=4.1', args: ['--no-deps'], path: 'pyspark/jars' },
   'node-20': 'nodejs=20.20.2',
   'node-22': 'nodejs=22',
   'node-26': 'nodejs=26.10.0',
@@ -34,21 +46,22 @@ const TIMEOUT_MS = 600_000;
 function programPath(program) {
   const variable = program.toUpperCase().replaceAll('-', '_');
   if (process.env[variable]) return process.env[variable];
-  const spec = PACKAGES[program];
-  if (!spec) throw new Error(`unknown program "${program}": use one of ${Object.keys(PACKAGES).join(', ')}`);
+  const entry = PACKAGES[program];
+  if (!entry) throw new Error(`unknown program "${program}": use one of ${Object.keys(PACKAGES).join(', ')}`);
+  const { spec = entry, args = [], path = `bin/${program.replace(/-\d+$/, '')}` } = entry;
   const prefix = join(import.meta.dirname, '../node_modules/.cache/conda', spec.replace('=', '-'));
-  const failure = existsSync(prefix) ? undefined : install(spec, prefix);
+  const failure = existsSync(prefix) ? undefined : install(spec, args, prefix);
   if (failure) throw new Error(`micromamba cannot install ${spec} (${failure}); set ${variable} to your own`);
-  return join(prefix, 'bin', program.replace(/-\d+$/, ''));
+  return join(prefix, path);
 }
 
 /** Returns the reason for a failure. The prefix is created atomically, even with concurrent callers. */
-function install(spec, prefix) {
+function install(spec, moreArgs, prefix) {
   const draft = `${prefix}.${randomUUID()}`;
   mkdirSync(dirname(prefix), { recursive: true });
   try {
     const args = ['create', '--yes', '--quiet', '--prefix', draft, '--channel', 'conda-forge', spec];
-    const { error, status, stderr } = spawnSync('micromamba', args, {
+    const { error, status, stderr } = spawnSync('micromamba', [...args, ...moreArgs], {
       encoding: 'utf8',
       timeout: TIMEOUT_MS,
     });

@@ -7,16 +7,19 @@ import { step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 
 const INSTALL_TIMEOUT_MS = 600_000;
+/** The programs of conda.mjs that the files of `test:containers` use. */
+const CONDA_PROGRAMS = ['python-kubernetes'];
 
 /** Like `run`. `options.cwd` is a built checkout. specs/support/tested-package.ts finds the installation. */
 export async function runOnGateMachine(program, args, options) {
   const work = mkdtempSync(join(tmpdir(), 'troupe-gate-'));
   try {
-    const done = step('installing the package');
+    const done = step('installing the package and programs');
     const installed = await installPackage(options.cwd, work);
     const images = await cacheImages(options.cwd, work);
     mkdirSync(join(installed, 'node_modules/.cache'), { recursive: true });
     symlinkSync(images, join(installed, 'node_modules/.cache/troupe'));
+    for (const name of CONDA_PROGRAMS) await installProgram(name);
     done();
     const env = { ...options.env, TROUPE_SPEC_INSTALLED: work };
     return await run('sh', [join(import.meta.dirname, 'gate-machine.sh'), program, ...args], {
@@ -45,6 +48,12 @@ export async function installPackage(root, work) {
     join(work, tarball),
   );
   return join(project, 'node_modules/troupe');
+}
+
+async function installProgram(name) {
+  const conda = join(import.meta.dirname, 'conda.mjs');
+  const { code, output } = await run(process.execPath, [conda, name], { quiet: true });
+  if (code !== 0) throw new SetupProblem(output.trim());
 }
 
 async function npm(cwd, ...args) {

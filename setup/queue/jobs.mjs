@@ -25,7 +25,8 @@ const AREAS = {
     'pod csi images? nginx registry registries runtime volume loop storage hidden hung nested dns eviction workloads',
   ),
   api: named(
-    'kubectl charts helm differential embedded sandbox access audit api gateway certificates custom extensions flow policy',
+    'kubectl client charts helm differential embedded sandbox access audit api gateway certificates custom ' +
+      'extensions flow policy',
   ),
   nats: named('nats jetstream subscription local-store doctor sync full-store atomic batch renewable'),
   dashboard: named('dashboard'),

@@ -11,7 +11,8 @@ import { step } from '../progress.mjs';
 import { run, SetupProblem } from '../run.mjs';
 import { VERSIONS_AREA } from './jobs.mjs';
 
-const CONDA_PROGRAMS = 'docker-compose etcd helm kube-apiserver node-26 prometheus rclone traefik'.split(' ');
+const CONDA_PROGRAMS =
+  'docker-compose etcd fabric8 helm java kube-apiserver node-26 prometheus python-kubernetes rclone traefik';
 
 /** Resolves to the variables of the jobs on `containerd2`, and of those on the `otherServer`. */
 export async function preparePrograms(root, jobs) {
@@ -43,7 +44,7 @@ export async function prepareShared(root, shared) {
     mkdirSync(join(shared, 'installed'));
     await installPackage(root, join(shared, 'installed'));
     await cacheImages(root, shared);
-    for (const name of CONDA_PROGRAMS) await node(root, 'setup/conda.mjs', name);
+    for (const name of CONDA_PROGRAMS.split(' ')) await node(root, 'setup/conda.mjs', name);
     await node(root, 'specs/support/typescript-hook.cjs', './docker/prepare-main.ts');
     done();
   };
