@@ -69,8 +69,8 @@ export function startCommand(
 }
 
 /**
- * Resolves when the command has exited and the client has received the status or disconnected. `signal` is the one
- * passed to {@link startCommand}, and is aborted by a shutdown.
+ * Resolves when the command has exited and the client has received the status or disconnected. `signal` is aborted
+ * by a shutdown, which must also end the session of {@link startCommand}.
  */
 export async function relayCommand(
   remote: RemoteProcess,

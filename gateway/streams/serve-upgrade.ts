@@ -4,6 +4,7 @@
 
 import { createWebSocketStream } from 'ws';
 import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
+import { combineSignals } from '../../client/signals.ts';
 import { mayOutlastClient, relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive } from './keep-alive.ts';
 import { serveWebSocketLogs } from './logs.ts';
@@ -35,7 +36,15 @@ async function serveCommand(
   const requested = requestedStreams(streamRequest.query);
   const { clock } = streamRequest.client;
   const { socket, shutdown } = upgrade;
-  await using remote = await startCommand(streamRequest, requested, shutdown);
+  if (socket.destroyed) return;
+  // A client that leaves abandons the start. After the start, `relayCommand` decides what a close means.
+  const abandoned = new AbortController();
+  const abandon = () => abandoned.abort();
+  socket.once('close', abandon);
+  const { signal, release } = combineSignals(abandoned.signal, shutdown);
+  using _listeners = { [Symbol.dispose]: release };
+  await using remote = await startCommand(streamRequest, requested, signal);
+  socket.off('close', abandon);
   if (socket.destroyed) return;
   if (transport.type === 'websocket') {
     const webSocket = await upgrade.toWebSocket(transport.protocol);

@@ -2,9 +2,11 @@
 // that disconnect, do not read, or send invalid frames.
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
 import { SpdyConnection } from '../../../actors/node/drivers/spdy/connection.ts';
 import { CONTROL, controlFrame, openFrame, resetFrame } from '../../../actors/node/drivers/spdy/frames.ts';
 import { HeaderWriter } from '../../../actors/node/drivers/spdy/headers.ts';
+import { PodStreams } from '../../../client/pod-streams.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
 import { STREAM_LIMITS } from '../../../gateway/streams/limits.ts';
 import { gatewayOf } from '../../support/gateway.ts';
@@ -206,6 +208,14 @@ test.each([
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
 });
 
+test('a write with a body and a request for an upgrade is not applied', async () => {
+  const maps = '/api/v1/namespaces/default/configmaps';
+  const body = { metadata: { name: 'upgraded' } };
+  const headers = { Connection: 'Upgrade', Upgrade: 'websocket' };
+  expect((await gateway.request('POST', maps, { body, headers })).status).toBe(404);
+  expect((await gateway.request('GET', `${maps}/upgraded`)).status).toBe(404);
+});
+
 test('a read that has no stream ignores the request for an upgrade', async () => {
   const { answer, text } = await upgrade(gateway, 'status', V5);
   expect([answer.statusCode, JSON.parse(text).kind]).toEqual([200, 'Pod']);
@@ -371,6 +381,25 @@ describe('a client that leaves after sending input', () => {
     socket!.end(Buffer.concat(frames));
     expect(await savedBy(name)).toEqual({ bytes: isKilled ? expect.any(Number) : 1_000_000, isKilled });
   });
+});
+
+test('a command does not start if its client has left while it waited', async () => {
+  const { open } = PodStreams.prototype;
+  const socket = openWebSocket(gateway, `${POD}/${commandOf('sleep', 'late')}&stdin=true`);
+  socket.on('error', () => {});
+  const start = new Promise((resolve) => {
+    jest.spyOn(PodStreams.prototype, 'open').mockImplementationOnce(async function (
+      this: PodStreams,
+      ...args
+    ) {
+      socket.terminate();
+      await Promise.race([once(args[3]!, 'abort'), setTimeout(3_000, undefined, { ref: false })]);
+      const opening = open.apply(this, args);
+      resolve(opening);
+      return opening;
+    });
+  });
+  await expect(start.finally(() => jest.restoreAllMocks())).rejects.toThrow();
 });
 
 test('a gateway shutdown ends running commands with ServiceUnavailable', async () => {
