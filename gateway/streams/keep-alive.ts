@@ -1,7 +1,26 @@
 // Detects dead clients. A computer that loses power or its network does not close its connections.
+import type { WebSocket } from 'ws';
 import type { Clock } from '../../messaging/ports.ts';
 import type { TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';
+
+interface Peer {
+  ping(): void;
+  /** True if only TCP can tell that the client is dead. */
+  mayBeSilent?(): boolean;
+}
+
+/**
+ * Python's client answers pings only while its program reads, so its silence proves nothing. A client that sends pings
+ * of its own, as kubectl does, answers in the background.
+ */
+export function webSocketPeer(webSocket: Pick<WebSocket, 'ping' | 'once'>): Peer {
+  let hasPinged = false;
+  webSocket.once('ping', () => {
+    hasPinged = true;
+  });
+  return { ping: () => webSocket.ping(), mayBeSilent: () => !hasPinged };
+}
 
 /**
  * Pings the client every few seconds, and destroys the socket if the client stays silent. A paused socket receives
@@ -10,7 +29,7 @@ import { STREAM_LIMITS } from './limits.ts';
  * With `mayLeaveEarly`, the client may close its socket while its input is still waiting to be read. Its kernel then
  * answers any data with a reset, and drops that input. So there are no pings while delayed input keeps arriving.
  */
-export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void, mayLeaveEarly = false): void {
+export function keepAlive(clock: Clock, socket: TLSSocket, peer: Peer, mayLeaveEarly = false): void {
   let lastBytesRead = socket.bytesRead;
   let lastReadAt = clock.monotonic();
   let silentSince = lastReadAt;
@@ -22,7 +41,7 @@ export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void, may
     if (socket.destroyed) return;
     const now = clock.monotonic();
     if (socket.bytesRead !== lastBytesRead) lastReadAt = now;
-    if (lastReadAt === now || socket.isPaused()) silentSince = now;
+    if (lastReadAt === now || socket.isPaused() || peer.mayBeSilent?.()) silentSince = now;
     lastBytesRead = socket.bytesRead;
     if (now - silentSince >= STREAM_LIMITS.silenceMs) {
       socket.destroy();
@@ -30,7 +49,7 @@ export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void, may
     }
     const hasDelayedInput = (wasPaused || socket.isPaused()) && now - lastReadAt < STREAM_LIMITS.silenceMs;
     wasPaused = socket.isPaused();
-    if (!mayLeaveEarly || !hasDelayedInput) ping();
+    if (!mayLeaveEarly || !hasDelayedInput) peer.ping();
     timer = clock.after(STREAM_LIMITS.pingMs, tick);
   };
   let timer = clock.after(STREAM_LIMITS.pingMs, tick);

@@ -3,7 +3,7 @@
 export const STREAM_LIMITS = {
   /** The interval between pings to a client. */
   pingMs: 5_000,
-  /** A client that sends nothing for this long is disconnected. */
+  /** A client that answers pings in the background is disconnected if it sends nothing for this long. */
   silenceMs: 30_000,
   /** The time for a client to open its requested streams after a SPDY upgrade. kubectl opens them immediately. */
   streamsMs: 15_000,

@@ -5,7 +5,7 @@ import type { WebSocket } from 'ws';
 import type { LogOptions } from '../../client/index.ts';
 import { booleanParam, integerParam, textParam } from '../query.ts';
 import type { ServerResponse } from '../server.ts';
-import { keepAlive } from './keep-alive.ts';
+import { keepAlive, webSocketPeer } from './keep-alive.ts';
 import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 import type { StreamTransport } from './transport.ts';
 import type { Upgrade } from './upgrade.ts';
@@ -45,7 +45,7 @@ export async function serveWebSocketLogs(
   let opening: Promise<WebSocket> | undefined;
   const open = () => {
     opening ??= upgrade.toWebSocket(protocol).then((socket) => {
-      keepAlive(client.clock, upgrade.socket, () => socket.ping());
+      keepAlive(client.clock, upgrade.socket, webSocketPeer(socket));
       return socket;
     });
     return opening;

@@ -6,7 +6,7 @@ import { createWebSocketStream } from 'ws';
 import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
 import { combineSignals } from '../../client/signals.ts';
 import { mayOutlastClient, relayCommand, requestedStreams, startCommand } from './command.ts';
-import { keepAlive } from './keep-alive.ts';
+import { keepAlive, webSocketPeer } from './keep-alive.ts';
 import { serveWebSocketLogs } from './logs.ts';
 import { PortForwards } from './port-forward.ts';
 import { SpdyCommandClient } from './spdy-command-client.ts';
@@ -48,13 +48,13 @@ async function serveCommand(
   if (socket.destroyed) return;
   if (transport.type === 'websocket') {
     const webSocket = await upgrade.toWebSocket(transport.protocol);
-    keepAlive(clock, socket, () => webSocket.ping(), mayOutlastClient(requested));
+    keepAlive(clock, socket, webSocketPeer(webSocket), mayOutlastClient(requested));
     const caller = new WebSocketCommandClient(webSocket, transport.protocol);
     await relayCommand(remote, caller, requested, shutdown, clock);
   } else {
     upgrade.toSpdy(transport.protocol);
     const caller = new SpdyCommandClient(upgrade, requested, clock);
-    keepAlive(clock, socket, () => caller.connection.ping(), mayOutlastClient(requested));
+    keepAlive(clock, socket, caller.connection, mayOutlastClient(requested));
     if (await caller.opened()) await relayCommand(remote, caller, requested, shutdown, clock);
   }
 }
@@ -68,7 +68,7 @@ async function servePorts(
   if (transport.type === 'websocket' && transport.protocol !== TUNNELED_SPDY) {
     const requested = requestedPorts(streamRequest.query);
     const webSocket = await upgrade.toWebSocket(transport.protocol);
-    keepAlive(streamRequest.client.clock, upgrade.socket, () => webSocket.ping());
+    keepAlive(streamRequest.client.clock, upgrade.socket, webSocketPeer(webSocket));
     return forwardPorts(streamRequest, requested, webSocket, transport.protocol);
   }
   const ports = new PortForwards(streamRequest);
@@ -92,11 +92,11 @@ async function openSpdy(
   if (transport.type === 'spdy') {
     upgrade.toSpdy(transport.protocol);
     const connection = new SpdyConnection(socket, head, onStream);
-    keepAlive(clock, socket, () => connection.ping());
+    keepAlive(clock, socket, connection);
     return connection;
   }
   const webSocket = await upgrade.toWebSocket(transport.protocol);
-  keepAlive(clock, socket, () => webSocket.ping());
+  keepAlive(clock, socket, webSocketPeer(webSocket));
   const tunnel = createWebSocketStream(webSocket);
   // The tunnel does not notice a closed socket while it is not being read.
   socket.once('close', () => tunnel.destroy());

@@ -1,6 +1,6 @@
 // Keep-alive pings for stream clients, on the manual clock.
 import { EventEmitter } from 'node:events';
-import { keepAlive } from '../../../gateway/streams/keep-alive.ts';
+import { keepAlive, webSocketPeer } from '../../../gateway/streams/keep-alive.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 class FakeSocket extends EventEmitter {
@@ -22,7 +22,7 @@ function startKeepAlive(onPing: (socket: FakeSocket) => void, mayLeaveEarly = fa
     pings += 1;
     onPing(socket);
   };
-  keepAlive(clock, socket as never, ping, mayLeaveEarly);
+  keepAlive(clock, socket as never, { ping }, mayLeaveEarly);
   return { clock, socket, pings: () => pings };
 }
 
@@ -37,6 +37,17 @@ test('keeps a responsive client, and disconnects an unresponsive one after 30 s'
   expect(silent.socket.destroyed).toBe(false);
   await silent.clock.advance(1);
   expect(silent.socket.destroyed).toBe(true);
+});
+
+test('keeps a WebSocket client that is not reading, unless it has sent pings of its own', async () => {
+  const [clock, socket] = [new ManualClock(), new FakeSocket()];
+  const webSocket = Object.assign(new EventEmitter(), { ping: jest.fn() });
+  keepAlive(clock, socket as never, webSocketPeer(webSocket as never));
+  await clock.advance(600_000);
+  expect([socket.destroyed, webSocket.ping.mock.calls.length]).toEqual([false, 120]);
+  webSocket.emit('ping');
+  await clock.advance(30_000);
+  expect(socket.destroyed).toBe(true);
 });
 
 test('pings a paused socket without timing it out, and stops pinging after it closes', async () => {
