@@ -19,8 +19,9 @@ import {
   TokenKey,
 } from '../schemas/protocols/node.ts';
 import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts';
+import { ScrapeAccess } from '../schemas/protocols/scrape.ts';
 import { RateReply, RateRequest } from '../schemas/service/request-rate.ts';
-import { NodeCounters, NodeUse } from '../schemas/usage.ts';
+import { CountersRequest, NodeCounters, NodeUse } from '../schemas/usage.ts';
 import { NodeDescribed } from './node/events.ts';
 import { DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
 import { PodEvict } from './pod/events.ts';
@@ -237,8 +238,15 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
     subject: toNode('counters'),
     from: 'gateway',
     about: "Report the counters for kubelet's statistics.",
-    body: 'nothing',
+    body: CountersRequest,
     answer: NodeCounters,
+  },
+  {
+    subject: 'troupe.<cluster>.from.<node>.access',
+    from: 'agent',
+    about: "Ask any host whether a token may read the node's metrics or statistics.",
+    body: ScrapeAccess,
+    answer: 'nothing',
   },
   {
     subject: toNode('requests'),

@@ -86,7 +86,6 @@ function credentialSubjects(root: string) {
 /** Builds the subjects of one cluster. `_` stands for an empty namespace or name. */
 export function subjectsOf(cluster: string) {
   const root = `${PREFIX}.${toToken(cluster)}`;
-  const from = (node: string) => `${root}.from.${toToken(node)}`;
   return {
     root,
     all: `${root}.>`,
@@ -106,18 +105,7 @@ export function subjectsOf(cluster: string) {
     /** Notifies a node that it must request its NetworkPolicy rules again. */
     policiesChanged: (node: string) => `${root}.node.${toToken(node)}.policies.changed`,
     /** The subjects that one node publishes on. */
-    fromNode: (node: string) => ({
-      all: `${from(node)}.>`,
-      api: (verb: string, id: ActorId) => `${from(node)}.api.${verb}.${path(id)}`,
-      mail: (shard: number, id: ActorId) => `${from(node)}.mail.${shard}.${path(id)}`,
-      fact: (id: ActorId, fact: string) => `${from(node)}.fact.${path(id)}.${fact}`,
-      cluster: (verb: string) => `${from(node)}.cluster.${verb}`,
-      tunnel: `${from(node)}.tunnel`,
-      policies: `${from(node)}.policies`,
-      drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
-      drained: (requester: string, uid: string) =>
-        `${from(node)}.drained.${toToken(requester)}.${toToken(uid)}`,
-    }),
+    fromNode: (node: string) => fromOneNode(`${root}.from.${toToken(node)}`),
     /** The same subjects with a wildcard for the node. Hosts subscribe to them, and nodes to the drain subjects. */
     fromNodes: fromAnyNode(root),
     fact: (id: ActorId, fact: string) => `${root}.fact.${path(id)}.${fact}`,
@@ -155,6 +143,21 @@ export function subjectsOf(cluster: string) {
   };
 }
 
+function fromOneNode(from: string) {
+  return {
+    all: `${from}.>`,
+    api: (verb: string, id: ActorId) => `${from}.api.${verb}.${path(id)}`,
+    mail: (shard: number, id: ActorId) => `${from}.mail.${shard}.${path(id)}`,
+    fact: (id: ActorId, fact: string) => `${from}.fact.${path(id)}.${fact}`,
+    cluster: (verb: string) => `${from}.cluster.${verb}`,
+    tunnel: `${from}.tunnel`,
+    policies: `${from}.policies`,
+    access: `${from}.access`,
+    drain: (uid: string) => `${from}.drain.${toToken(uid)}`,
+    drained: (requester: string, uid: string) => `${from}.drained.${toToken(requester)}.${toToken(uid)}`,
+  };
+}
+
 function fromAnyNode(root: string) {
   return {
     api: `${root}.from.*.api.>`,
@@ -163,6 +166,7 @@ function fromAnyNode(root: string) {
     cluster: `${root}.from.*.cluster.*`,
     tunnel: `${root}.from.*.tunnel`,
     policies: `${root}.from.*.policies`,
+    access: `${root}.from.*.access`,
     drain: `${root}.from.*.drain.*`,
     drained: (requester: string) => `${root}.from.*.drained.${toToken(requester)}.*`,
   };

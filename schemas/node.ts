@@ -174,3 +174,6 @@ function checkNode({ spec }: Node, findings: Findings): void {
     seen.add(`${key}:${effect}`);
   });
 }
+
+/** The port on which scrapers expect a node's metrics. */
+export const KUBELET_PORT = 10_250;

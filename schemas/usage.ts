@@ -1,6 +1,7 @@
 // Resource usage of pods and nodes: the agent's response, and the metrics.k8s.io/v1beta1 objects that users get. CPU
 // usage is in nanocores, as Kubernetes writes it: `1500000n`.
 import * as t from 'io-ts';
+import { meta } from './meta.ts';
 
 const ContainerUse = t.type(
   {
@@ -28,39 +29,87 @@ export const NodeUse = t.type(
 );
 export type NodeUse = t.TypeOf<typeof NodeUse>;
 
-const ContainerCounters = t.type(
+const DiskCounters = t.type(
+  { device: t.string, reads: t.number, writes: t.number, readBytes: t.number, writtenBytes: t.number },
+  'DiskCounters',
+);
+export type DiskCounters = t.TypeOf<typeof DiskCounters>;
+
+const InterfaceCounters = t.type(
   {
     name: t.string,
-    id: t.string,
-    image: t.string,
-    startedAt: t.number,
-    /** CPU time since the start. */
-    cpuNanos: t.number,
-    cpuNanoCores: t.number,
-    workingSetBytes: t.number,
-    usageBytes: t.number,
-    rssBytes: t.number,
-    writableBytes: t.number,
-    logBytes: t.number,
-    /** The settings of its cgroup. A quota or limit of 0 means none. */
-    cpuShares: t.number,
-    cpuPeriodMicros: t.number,
-    cpuQuotaMicros: t.number,
-    memoryLimitBytes: t.number,
+    receivedBytes: t.number,
+    receivedPackets: t.number,
+    receiveDrops: t.number,
+    sentBytes: t.number,
+    sentPackets: t.number,
+    sendDrops: t.number,
   },
+  'InterfaceCounters',
+);
+export type InterfaceCounters = t.TypeOf<typeof InterfaceCounters>;
+
+/** How often a container's probe of one type had one result. Both are spelled as kubelet's labels. */
+const ProbeCount = t.type({ type: t.string, result: t.string, count: t.number }, 'ProbeCount');
+export type ProbeCount = t.TypeOf<typeof ProbeCount>;
+
+/** What a container runtime reports. CPU time counts from the container's start. */
+const usageFields = {
+  cpuNanos: t.number,
+  workingSetBytes: t.number,
+  usageBytes: t.number,
+  rssBytes: t.number,
+};
+/** What only the container's cgroup has. The periods are those of its CPU limit. */
+const cgroupFields = {
+  periods: t.number,
+  throttledPeriods: t.number,
+  throttledNanos: t.number,
+  cacheBytes: t.number,
+  swapBytes: t.number,
+  disks: t.array(DiskCounters),
+};
+export type UsageCounters = t.TypeOf<t.TypeC<typeof usageFields>>;
+export type CgroupCounters = UsageCounters & t.TypeOf<t.TypeC<typeof cgroupFields>>;
+
+const ContainerCounters = t.intersection(
+  [
+    t.type({
+      name: t.string,
+      id: t.string,
+      image: t.string,
+      startedAt: t.number,
+      ...usageFields,
+      /** The settings of its cgroup. A quota or limit of 0 means none. */
+      cpuShares: t.number,
+      cpuPeriodMicros: t.number,
+      cpuQuotaMicros: t.number,
+      memoryLimitBytes: t.number,
+    }),
+    t.partial({
+      cpuNanoCores: t.number,
+      writableBytes: t.number,
+      logBytes: t.number,
+      ...cgroupFields,
+      probes: t.array(ProbeCount),
+    }),
+  ],
   'ContainerCounters',
 );
 export type ContainerCounters = t.TypeOf<typeof ContainerCounters>;
 
-const PodCounters = t.type(
-  {
-    name: t.string,
-    namespace: t.string,
-    uid: t.string,
-    cgroup: t.string,
-    startedAt: t.number,
-    containers: t.array(ContainerCounters),
-  },
+const PodCounters = t.intersection(
+  [
+    t.type({
+      name: t.string,
+      namespace: t.string,
+      uid: t.string,
+      cgroup: t.string,
+      startedAt: t.number,
+      containers: t.array(ContainerCounters),
+    }),
+    t.partial({ interfaces: t.array(InterfaceCounters) }),
+  ],
   'PodCounters',
 );
 export type PodCounters = t.TypeOf<typeof PodCounters>;
@@ -82,20 +131,22 @@ const ClaimCounters = t.intersection(
 );
 export type ClaimCounters = t.TypeOf<typeof ClaimCounters>;
 
+export const CountersRequest = t.partial(
+  {
+    totals: meta(
+      t.boolean,
+      'Asks for the counters of cgroups, networks and probes, instead of CPU rates, log sizes and claims.',
+    ),
+  },
+  'CountersRequest',
+);
+export type CountersRequest = t.TypeOf<typeof CountersRequest>;
+
 /** An agent's response for kubelet's statistics: its node and its running containers. Times are epoch milliseconds. */
 export const NodeCounters = t.intersection(
   [
-    t.type({
-      at: t.number,
-      cpuNanos: t.number,
-      cpuNanoCores: t.number,
-      workingSetBytes: t.number,
-      usageBytes: t.number,
-      rssBytes: t.number,
-      pods: t.array(PodCounters),
-    }),
-    // COMPAT(0.4.0): its agents report no claims, and keep their pods until they are upgraded.
-    t.partial({ claims: t.array(ClaimCounters) }),
+    t.type({ at: t.number, ...usageFields, pods: t.array(PodCounters) }),
+    t.partial({ cpuNanoCores: t.number, claims: t.array(ClaimCounters) }),
   ],
   'NodeCounters',
 );

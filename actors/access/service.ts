@@ -1,9 +1,10 @@
-// A host's two subscriptions for access control: the checks and reviews of gateways, and the requests of limited NATS
-// credentials. Requests of administrators pass through neither.
+// A host's subscriptions for access control: the checks and reviews of gateways, the requests of limited NATS
+// credentials, and the callers of nodes' metrics ports. Requests of administrators pass through none.
 
 import { ACCESS_VERB, type AccessCheck, type ReviewRequest } from '../../messaging/access.ts';
 import { asApiMessage } from '../../messaging/actor-subjects.ts';
 import { asTroupeError, decode, encode, respondError } from '../../messaging/envelope.ts';
+import { fromToken } from '../../messaging/identity.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { SERVICE_GROUP } from '../../messaging/service.ts';
 import { STREAM_CHANNELS } from '../../messaging/stream/index.ts';
@@ -11,6 +12,8 @@ import { parseApi } from '../../messaging/subjects.ts';
 import { parseUserSubject, userInbox } from '../../messaging/user-subjects.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { decodeOrThrow } from '../../schemas/or-throw.ts';
+import { ScrapeAccess } from '../../schemas/protocols/scrape.ts';
 import { FairQueue } from '../flow-control/fair-queue.ts';
 import { LARGE_BYTES } from '../flow-control/flow-control.ts';
 import { type Host, streamErrorHeaders } from '../resources/index.ts';
@@ -65,6 +68,24 @@ export class AccessService {
     };
     serve(subjects.apiVerb(ACCESS_VERB), (message) => this.serveGateway(message));
     serve(subjects.users, (message) => this.serveUser(message));
+    serve(subjects.fromNodes.access, (message) => this.serveNode(message));
+  }
+
+  /** NATS lets a node publish only under its own name, so it can ask only about its own metrics and statistics. */
+  private async serveNode(message: Message): Promise<void> {
+    try {
+      const name = fromToken(message.subject.split('.').at(-2)!);
+      await this.runIfAdmitted(`node/${name}`, message, () => {
+        const { token, subresource } = decodeOrThrow(ScrapeAccess, decode(message.data), 'an access check');
+        return this.check({
+          token,
+          attributes: { verb: 'get', group: '', resource: 'nodes', subresource, name },
+        });
+      });
+      message.respond(encode({}));
+    } catch (error) {
+      respondError(message, asTroupeError(error));
+    }
   }
 
   private async serveGateway(message: Message): Promise<void> {

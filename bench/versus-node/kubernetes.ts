@@ -122,6 +122,8 @@ export async function startKubernetesNode(directory: string, mirror: string): Pr
     kubeconfig,
     config: fileWith('kubelet.json', JSON.stringify({ ...KUBELET, ...paths })),
     'container-runtime-endpoint': `unix://${socket}`,
+    // cAdvisor names the containers only if it reaches containerd, which it expects at the default path.
+    containerd: socket,
     'root-dir': at('kubelet'),
     'cert-dir': at('pki'),
     'node-ip': ADDRESS,

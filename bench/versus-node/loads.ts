@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Figure, quantile, scaled } from '../figures.ts';
 import { waitFor } from '../versus/side.ts';
 import type { Cluster } from './cluster.ts';
+import { scrapeCpu } from './scrape.ts';
 import { memoryMebibytes, startCpuMeter } from './usage.ts';
 
 const SERVE = 'exec tool serve';
@@ -23,6 +24,7 @@ export const LOADS: Readonly<Record<string, (cluster: Cluster) => Promise<Figure
   pod: onePod,
   dns: dnsRate,
   'port-forward': portForward,
+  scrape,
   pods: manyPods,
 };
 
@@ -94,6 +96,16 @@ function download(): Promise<void> {
       .on('close', () => reject(new Error(`received ${received} of ${DOWNLOAD_BYTES} bytes`)))
       .write(`GET /${DOWNLOAD_BYTES / 2 ** 20} HTTP/1.0\r\n\r\n`);
   });
+}
+
+async function scrape(cluster: Cluster): Promise<Figure[]> {
+  const count = scaled(100);
+  const spec = podSpec(SERVE, { resources: { requests: { cpu: '1m' }, limits: { cpu: '1' } } });
+  for (let index = 0; index < count; index += 1) await cluster.create('Pod', `scraped-${index}`, spec);
+  await waitFor(`${count} more pods to be Ready`, () => cluster.readyPods.size === count + 1, 50);
+  const figures = await scrapeCpu(cluster, count + 1);
+  await cluster.deletePods('scraped-');
+  return figures;
 }
 
 async function manyPods(cluster: Cluster): Promise<Figure[]> {

@@ -1,19 +1,18 @@
-// The `proxy` subresource of a node: kubelet's read endpoints. The gateway asks the agent over NATS, so a node opens no
-// port for them.
+// The `proxy` subresource of a node: kubelet's read endpoints. The gateway asks the agent over NATS, so they also
+// work for a node without a metrics port.
+import { STATISTICS } from '../../actors/node/agent/metrics/statistics.ts';
 import type { Client } from '../../client/index.ts';
-import { render } from '../../messaging/telemetry/exposition.ts';
 import { METRICS_TYPE } from '../../messaging/telemetry/metrics.ts';
 import { readFromNode, scrape } from '../../messaging/telemetry/scrape.ts';
 import { isAdministrator } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Node } from '../../schemas/node.ts';
+import { KUBELET_PORT, type Node } from '../../schemas/node.ts';
 import { decodeOrThrow } from '../../schemas/or-throw.ts';
-import { NodeCounters } from '../../schemas/usage.ts';
+import { type CountersRequest, NodeCounters } from '../../schemas/usage.ts';
 import { checkAccess } from '../permission.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { GatewayResponse } from '../responses.ts';
 import { serveLogFiles } from './log-files.ts';
-import { cadvisorFamilies, resourceFamilies, summaryOf } from './statistics.ts';
 
 /** `client` is the gateway's own. */
 type Endpoint = (
@@ -24,10 +23,18 @@ type Endpoint = (
 ) => Promise<GatewayResponse>;
 
 /** Clients may name kubelet's scheme and port: `https:n1:10250`. */
-const TARGET = /^(?:https?:(?=.*:))?([^:]+)(?::(?:10250|0)?)?$/;
+const TARGET = /^(?:https?:(?=.*:))?([^:]+)(?::(\d*))?$/;
 
 const metrics = (text: string) => ({ text, type: METRICS_TYPE });
 const agentMetrics = ({ raw }: Client, { metadata }: Node) => scrape(raw.requester, 'node', metadata.name);
+
+const statistics = Object.entries(STATISTICS).map(([path, read]): [string, Endpoint] => [
+  path,
+  async (client, node) => {
+    const { type, parts } = await read({ node, counters: (request) => countersOf(client, node, request) });
+    return { type, text: [...parts].join('') };
+  },
+]);
 
 const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   healthz: (client, node) => agentMetrics(client, node).then(() => ({ text: 'ok' })),
@@ -36,13 +43,9 @@ const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
     return serveLogFiles(client, metadata.name, below, request.signal);
   },
   metrics: (client, node) => agentMetrics(client, node).then(metrics),
-  'metrics/cadvisor': async (client, node) =>
-    metrics(render(cadvisorFamilies(node, await countersOf(client, node)))),
-  'metrics/resource': async (client, node) =>
-    metrics(render(resourceFamilies(await countersOf(client, node)))),
+  ...Object.fromEntries(statistics),
   pods: listPods,
   runningpods: listRunningPods,
-  'stats/summary': async (client, node) => ({ value: summaryOf(node, await countersOf(client, node)) }),
 };
 
 /** Errors: `NOT_FOUND`; `UNAVAILABLE` or `TIMEOUT` if the agent does not reply. */
@@ -52,23 +55,31 @@ export async function handleNodeProxy(
   target: string,
   path: string,
 ): Promise<GatewayResponse> {
-  const [, name] = TARGET.exec(target) ?? [];
+  const [, name, port] = TARGET.exec(target) ?? [];
   const [first, ...below] = path.replace(/\/$/, '').split('/');
   const endpoint = first === 'logs' ? first : [first, ...below].join('/');
-  if (name === undefined)
-    throw new TroupeError('NOT_FOUND', "the proxy subresource of a node serves only kubelet's port");
+  const otherPort = () =>
+    new TroupeError('NOT_FOUND', "the proxy subresource of a node serves only kubelet's port");
+  if (name === undefined) throw otherPort();
   if (!Object.hasOwn(ENDPOINTS, endpoint))
     throw new TroupeError(
       'NOT_FOUND',
       `the proxy subresource of a node serves only /${Object.keys(ENDPOINTS).join(', /')}`,
     );
-  return ENDPOINTS[endpoint]!(client, await request.client.get('nodes', name), request, below);
+  const node: Node = await request.client.get('nodes', name);
+  if (![0, KUBELET_PORT, node.status?.daemonEndpoints?.kubeletEndpoint?.Port].includes(Number(port ?? 0)))
+    throw otherPort();
+  return ENDPOINTS[endpoint]!(client, node, request, below);
 }
 
-async function countersOf({ raw }: Client, { metadata }: Node): Promise<NodeCounters> {
+async function countersOf(
+  { raw }: Client,
+  { metadata }: Node,
+  request: CountersRequest,
+): Promise<NodeCounters> {
   return decodeOrThrow(
     NodeCounters,
-    await readFromNode(raw.requester, metadata.name, 'counters'),
+    await readFromNode(raw.requester, metadata.name, 'counters', request),
     "a node's counters",
   );
 }
@@ -102,9 +113,11 @@ async function listPods(
 
 /** The pods that have a running container, as the agent reports them. It reveals no more than the metrics do. */
 async function listRunningPods(client: Client, node: Node): Promise<GatewayResponse> {
-  const items = (await countersOf(client, node)).pods.map(({ name, namespace, uid, containers }) => ({
-    metadata: { name, namespace, uid },
-    spec: { containers: containers.map((one) => ({ name: one.name, image: one.image })) },
-  }));
+  const items = (await countersOf(client, node, { totals: true })).pods.map(
+    ({ name, namespace, uid, containers }) => ({
+      metadata: { name, namespace, uid },
+      spec: { containers: containers.map((one) => ({ name: one.name, image: one.image })) },
+    }),
+  );
   return { value: { kind: 'PodList', apiVersion: 'v1', metadata: {}, items } };
 }

@@ -2,6 +2,7 @@
 // order.
 import { EmulatedCluster, scriptPod } from '../support/emulated-cluster.ts';
 import { EMULATED_MS, type EmulatedMachine, startEmulatedMachine } from '../support/emulated-machine.ts';
+import { metric } from '../support/telemetry.ts';
 
 jest.setTimeout(EMULATED_MS);
 
@@ -48,6 +49,16 @@ test("a container has its limits, and its exec processes do not inherit the node
   const scores = 'cat /proc/1/oom_score_adj /proc/self/oom_score_adj';
   expect(await cluster.exec('web', scores)).toBe('-997\n-997');
   expect(await cluster.exec('client', scores)).toBe('1000\n1000');
+});
+
+test("cAdvisor's series count a container's throttling, disk writes and network on cgroup v2", async () => {
+  await cluster.exec('web', 'busybox dd if=/dev/zero of=/data/big bs=1M count=4 conv=fsync; rm /data/big');
+  await cluster.exec('web', "busybox timeout 10 sh -c 'while :; do :; done' || true");
+  const text = await cluster.kubectl('get', '--raw', '/api/v1/nodes/emulated/proxy/metrics/cadvisor');
+  const value = (name: string) => metric(text, `container_${name}`, { pod: 'web' });
+  expect(value('fs_writes_bytes_total')).toBeGreaterThanOrEqual(4 * 2 ** 20);
+  for (const name of ['cpu_cfs_throttled_periods_total', 'memory_rss', 'network_transmit_bytes_total'])
+    expect(value(name)).toBeGreaterThan(0);
 });
 
 test('the unit takes over the running containers', async () => {

@@ -94,12 +94,17 @@ export class EmulatedCluster {
 
   /** Runs a script in a pod with kubectl, until it succeeds. */
   exec(pod: string, script: string): Promise<string> {
+    return this.kubectl('exec', pod, '--', 'sh', '-ec', script);
+  }
+
+  /** Runs kubectl until it succeeds. */
+  kubectl(...command: string[]): Promise<string> {
     const cache = path.join(this.#machine.directory, 'kubectl');
     const flags = [`--kubeconfig=${this.#kubeconfig}`, `--server=${this.#server}`, `--cache-dir=${cache}`];
-    const args = [...flags, `--tls-server-name=${GUEST_ADDRESS}`, 'exec', pod, '--', 'sh', '-ec', script];
+    const args = [...flags, `--tls-server-name=${GUEST_ADDRESS}`, ...command];
     return eventually(async () => {
       const { exitCode, stdout, stderr } = await runProgram(KUBECTL, args, '', REQUEST_MS);
-      if (exitCode !== 0) throw new Error(`${script} in ${pod}: ${stdout}${stderr}`);
+      if (exitCode !== 0) throw new Error(`kubectl ${command.join(' ')}: ${stdout}${stderr}`);
       return stdout.trim();
     });
   }

@@ -52,7 +52,9 @@ export async function startPrometheus(program: string, config: string, work: str
   child.stderr.on('data', (text) => {
     log += text;
   });
-  const query = async (text: string): Promise<{ metric: Record<string, string> }[]> => {
+  const query = async (
+    text: string,
+  ): Promise<{ metric: Record<string, string>; value: [at: number, text: string] }[]> => {
     if (child.exitCode !== null) throw new Error(log);
     if (!log.includes('Server is ready')) return [];
     const response = await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(text)}`);

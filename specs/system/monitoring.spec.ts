@@ -1,12 +1,15 @@
 // The monitoring guide on a detached cluster with containerd, a joined host and a joined node. Prometheus
 // scrapes it, and an OTLP endpoint on loopback receives its traces.
 import { execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
-import { statePaths } from '../../daemon/state/state-directory.ts';
+import { CGROUP_ROOT, isCgroupV2 } from '../../actors/node/drivers/runtime/cgroups/cgroups.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state/state-directory.ts';
 import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { startCollector } from '../support/collector.ts';
@@ -15,6 +18,7 @@ import { kubectlFor } from '../support/kubectl-run.ts';
 import { waitLimit } from '../support/load.ts';
 import { followGuide, SHIPPED_RULES, startPrometheus } from '../support/prometheus.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+import { scriptPod } from '../support/script-pod.ts';
 import { ancestry, metric, stages, webDeployment } from '../support/telemetry.ts';
 
 const run = promisify(execFile);
@@ -240,6 +244,155 @@ describe("with the guide's commands and configuration", () => {
     await prometheus.becomes('sum(shop_orders) == 84 and count(up == 1) == 9');
     expect(prometheus.log()).not.toMatch(/level=(warn|error)/);
   }, 120_000);
+});
+
+describe("with the Prometheus chart's role and jobs", () => {
+  const MIB = 2 ** 20;
+  const MAIN = 'job="kubelet",metrics_path="/metrics/cadvisor",namespace="default",pod="load"';
+  const inPod = (script: string) => output('exec -i load -- sh -e', script);
+  let prometheus: Awaited<ReturnType<typeof startPrometheus>>;
+  let device: string;
+
+  beforeAll(async () => {
+    await output('create serviceaccount chart');
+    await output('create clusterrole chart --verb get,list,watch --resource nodes,nodes/metrics');
+    await output('create clusterrolebinding chart --clusterrole chart --serviceaccount default:chart');
+    await writeFile(join(work, 'chart-token'), await output('create token chart'));
+    await writeFile(
+      join(work, 'chart-ca'),
+      JSON.parse(await output('get configmap kube-root-ca.crt -o json')).data['ca.crt'],
+    );
+    const server = JSON.parse(await output('config view -o json')).clusters[0].cluster.server;
+    const login = {
+      bearer_token_file: join(work, 'chart-token'),
+      tls_config: { ca_file: join(work, 'chart-ca') },
+    };
+    const jobs = ['/metrics', '/metrics/cadvisor', '/metrics/probes', '/metrics/resource'].map((path) => ({
+      ...login,
+      job_name: path,
+      scheme: 'https',
+      metrics_path: path,
+      tls_config: { ...login.tls_config, insecure_skip_verify: true },
+      kubernetes_sd_configs: [{ ...login, role: 'node', api_server: server }],
+      // The labels that kube-prometheus' queries select.
+      relabel_configs: [
+        { target_label: 'job', replacement: 'kubelet' },
+        { target_label: 'metrics_path', replacement: path },
+      ],
+    }));
+    prometheus = await startPrometheus(UPSTREAM_PROMETHEUS, `scrape_configs: ${JSON.stringify(jobs)}`, work);
+
+    const claim = {
+      storageClassName: 'loop',
+      accessModes: ['ReadWriteOnce'],
+      resources: { requests: { storage: '32Mi' } },
+    };
+    const container = {
+      resources: { limits: { cpu: '100m' } },
+      volumeMounts: [{ name: 'data', mountPath: '/data' }],
+      startupProbe: { exec: { command: ['true'] }, timeoutSeconds: 30 },
+    };
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    await cluster.client.apply([
+      {
+        apiVersion: 'storage.k8s.io/v1',
+        kind: 'StorageClass',
+        metadata: { name: 'loop' },
+        provisioner: 'troupe.dev/loop',
+        volumeBindingMode: 'WaitForFirstConsumer',
+      },
+      { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
+      scriptPod('load', 'busybox dd if=/dev/zero bs=16M count=1 | sleep 600', {
+        container,
+        spec: { volumes, nodeSelector: { 'kubernetes.io/hostname': 'n1' } },
+      }),
+    ]);
+    const { metadata } = await cluster.client
+      .pod('load')
+      .until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
+    device = (await inPod('busybox awk \'$2 == "/data" { print $1 }\' /proc/mounts')).trim();
+    if (isCgroupV2()) return;
+    // On cgroup v1, recent kernels count the I/O of a device only once it has had a rule. This one sets no limit.
+    const number = (await readFile(`/sys/block/${device.slice('/dev/'.length)}/dev`, 'utf8')).trim();
+    const group = `${CGROUP_ROOT}/blkio${nodeResourceNames(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
+    await writeFile(`${group}/blkio.throttle.read_bps_device`, `${number} 0`);
+  }, 120_000);
+
+  afterAll(async () => {
+    await prometheus?.[Symbol.asyncDispose]();
+    await output('delete pod/load pvc/data');
+    await until('the volume is deleted', async () => (await output('get pv -o name')) === '' || undefined);
+  }, 60_000);
+
+  test('Prometheus discovers the port of the real node, and scrapes its claims and probes', async () => {
+    const port = '{.status.daemonEndpoints.kubeletEndpoint.Port}';
+    expect([
+      await output(`get node n1 -o jsonpath=${port}`),
+      await output(`get node n2 -o jsonpath=${port}`),
+    ]).toEqual(['10250', '']);
+    await prometheus.becomes('count(up{instance="n1"} == 1) == 4');
+    await prometheus.becomes(
+      `kubelet_volume_stats_capacity_bytes{metrics_path="/metrics",persistentvolumeclaim="data"} > ${16 * MIB} <= ${32 * MIB}`,
+    );
+    await prometheus.becomes(
+      'prober_probe_total{pod="load",container="main",probe_type="Startup",result="successful"} == 1',
+    );
+    await prometheus.becomes('pod_memory_working_set_bytes{pod="load"} > 0');
+  }, 120_000);
+
+  test("the series of the dashboards show a pod's known load", async () => {
+    const { becomes, query } = prometheus;
+    const { address } = await readComputerInfo();
+    await becomes(`container_last_seen{${MAIN}}`);
+    await using peer = createServer((socket) => socket.resume().write(Buffer.alloc(2 * MIB)));
+    await once(peer.listen(0, address), 'listening');
+    await inPod(`busybox dd if=/dev/zero bs=1M count=4 | busybox nc ${address} ${(peer.address() as AddressInfo).port} > /dev/null
+      busybox dd if=/dev/zero of=/data/file bs=1M count=8 conv=fsync
+      busybox dd if=/data/file of=/dev/null bs=1M count=3 iflag=direct
+      i=0; while [ $i -lt 100000 ]; do i=$((i + 1)); done`);
+    await becomes(`container_last_seen{${MAIN}} > ${Date.now() / 1_000 + 1}`);
+
+    const own = (name: string, labels: string) => `sum by (pod) (container_${name}{${MAIN},${labels}})`;
+    const ofContainer = (name: string) => own(name, 'container!="",image!=""');
+    const onDisk = (name: string) => own(`fs_${name}_total`, `container!="",id!="",device="${device}"`);
+    const onEth0 = (name: string) => own(`network_${name}_total`, 'interface="eth0"');
+    const cpu = (name: string) => ofContainer(`cpu_${name}_total`);
+    const rate = (name: string, labels: string) =>
+      `sum by (namespace) (rate(container_${name}_total{${MAIN},${labels}}[5m]))`;
+    const ranges: [query: string, low: number, high: number][] = [
+      [onEth0('transmit_bytes'), 4 * MIB, 4.5 * MIB],
+      [onEth0('receive_bytes'), 2 * MIB, 2.5 * MIB],
+      [onEth0('transmit_packets'), 64, 10_000],
+      [onEth0('receive_packets'), 32, 10_000],
+      [onEth0('transmit_packets_dropped'), 0, 10],
+      [onEth0('receive_packets_dropped'), 0, 10],
+      [onDisk('writes_bytes'), 8 * MIB, 9 * MIB],
+      [onDisk('reads_bytes'), 3 * MIB, 4 * MIB],
+      [onDisk('writes'), 1, 9_000],
+      [onDisk('reads'), 3, 4_000],
+      [ofContainer('memory_rss'), 16 * MIB, 24 * MIB],
+      [ofContainer('memory_cache'), 7 * MIB, 16 * MIB],
+      [ofContainer('memory_working_set_bytes'), 16 * MIB, 40 * MIB],
+      [ofContainer('memory_swap'), 0, MIB],
+      [cpu('cfs_throttled_periods'), 3, 1_000],
+      // The quota is 10 ms for each period. A throttled period has used it up.
+      [`${cpu('usage_seconds')} / ${cpu('cfs_throttled_periods')}`, 0.008, 1],
+      [`${cpu('usage_seconds')} / ${cpu('cfs_periods')}`, 0, 0.013],
+      [
+        `${rate('cpu_cfs_throttled_periods', 'container!=""')} / ${rate('cpu_cfs_periods', 'container!=""')}`,
+        0.01,
+        1.01,
+      ],
+      [rate('network_transmit_bytes', 'pod=~".+"'), 1_000, 4 * MIB],
+    ];
+    const outside = [];
+    for (const [text, low, high] of ranges) {
+      const value = Number((await query(text))[0]?.value[1]);
+      if (!(value >= low && value < high)) outside.push({ text, low, high, value });
+    }
+    expect(outside).toEqual([]);
+    expect(prometheus.log()).not.toMatch(/level=(warn|error)/);
+  }, 180_000);
 });
 
 test('a service that hosts its own kind is discovered and scraped like a host', async () => {

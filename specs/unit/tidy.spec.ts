@@ -118,6 +118,7 @@ const ADAPTERS = [
   'actors/node/drivers/disk/real',
   'actors/node/drivers/dns/real',
   'actors/node/drivers/health/real',
+  'actors/node/drivers/metrics/real',
   'actors/node/drivers/pressure/real',
   'actors/node/agent/real/',
   'lab/explore/types/',

@@ -8,6 +8,7 @@ import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { SHARES_UNAVAILABLE } from '../../../schemas/node.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/cgroups/memory-cgroups.ts';
+import type { MetricsServer, PodMeter } from '../ports/metrics.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
 import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
 import { AgentClient } from './api/agent-client.ts';
@@ -17,6 +18,7 @@ import type { PressureOptions } from './eviction/eviction-manager.ts';
 import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
+import { serveScrapes } from './metrics/scrapes.ts';
 import { NodeNetworking, type RealNetworkDrivers } from './network/networking.ts';
 import { ServiceInformer } from './network/services/informer.ts';
 import { LocalEndpoints } from './network/services/local-endpoints.ts';
@@ -44,7 +46,7 @@ import { RuntimeLink } from './runtime/runtime-link.ts';
 import type { NodeScope } from './scope.ts';
 import { Attachments } from './storage/attachments.ts';
 import { type FindHungShares, monitorShares } from './storage/share-monitor.ts';
-import { startSubsystems } from './subsystems.ts';
+import { type AgentSubsystems, startSubsystems } from './subsystems.ts';
 import { AgentTelemetry } from './telemetry.ts';
 import { upgradeOptions } from './upgrade-options.ts';
 
@@ -73,6 +75,9 @@ interface ManagedAgentOptions extends AgentOptions, RealNetworkDrivers {
   readonly isRuntimeSupervised?: boolean;
   readonly deletedFileBytes?: PressureOptions['deletedFileBytes'];
   readonly findHungShares?: FindHungShares;
+  readonly meter?: PodMeter;
+  /** Absent if the node has no metrics port. */
+  readonly metricsServer?: MetricsServer;
 }
 
 export function startManagedAgent(options: ManagedAgentOptions): ManagedAgent {
@@ -294,7 +299,7 @@ class RunningAgent implements ManagedAgent {
       });
     };
     void watchRuntimeEvents({ node: scope, runtime, podWorkers, onListed });
-    const { machineUse, levels, evictionHard: thresholds = DEFAULT_EVICTION_HARD } = this.options;
+    const { machineUse, meter, levels, evictionHard: thresholds = DEFAULT_EVICTION_HARD } = this.options;
     const pressure = levels && {
       levels,
       thresholds,
@@ -303,7 +308,18 @@ class RunningAgent implements ManagedAgent {
       onChange: (pressures: ReadonlySet<Pressure>) => this.registration.setPressures(pressures),
     };
     const { bus, random } = world;
-    const subsystems = startSubsystems({ scope, podWorkers, bus, random, machineUse, pressure });
+    const { telemetry } = this;
+    const subsystems = startSubsystems({
+      scope,
+      podWorkers,
+      bus,
+      random,
+      machineUse,
+      meter,
+      telemetry,
+      pressure,
+    });
+    void this.openMetricsPort(subsystems);
     this.inbox = {
       node: this.node,
       podWorkers,
@@ -312,12 +328,25 @@ class RunningAgent implements ManagedAgent {
       isOpen: () => this.membership.isOpen && !podWorkers.isSuspended,
       epoch: () => this.client.epoch,
       onNodeNameTaken: () => this.membership.check(),
-      telemetry: this.telemetry,
+      telemetry,
       networking: this.networking,
       ...subsystems,
     };
     this.closers.push(() => this.subscription?.unsubscribe());
     this.onMembershipChange(false);
+  }
+
+  private async openMetricsPort({ agentFamilies, counters }: AgentSubsystems): Promise<void> {
+    const { scope, client, registration, options } = this;
+    if (!options.metricsServer) return;
+    const port = await serveScrapes(options.metricsServer, {
+      ...scope,
+      checkAccess: (access) => client.checkAccess(access),
+      node: () => registration.described(),
+      agentFamilies,
+      counters,
+    });
+    if (port !== undefined && !scope.signal.aborted) registration.setMetricsPort(port);
   }
 
   /**

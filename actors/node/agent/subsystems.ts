@@ -1,10 +1,13 @@
 // Starts the agent's auxiliary subsystems: log and exec streams, log rotation, usage sampling, volume provisioning, and
 // the local storage and node pressure monitors.
 import type { Bus, Random } from '../../../messaging/ports.ts';
-import type { NodeCounters, NodeUse } from '../../../schemas/usage.ts';
+import type { Family } from '../../../messaging/telemetry/metrics.ts';
+import type { CountersRequest, NodeCounters, NodeUse } from '../../../schemas/usage.ts';
+import type { PodMeter } from '../ports/metrics.ts';
 import { EvictionManager, type PressureOptions } from './eviction/eviction-manager.ts';
 import { LogRotationTracker, LogRotator } from './logs/log-rotation.ts';
 import { LogStreams } from './logs/logs.ts';
+import { TotalsReader } from './metrics/totals.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { EphemeralStorageMonitor } from './resources/ephemeral-storage.ts';
 import { type ComputerUse, UsageSampler } from './resources/usage.ts';
@@ -13,12 +16,14 @@ import { ClaimStats } from './storage/claim-stats.ts';
 import { StorageRequestHandler } from './storage/request-handler.ts';
 import { StreamAcceptor } from './streams/acceptor.ts';
 import { NodeStreams } from './streams/streams.ts';
+import type { AgentTelemetry } from './telemetry.ts';
 
 export interface AgentSubsystems {
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
-  readonly counters: () => Promise<NodeCounters>;
-  readonly claims: ClaimStats;
+  readonly counters: (request: CountersRequest) => Promise<NodeCounters>;
+  /** The agent's own metrics, and those of claims. */
+  readonly agentFamilies: () => Promise<Family[]>;
   readonly storage: StorageRequestHandler;
 }
 
@@ -28,18 +33,30 @@ export interface SubsystemOptions {
   readonly bus: Bus;
   readonly random: Random;
   readonly machineUse: (() => Promise<ComputerUse | undefined>) | undefined;
+  readonly meter: PodMeter | undefined;
+  readonly telemetry: AgentTelemetry;
   /** Undefined if the computer's available resources are not measured. */
   readonly pressure: Omit<PressureOptions, 'node' | 'podWorkers'> | undefined;
 }
 
 /** The subsystems stop when the agent's signal is aborted. */
 export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
-  const { scope, podWorkers, bus, random, machineUse, pressure } = options;
+  const {
+    scope,
+    podWorkers,
+    bus,
+    random,
+    machineUse = async () => undefined,
+    meter,
+    telemetry,
+    pressure,
+  } = options;
   const { node, clock, signal, limits } = scope;
   const acceptor = new StreamAcceptor({ bus, clock, random, node, signal, limits });
   const rotations = new LogRotationTracker();
   const logs = new LogStreams(scope, podWorkers, acceptor, rotations);
-  const sampler = new UsageSampler(scope, podWorkers, machineUse ?? (async () => undefined));
+  const sampler = new UsageSampler(scope, podWorkers, machineUse);
+  const totals = new TotalsReader({ node: scope, podWorkers, meter, machineUse });
   const claims = new ClaimStats(scope, podWorkers);
   void new LogRotator(scope, podWorkers, rotations).run();
   void new EphemeralStorageMonitor(scope, podWorkers).run();
@@ -47,11 +64,12 @@ export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
   return {
     streams: new NodeStreams({ node: scope, podWorkers, acceptor, logs }),
     usage: () => sampler.now(),
-    counters: async () => {
+    counters: async (request) => {
+      if (request.totals) return totals.read();
       const [counters, mounted] = await Promise.all([sampler.counters(), claims.counters()]);
       return { ...counters, claims: mounted };
     },
-    claims,
+    agentFamilies: async () => [...telemetry.families(), ...(await claims.families())],
     storage: new StorageRequestHandler(scope),
   };
 }

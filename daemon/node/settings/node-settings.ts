@@ -47,4 +47,9 @@ export interface NodeSettings {
   readonly ipvsScheduler?: string;
   /** If true, the node adds no chain to a firewall that drops forwarded packets. Default: false on a new node. */
   readonly disableForwardChain?: boolean;
+  /**
+   * The node serves kubelet's metrics on this port, or on a spare one if it is in use. 0 opens no port. Default: 10250
+   * on a new node.
+   */
+  readonly metricsPort?: number;
 }

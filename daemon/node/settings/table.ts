@@ -12,6 +12,7 @@ import { readConfigAdditions } from '../../../actors/node/drivers/runtime/contai
 import { DEFAULT_SANDBOX_IMAGE } from '../../../actors/node/drivers/runtime/containerd/containerd-config.ts';
 import { readRegistriesFile } from '../../../actors/node/drivers/runtime/containerd/registries-file.ts';
 import { hostsFiles } from '../../../actors/node/drivers/runtime/containerd/registry-hosts.ts';
+import { KUBELET_PORT } from '../../../schemas/node.ts';
 import { parseDuration } from '../../../schemas/time.ts';
 import type { NodeSettings } from './node-settings.ts';
 import { withLabels, withTaints } from './registration.ts';
@@ -23,6 +24,7 @@ import {
   mirrorOf,
   percentOf,
   pidLimitOf,
+  portOf,
   sizeOf,
 } from './values.ts';
 import { checkVolumeDirectory } from './volume-directory.ts';
@@ -214,6 +216,14 @@ export const NODE_SETTINGS: Readonly<Record<keyof NodeSettings, Setting>> = {
     help: "do not accept the pods' traffic in a firewall that drops forwarded packets",
     storedAs: 'disableForwardChain',
     parse: (text) => text === 'true',
+  },
+  metricsPort: {
+    type: 'number',
+    argument: 'port',
+    help: `port for kubelet's metrics; 0 opens none (default for new nodes: ${KUBELET_PORT})`,
+    storedAs: 'metricsPort',
+    parse: (text, { isSimulated }) =>
+      portOf(text) > 0 && isSimulated ? fail('a simulated node opens no port') : portOf(text),
   },
 };
 

@@ -14,6 +14,10 @@ export function percentOf(text: string): number {
   return /^\d{1,3}$/.test(text) && Number(text) <= 100 ? Number(text) : fail('must be in range [0-100]');
 }
 
+export function portOf(text: string): number {
+  return /^\d{1,5}$/.test(text) && Number(text) <= 65_535 ? Number(text) : fail('must be in range [0-65535]');
+}
+
 export function sizeOf(text: string): number {
   const parsed = parseQuantity(text);
   return parsed.ok ? integerFrom(1, String(parsed.nanos / 1_000_000_000n)) : fail(parsed.message);

@@ -5,6 +5,7 @@ import { DEFAULT_EVICTION_HARD, diskEvictionBytes } from '../../../actors/node/a
 import { overrideConfig } from '../../../actors/node/agent/real/node-config.ts';
 import {
   evictionThresholdsOf,
+  metricsPortOf,
   newNodeDefaults,
   proxyOf,
   settleNodeDefaults,
@@ -93,6 +94,20 @@ test.each([
   };
   const { ociRuntimes } = await selectOciRuntimes(programs, newNodeDefaults(hasAppArmor).ociRuntime);
   expect(ociRuntimes.map(({ name }) => name)).toEqual(names);
+});
+
+test('only a new node opens a metrics port, unless the setting says otherwise', async () => {
+  write('defaults.json', '{ "version": 1, "proxyMode": "nftables", "forwardChain": true }');
+  const nodes = [newNodeDefaults(), await settleNodeDefaults(directory)];
+  const ports = (flags: object) => nodes.map((node) => metricsPortOf(parseNodeFlags(flags, 'up'), node));
+  expect([{}, { metricsPort: '0' }, { metricsPort: '9250' }].flatMap(ports)).toEqual([
+    10_250, 0, 0, 0, 9_250, 9_250,
+  ]);
+  for (const metricsPort of ['65536', '-1', 'on', ''])
+    expect(() => ports({ metricsPort })).toThrow('must be in range [0-65535]');
+  expect(() => ports({ metricsPort: '10250', runtime: 'simulated' })).toThrow(
+    'a simulated node opens no port',
+  );
 });
 
 test('the flags of "troupe node" replace only their own settings in the plan', () => {

@@ -13,6 +13,7 @@ import type {
   PodCredentialReply,
   PodCredentialRequest,
 } from '../../../../schemas/protocols/nats-identity.ts';
+import type { ScrapeAccess } from '../../../../schemas/protocols/scrape.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../../schemas/service-account.ts';
 import type { AgentLimits } from '../limits.ts';
 
@@ -67,6 +68,11 @@ export class AgentClient {
   /** Requests the NetworkPolicy rules for this node's pods from any host. */
   policies(): Promise<unknown> {
     return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readHedgeMs);
+  }
+
+  /** Asks any host whether a caller of the metrics port is allowed. Errors: `UNAUTHORIZED`, `FORBIDDEN`. */
+  checkAccess(access: ScrapeAccess): Promise<unknown> {
+    return this.request(this.subjects.fromNode(this.node).access, access, {}, CLIENT_LIMITS.readHedgeMs);
   }
 
   /** Requests the NATS credential of one of this node's pods from a signing host. */

@@ -2,17 +2,17 @@
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import { parseNodeVerb } from '../../../../messaging/subjects.ts';
+import type { Family } from '../../../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../../../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
 import { LogFilesRequest } from '../../../../schemas/protocols/log-files.ts';
 import { type OfferAnswer, TokenKey } from '../../../../schemas/protocols/node.ts';
 import { RateRequest } from '../../../../schemas/service/request-rate.ts';
-import type { NodeCounters, NodeUse } from '../../../../schemas/usage.ts';
+import { CountersRequest, type NodeCounters, type NodeUse } from '../../../../schemas/usage.ts';
 import { readLogFiles } from '../logs/log-files.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
-import type { ClaimStats } from '../storage/claim-stats.ts';
 import type { StorageRequestHandler } from '../storage/request-handler.ts';
 import type { NodeStreams } from '../streams/streams.ts';
 import type { AgentTelemetry } from '../telemetry.ts';
@@ -28,9 +28,9 @@ export interface InboxOptions {
   /** Handles the streaming verbs and sends their replies. */
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
-  readonly counters: () => Promise<NodeCounters>;
+  readonly counters: (request: CountersRequest) => Promise<NodeCounters>;
   readonly networking: { requestsPerSecond(service: string): number };
-  readonly claims: ClaimStats;
+  readonly agentFamilies: () => Promise<Family[]>;
   readonly storage: StorageRequestHandler;
   readonly telemetry: AgentTelemetry;
   /** The epoch of this computer's registration. It increases each time another computer takes over the node name. */
@@ -57,10 +57,8 @@ export function handleAgentRequest(options: InboxOptions, message: Message): voi
     return;
   }
   if (options.streams.handle(verb, message)) return;
-  const { telemetry, claims } = options;
-  if (verb === 'metrics')
-    return void respondMetrics(message, async () => [...telemetry.families(), ...(await claims.families())]);
-  telemetry
+  if (verb === 'metrics') return void respondMetrics(message, options.agentFamilies);
+  options.telemetry
     .received(verb, message, perform(options, verb, message))
     .then((body) => message.respond(encode(body)))
     .catch((error: unknown) => respondError(message, asTroupeError(error)));
@@ -100,7 +98,7 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
     case 'logfiles':
       return readLogFiles(podWorkers, decodeOrThrow(LogFilesRequest, body, 'a request for log files'));
     case 'counters':
-      return options.counters();
+      return options.counters(decodeOrThrow(CountersRequest, body ?? {}, 'a request for counters'));
     default: {
       const reply = options.storage.handle(verb, body);
       if (reply) return reply;

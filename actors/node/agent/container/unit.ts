@@ -6,6 +6,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { BACK_OFF_ANNOTATIONS, backOffSeconds } from '../../../../schemas/pod/lifecycle-rules.ts';
 import { needsRestart } from '../../../../schemas/pod/resize.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
+import type { ProbeCount } from '../../../../schemas/usage.ts';
 import type { Effect, State } from '../../../machines/index.ts';
 import { Cell } from '../cell.ts';
 import { ephemeralOf, isInit } from '../pod/containers.ts';
@@ -119,6 +120,10 @@ export class ContainerUnit {
     const { image = '' } = spec;
     if (image !== this.state.context.settings.image) this.send({ type: 'image.changed', image });
     else this.checkOutdated();
+  }
+
+  get probeCounts(): ProbeCount[] {
+    return this.probes.counts;
   }
 
   /** The spec of the current run, or of the last one. */

@@ -6,6 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import { BACKGROUND_SETTLE_MS, backgroundOf } from '../../../../messaging/background-clock.ts';
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Probe } from '../../../../schemas/pod/probe.ts';
+import type { ProbeCount } from '../../../../schemas/usage.ts';
 import type { Effect } from '../../../machines/index.ts';
 import { Cell } from '../cell.ts';
 import { probeStepper } from '../scope.ts';
@@ -38,9 +39,15 @@ export class Probes {
   private readonly cells = new Map<ProbeName, Cell<ProbeContext>>();
   /** When the first startup probe of this run was due, in epoch milliseconds. */
   private firstStartupAt = 0;
+  /** The results of all runs. */
+  private readonly results: ProbeCount[] = [];
 
   constructor(options: ProbesOptions) {
     this.options = options;
+  }
+
+  get counts(): ProbeCount[] {
+    return this.results.map((one) => ({ ...one }));
   }
 
   /** Starts probing this run. Idempotent. */
@@ -111,6 +118,12 @@ export class Probes {
     return context.settings.periodMs <= BACKGROUND_SETTLE_MS;
   }
 
+  private count(type: string, result: string): void {
+    const known = this.results.find((one) => one.type === type && one.result === result);
+    if (known) known.count += 1;
+    else this.results.push({ type, result, count: 1 });
+  }
+
   private async perform(
     effect: Effect,
     name: ProbeName,
@@ -128,6 +141,10 @@ export class Probes {
       const { warning, ...result } = await runProbe(target, probe);
       // A pod that was paused for a snapshot meanwhile could not answer.
       if (pauses.count !== pausesBefore) return this.perform(effect, name, probe, target);
+      this.count(
+        TITLES[name],
+        result.type === 'probe.failed' ? 'unknown' : result.ok ? 'successful' : 'failed',
+      );
       if (warning) recordEvent('Warning', 'ProbeWarning', `${title} warning: ${warning}`);
       return result;
     }

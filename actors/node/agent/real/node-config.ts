@@ -42,6 +42,8 @@ export interface NodeConfig {
   readonly proxy?: ProxyChoice;
   /** If true, the node adds no chain to a firewall that drops forwarded packets. */
   readonly disableForwardChain?: boolean;
+  /** The preferred port for kubelet's metrics, or 0 for none. */
+  readonly metricsPort?: number;
 }
 
 /** The values that `given` defines replace the stored ones. */

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { STORE_RESERVE_BYTES } from '../../../../messaging/nats-server/disk-space.ts';
 import { writeDurablySync } from '../../../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { KUBELET_PORT } from '../../../../schemas/node.ts';
 import type { ProxyChoice, ProxyMode } from '../../drivers/network/packet-rules.ts';
 import { containerdPaths, type RuntimeDefaults } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { DEFAULT_EVICTION_HARD, isDiskSpace, type Threshold } from '../eviction/thresholds.ts';
@@ -25,6 +26,8 @@ export interface NodeDefaults extends RuntimeDefaults {
   readonly containerLimits?: boolean;
   /** If true, the node adds a chain to a firewall that drops forwarded packets. */
   readonly forwardChain?: boolean;
+  /** If it is absent, the node opens no port for its metrics. */
+  readonly metricsPort?: number;
 }
 
 // COMPAT(0.8.0): its nodes stored no defaults.
@@ -40,6 +43,7 @@ export function newNodeDefaults(hasAppArmor = isAppArmorEnabled()): NodeDefaults
     freeDiskPercent: 5,
     containerLimits: true,
     forwardChain: true,
+    metricsPort: KUBELET_PORT,
     unprivilegedPorts: true,
     openFiles: 1_048_576,
   };
@@ -96,6 +100,11 @@ export async function settleNodeDefaults(
 /** The chain opens node ports and host ports, which the firewall of an existing node may be meant to close. */
 export function addsForwardChain({ disableForwardChain }: NodeConfig, defaults: NodeDefaults): boolean {
   return disableForwardChain === undefined ? defaults.forwardChain === true : !disableForwardChain;
+}
+
+/** Returns 0 for none. */
+export function metricsPortOf({ metricsPort }: NodeConfig, defaults: NodeDefaults): number {
+  return metricsPort ?? defaults.metricsPort ?? 0;
 }
 
 /** A scheduler without a mode asks for IPVS where it is available. */

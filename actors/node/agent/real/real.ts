@@ -13,6 +13,8 @@ import { openFiles } from '../../drivers/files/real.ts';
 import { findHungShares } from '../../drivers/files/real-shares.ts';
 import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
+import { realMeter } from '../../drivers/metrics/real-meter.ts';
+import { realMetricsServer } from '../../drivers/metrics/real-server.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { ForwardChain } from '../../drivers/network/forward-chain.ts';
@@ -34,7 +36,12 @@ import { deletedFileBytes } from '../../drivers/pressure/real-deleted-files.ts';
 import { realProber } from '../../drivers/probes/real.ts';
 import { cgroupPids } from '../../drivers/runtime/cgroups/cgroups.ts';
 import { podCgroups } from '../../drivers/runtime/cgroups/pod-cgroups.ts';
-import { inSlices, slicePath, systemdCgroups } from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
+import {
+  inSlices,
+  scopePath,
+  slicePath,
+  systemdCgroups,
+} from '../../drivers/runtime/cgroups/systemd-cgroups.ts';
 import { containerdPaths } from '../../drivers/runtime/containerd/containerd-config.ts';
 import { withLostSandboxRecovery } from '../../drivers/runtime/containerd/lost-sandboxes.ts';
 import { reapStrayShims } from '../../drivers/runtime/containerd/stray-shims.ts';
@@ -47,6 +54,7 @@ import { dataFolder } from '../../drivers/storage/real-locations.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
 import type { Cgroups, ComputerLevels, Signal } from '../../ports/computer.ts';
 import { UNMANAGED_FIREWALL } from '../../ports/firewall.ts';
+import type { PodMeter } from '../../ports/metrics.ts';
 import type { PortRoutes } from '../../ports/proxy.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { startManagedAgent } from '../agent.ts';
@@ -62,6 +70,7 @@ import type { NodeConfig } from './node-config.ts';
 import {
   addsForwardChain,
   evictionThresholdsOf,
+  metricsPortOf,
   type NodeDefaults,
   proxyOf,
   settleNodeDefaults,
@@ -135,7 +144,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   const containerd = criSocket === undefined ? await superviseContainerd(options, signal) : undefined;
   signal.addEventListener('abort', () => containerd?.release());
   const socket = containerd?.socket ?? criSocket!;
-  const { runtime, cgroups, pidsOf } = await openRuntime(socket, options);
+  const { runtime, cgroups, pidsOf, meter } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
   if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
   const computerInfo = await computerInfoFor(options);
@@ -157,6 +166,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     isRuntimeSupervised: containerd !== undefined,
     ...disk,
     ...containerClients(clock),
+    ...metricsDrivers(options, computerInfo, meter),
     shards,
     recordEvent,
     limits,
@@ -165,7 +175,6 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     resolver: { machine: computerDns },
     cgroupRoot,
     cgroups,
-    machineUse: () => machineUse(containerLimits),
     capacity,
     levels,
     deletedFileBytes: deletedFileMeter(pidsOf, [paths.files, paths.volumes], imagePath),
@@ -216,7 +225,7 @@ function describeComputer(
 async function openRuntime(
   socket: string,
   { criSocket, directory, world: { clock, trace } }: RealNodeOptions,
-): Promise<{ runtime: Runtime; cgroups: Cgroups; pidsOf: typeof cgroupPids }> {
+): Promise<{ runtime: Runtime; cgroups: Cgroups; pidsOf: typeof cgroupPids; meter: PodMeter }> {
   const isPrivate = criSocket === undefined;
   const driver = isPrivate ? 'cgroupfs' : await cgroupDriverOf({ socket, clock });
   const cri = withLogLinks(connectCri({ socket, clock }), realNodePaths(directory).kubelet, trace);
@@ -225,8 +234,9 @@ async function openRuntime(
       runtime: inSlices(cri),
       cgroups: systemdCgroups(),
       pidsOf: (group) => cgroupPids(slicePath(group)),
+      meter: realMeter({ cgroupOf: scopePath }),
     };
-  const direct = { cgroups: podCgroups(), pidsOf: cgroupPids };
+  const direct = { cgroups: podCgroups(), pidsOf: cgroupPids, meter: realMeter() };
   if (!isPrivate) return { ...direct, runtime: cri };
   const paths = containerdPaths(realNodePaths(directory).containerd);
   const runtime = await withSyncedLayers(withLostSandboxRecovery(cri, socket, clock), {
@@ -335,6 +345,17 @@ async function openNetworkDrivers(
 /** The drivers that send probes and requests to containers. */
 function containerClients(clock: Clock) {
   return { prober: realProber(clock), requests: realRequests(clock) };
+}
+
+/** The drivers that measure the pods and the computer, and that serve the results. */
+function metricsDrivers(options: SettledOptions, { address }: ComputerInfo, meter: PodMeter) {
+  const { defaults, bridge } = options;
+  const port = metricsPortOf(options, defaults);
+  return {
+    meter,
+    machineUse: () => machineUse(defaults.containerLimits),
+    metricsServer: port === 0 ? undefined : realMetricsServer({ address, port, identity: bridge }),
+  };
 }
 
 function logOf({ trace }: World): (line: string) => void {

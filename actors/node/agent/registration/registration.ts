@@ -105,6 +105,9 @@ export class Registration {
   private reportedImages: ReportedImages = [];
   private readonly networkConditions = new Map<NetworkConditionType, NodeCondition>();
   private conditions: NodeCondition[] = [];
+  private metricsPort: number | undefined;
+  /** When the Node object was created, if this agent has read it. */
+  private createdAt: string | undefined;
   private isReporting = false;
   private readonly agentStartedAt: number;
   private reportCount = 0;
@@ -206,6 +209,18 @@ export class Registration {
     if (this.isReporting) this.delivery.changed(0);
   }
 
+  setMetricsPort(port: number): void {
+    this.metricsPort = port;
+    if (this.isReporting) this.delivery.changed(0);
+  }
+
+  /** The fields of the Node object that kubelet's statistics show. */
+  described(): Node {
+    const { node: name, capacity } = this.options;
+    const metadata = { name, creationTimestamp: this.createdAt };
+    return { apiVersion: 'v1', kind: 'Node', metadata, status: { capacity: amountsOf(capacity) } };
+  }
+
   retryNow(): void {
     this.delivery.retryNow();
   }
@@ -219,6 +234,7 @@ export class Registration {
     const { node: name, client, taints, trace } = this.options;
     const id = { plural: 'nodes', namespace: '', name };
     const node = (await client.callApi('apply', id, this.manifest())) as Node;
+    this.createdAt = node.metadata.creationTimestamp;
     const missing = taints.filter(({ key }) => !node.spec?.taints?.some((one) => one.key === key));
     if (missing.length > 0)
       trace.log('warn', 'taints are not added to an existing Node', { taints: missing });
@@ -281,6 +297,7 @@ export class Registration {
       addresses: addresses.map((address) => ({ ...address })),
       nodeInfo: this.info,
       conditions: this.conditions,
+      ...(this.metricsPort && { daemonEndpoints: { kubeletEndpoint: { Port: this.metricsPort } } }),
       ...(this.reportedImages.length > 0 && { images: this.reportedImages }),
     };
   }

@@ -1,11 +1,18 @@
 // Measures the resource usage of this node and its containers on demand. CPU usage is the difference between two
 // samples. Results are cached briefly, and concurrent requests share one measurement.
-import type { ContainerCounters, NodeCounters, NodeUse, PodCounters } from '../../../../schemas/usage.ts';
+import type {
+  ContainerCounters,
+  NodeCounters,
+  NodeUse,
+  PodCounters,
+  UsageCounters,
+} from '../../../../schemas/usage.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import type { ContainerUnit } from '../container/unit.ts';
 import { CPU_PERIOD_MICROS, containerCgroupLimits } from '../pod/cgroup-limits.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import { cgroupOf } from '../pod/sandbox.ts';
+import type { PodWorker } from '../pod/worker.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
 import { containerDiskUsage } from './ephemeral-storage.ts';
 
@@ -65,11 +72,7 @@ export class UsageSampler {
         const stats = containers.get(worker.runningContainerId(one.name) ?? '');
         return stats ? [countersOf(worker.unit(one.name)!, stats, one)] : [];
       });
-      const { name, namespace = 'default' } = worker.pod.metadata;
-      const { startedAt } = worker.checkpoint;
-      return running.length > 0
-        ? [{ name, namespace, uid, cgroup: cgroupOf(this.node, uid), startedAt, containers: running }]
-        : [];
+      return running.length > 0 ? [{ ...describePod(this.node, worker), containers: running }] : [];
     });
     const cpuNanos =
       computer?.cpuNanos ?? [...containers.values()].reduce((sum, stats) => sum + stats.cpuNanos, 0);
@@ -121,30 +124,51 @@ export class UsageSampler {
   }
 }
 
-function countersOf(
-  { name, runSpec, state }: ContainerUnit,
-  stats: ContainerStats,
-  { cpuNanoCores, storageBytes }: NodeUse['pods'][number]['containers'][number],
-): ContainerCounters {
-  const { image, startedAt } = state.context.current!;
+export function describePod(
+  node: NodeScope,
+  { pod, uid, checkpoint }: PodWorker,
+): Omit<PodCounters, 'containers'> {
+  const { name, namespace = 'default' } = pod.metadata;
+  return { name, namespace, uid, cgroup: cgroupOf(node, uid), startedAt: checkpoint.startedAt };
+}
+
+/** The container must be running. */
+export function describeContainer({
+  name,
+  runSpec,
+  state,
+}: ContainerUnit): Omit<ContainerCounters, keyof UsageCounters> {
+  const { id, image, startedAt } = state.context.current!;
   const { cpuShares = 0, cpuQuotaMicros = 0, memoryLimitBytes = 0 } = containerCgroupLimits(runSpec, 0);
   return {
     name,
-    id: stats.id,
+    id,
     image,
     startedAt,
-    cpuNanos: stats.cpuNanos,
-    cpuNanoCores,
-    workingSetBytes: stats.memoryWorkingSetBytes,
-    usageBytes: stats.memoryUsageBytes,
-    rssBytes: stats.memoryRssBytes,
-    writableBytes: stats.writableBytes,
-    logBytes: Math.max(0, storageBytes - stats.writableBytes),
     cpuShares,
     cpuPeriodMicros: CPU_PERIOD_MICROS,
     cpuQuotaMicros,
     memoryLimitBytes,
   };
+}
+
+export function runtimeCounters(stats: ContainerStats): UsageCounters {
+  return {
+    cpuNanos: stats.cpuNanos,
+    workingSetBytes: stats.memoryWorkingSetBytes,
+    usageBytes: stats.memoryUsageBytes,
+    rssBytes: stats.memoryRssBytes,
+  };
+}
+
+function countersOf(
+  unit: ContainerUnit,
+  stats: ContainerStats,
+  { cpuNanoCores, storageBytes }: NodeUse['pods'][number]['containers'][number],
+): ContainerCounters {
+  const { writableBytes } = stats;
+  const logBytes = Math.max(0, storageBytes - writableBytes);
+  return { ...describeContainer(unit), ...runtimeCounters(stats), cpuNanoCores, writableBytes, logBytes };
 }
 
 function usageBetween(first: Sample, second: Sample, storage: Storage): NodeUse {

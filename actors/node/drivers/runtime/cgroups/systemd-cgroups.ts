@@ -25,6 +25,11 @@ export function slicePath(group: string): string {
   return names.map((_, depth) => `/${names.slice(0, depth + 1).join('-')}.slice`).join('');
 }
 
+/** The cgroup in which containerd runs a container of the pod whose cgroup is `group`. */
+export function scopePath(group: string, containerId: string): string {
+  return `${slicePath(group)}/cri-containerd-${containerId}.scope`;
+}
+
 /** The same runtime, with sandboxes and containers created in the slice of their pod. */
 export function inSlices(runtime: Runtime): Runtime {
   const sliced = (sandbox: SandboxConfig): SandboxConfig => ({

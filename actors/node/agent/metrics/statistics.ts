@@ -1,15 +1,41 @@
-// Presents a node's counters as kubelet does: in the Summary API, and as resource and cAdvisor metrics. A pod's usage
-// is the sum of its running containers. Pure.
-import type { Family, Labels } from '../../messaging/telemetry/metrics.ts';
-import type { Node } from '../../schemas/node.ts';
-import { amountOf } from '../../schemas/pod/resource-amounts.ts';
-import { timestamp } from '../../schemas/time.ts';
-import type { ContainerCounters, NodeCounters, PodCounters } from '../../schemas/usage.ts';
-
-type Usage = Pick<
+// Presents a node's counters as kubelet does: in the Summary API, and as resource, probe and cAdvisor metrics. The
+// node's metrics port and the API's proxy both serve these. A pod's usage is the sum of its running containers.
+import { render } from '../../../../messaging/telemetry/exposition.ts';
+import { type Family, type Labels, METRICS_TYPE } from '../../../../messaging/telemetry/metrics.ts';
+import type { Node } from '../../../../schemas/node.ts';
+import { amountOf } from '../../../../schemas/pod/resource-amounts.ts';
+import { timestamp } from '../../../../schemas/time.ts';
+import type {
   ContainerCounters,
-  'cpuNanos' | 'cpuNanoCores' | 'workingSetBytes' | 'usageBytes' | 'rssBytes'
->;
+  CountersRequest,
+  DiskCounters,
+  InterfaceCounters,
+  NodeCounters,
+  PodCounters,
+  ProbeCount,
+  UsageCounters,
+} from '../../../../schemas/usage.ts';
+
+export interface StatisticsSource {
+  readonly node: Node;
+  counters(request: CountersRequest): Promise<NodeCounters>;
+}
+
+/** Each part of the text is rendered when it is taken. */
+type Endpoint = (source: StatisticsSource) => Promise<{ type: string; parts: Iterable<string> }>;
+
+/** By kubelet's path. */
+export const STATISTICS: Readonly<Record<string, Endpoint>> = {
+  'metrics/cadvisor': metricsEndpoint(cadvisorFamilies),
+  'metrics/probes': metricsEndpoint(probeFamilies),
+  'metrics/resource': metricsEndpoint(resourceFamilies),
+  'stats/summary': async ({ node, counters }) => ({
+    type: 'application/json',
+    parts: [JSON.stringify(summaryOf(node, await counters({})))],
+  }),
+};
+
+type Usage = UsageCounters & Pick<ContainerCounters, 'cpuNanoCores'>;
 /** A metric's name, help and value. An undefined value has no series. */
 type Metric<T> = readonly [name: string, help: string, value: (from: T) => number | undefined];
 
@@ -35,6 +61,8 @@ const CADVISOR: readonly Metric<ContainerCounters>[] = [
   START,
   ['memory_usage_bytes', 'Current memory usage in bytes, with the page cache.', (one) => one.usageBytes],
   ['memory_rss', 'Size of the resident set in bytes.', (one) => one.rssBytes],
+  ['memory_cache', 'Size of the page cache in bytes.', (one) => one.cacheBytes],
+  ['memory_swap', 'Swap usage in bytes.', (one) => one.swapBytes],
   ['fs_usage_bytes', 'Size of the writable layer in bytes.', (one) => one.writableBytes],
   ['spec_cpu_shares', 'CPU shares.', (one) => one.cpuShares],
   ['spec_cpu_period', 'CPU period in microseconds.', (one) => one.cpuPeriodMicros],
@@ -42,12 +70,48 @@ const CADVISOR: readonly Metric<ContainerCounters>[] = [
   ['spec_memory_limit_bytes', 'Memory limit in bytes, or 0.', (one) => one.memoryLimitBytes],
 ];
 
-export function summaryOf(node: Node, counters: NodeCounters): object {
+/** As in cAdvisor, only a container with a CPU limit has these. */
+const THROTTLING: readonly Metric<ContainerCounters>[] = [
+  ['periods_total', 'Periods of the CPU limit in which the container ran.', (one) => one.periods],
+  ['throttled_periods_total', 'Periods in which the container was throttled.', (one) => one.throttledPeriods],
+  [
+    'throttled_seconds_total',
+    'Time for which the container was throttled, in seconds.',
+    ({ throttledNanos }) => throttledNanos && throttledNanos / 1e9,
+  ],
+];
+
+const DISK: readonly Metric<DiskCounters>[] = [
+  ['reads_total', 'Reads from the device.', (one) => one.reads],
+  ['writes_total', 'Writes to the device.', (one) => one.writes],
+  ['reads_bytes_total', 'Bytes read from the device.', (one) => one.readBytes],
+  ['writes_bytes_total', 'Bytes written to the device.', (one) => one.writtenBytes],
+];
+
+const NETWORK: readonly Metric<InterfaceCounters>[] = [
+  ['receive_bytes_total', 'Bytes received.', (one) => one.receivedBytes],
+  ['receive_packets_total', 'Packets received.', (one) => one.receivedPackets],
+  ['receive_packets_dropped_total', 'Packets dropped while receiving.', (one) => one.receiveDrops],
+  ['transmit_bytes_total', 'Bytes sent.', (one) => one.sentBytes],
+  ['transmit_packets_total', 'Packets sent.', (one) => one.sentPackets],
+  ['transmit_packets_dropped_total', 'Packets dropped while sending.', (one) => one.sendDrops],
+];
+
+const PROBES: Metric<ProbeCount> = ['probe_total', 'Probes of a container, by result.', (one) => one.count];
+
+function metricsEndpoint(familiesOf: (counters: NodeCounters, node: Node) => Family[]): Endpoint {
+  function* renderEach(all: readonly Family[]): Iterable<string> {
+    for (const family of all) yield render([family]);
+  }
+  return async ({ node, counters }) => ({
+    type: METRICS_TYPE,
+    parts: renderEach(familiesOf(await counters({ totals: true }), node)),
+  });
+}
+
+function summaryOf(node: Node, counters: NodeCounters): object {
   const time = timestamp(counters.at);
-  const stats = (
-    usage: Pick<Usage, 'cpuNanos' | 'cpuNanoCores' | 'workingSetBytes'> & Partial<Usage>,
-    limitBytes = 0,
-  ) => {
+  const stats = (usage: Usage, limitBytes = 0) => {
     const { workingSetBytes, usageBytes, rssBytes } = usage;
     const availableBytes = limitBytes > 0 ? Math.max(0, limitBytes - workingSetBytes) : undefined;
     return {
@@ -81,7 +145,15 @@ function volumesOf(pod: PodCounters, { claims = [] }: NodeCounters): object[] | 
   return volumes.length > 0 ? volumes : undefined;
 }
 
-export function resourceFamilies(counters: NodeCounters): Family[] {
+function probeFamilies(counters: NodeCounters): Family[] {
+  const probes = labeledContainers(counters, ({ uid }) => ({ pod_uid: uid })).flatMap(
+    ([labels, { probes = [] }]) =>
+      probes.map((one) => [{ ...labels, probe_type: one.type, result: one.result }, one] as const),
+  );
+  return families('prober', [PROBES], probes);
+}
+
+function resourceFamilies(counters: NodeCounters): Family[] {
   return [
     ...families(
       'container',
@@ -97,12 +169,22 @@ export function resourceFamilies(counters: NodeCounters): Family[] {
   ];
 }
 
-export function cadvisorFamilies({ status }: Node, counters: NodeCounters): Family[] {
+function cadvisorFamilies(counters: NodeCounters, { status }: Node): Family[] {
   const containers = labeledContainers(counters, ({ cgroup }, { id, image }) => ({
     id: `${cgroup}/${id}`,
     image,
     name: id,
   }));
+  const limited = containers.filter(([, { cpuQuotaMicros }]) => cpuQuotaMicros > 0);
+  const disks = containers.flatMap(([labels, { disks = [] }]) =>
+    disks.map((disk) => [{ ...labels, device: disk.device }, disk] as const),
+  );
+  // The containers of a pod share its network, so these series name none.
+  const interfaces = counters.pods.flatMap((pod) =>
+    (pod.interfaces ?? []).map(
+      (one) => [{ id: pod.cgroup, interface: one.name, ...podLabels(pod) }, one] as const,
+    ),
+  );
   const lastSeen: Metric<unknown> = [
     'last_seen',
     'Time of the measurement in seconds since the epoch.',
@@ -114,6 +196,9 @@ export function cadvisorFamilies({ status }: Node, counters: NodeCounters): Fami
   ];
   return [
     ...families('container', [...CADVISOR, lastSeen], containers),
+    ...families('container_cpu_cfs', THROTTLING, limited),
+    ...families('container_fs', DISK, disks),
+    ...families('container_network', NETWORK, interfaces),
     ...families('machine', computer, [[{}, undefined]]),
   ];
 }
@@ -151,7 +236,8 @@ function podLabels({ name, namespace }: PodCounters): Labels {
 }
 
 function usageOf({ containers }: PodCounters): Usage {
-  const sum = (field: keyof Usage) => containers.reduce((total, container) => total + container[field], 0);
+  const sum = (field: keyof Usage) =>
+    containers.reduce((total, container) => total + (container[field] ?? 0), 0);
   return {
     cpuNanos: sum('cpuNanos'),
     cpuNanoCores: sum('cpuNanoCores'),
