@@ -69,7 +69,7 @@ function boundedServer(handle: Handler): { server: Server; close(): void } {
   const { connections, connectionsPerAddress, requestMs, idleMs } = SERVER_LIMITS;
   /** The source address of each connection, also of those that are still in the handshake. */
   const sources = new Map<Socket, string | undefined>();
-  const busy = new WeakSet<Socket>();
+  const lastResponses = new WeakMap<Socket, ServerResponse>();
   const options = {
     ...selfSignedCertificate(),
     handshakeTimeout: requestMs,
@@ -80,10 +80,14 @@ function boundedServer(handle: Handler): { server: Server; close(): void } {
   };
   const server = createServer(options, (request, response) => {
     const { socket } = request;
-    if (busy.has(socket)) return void socket.destroy();
-    busy.add(socket);
-    response.once('finish', () => busy.delete(socket));
-    respond(handle, request, response).catch(() => socket.destroy());
+    if (lastResponses.get(socket)?.writableEnded === false) return void socket.destroy();
+    lastResponses.set(socket, response);
+    const start = () => {
+      if (!socket.destroyed) respond(handle, request, response).catch(() => socket.destroy());
+    };
+    // TLS reports the end of a write late, so the previous response can still hold the socket when the client has it.
+    if (response.socket) start();
+    else response.once('socket', start);
   });
   server.maxConnections = connections;
   server.on('connection', (socket: Socket) => {

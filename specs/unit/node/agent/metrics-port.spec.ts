@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { connect, createServer } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { connect as connectTls } from 'node:tls';
 import { gunzipSync } from 'node:zlib';
 import { startManagedAgent } from '../../../../actors/node/agent/agent.ts';
 import type { ManagedAgent } from '../../../../actors/node/agent/agent-handle.ts';
@@ -282,6 +283,28 @@ test('limits the connections of an address, and closes one that sends nothing', 
   injectLimits(SERVER_LIMITS, { requestMs: 20 });
   await startNode(port);
   await once(connect(port, ADDRESS).resume(), 'close');
+});
+
+test('a connection takes a request that arrives right after the previous response', async () => {
+  const get = (connection: string) =>
+    `GET /metrics HTTP/1.1\r\nHost: n1\r\nConnection: ${connection}\r\n\r\n`;
+  let responses = 0;
+  function* parts(): Iterable<string> {
+    yield 'ok\n';
+    // The server sends the response in this turn, and reads the request in the next one.
+    responses += 1;
+    if (responses === 1) client.write(get('close'));
+  }
+  const stop = new AbortController();
+  const server = realMetricsServer({ address: ADDRESS, port: await freePort(ADDRESS), identity: 'reused' });
+  const opened = await server.listen(
+    async () => ({ status: 200, type: 'text/plain', parts: parts() }),
+    stop.signal,
+  );
+  const client = connectTls({ host: ADDRESS, port: opened, rejectUnauthorized: false });
+  client.write(get('keep-alive'));
+  const received = await buffer(client).finally(() => stop.abort());
+  expect(String(received).match(/^ok$/gm)).toEqual(['ok', 'ok']);
 });
 
 test('the status has the port: its own, the same spare one while that is in use, or none', async () => {
