@@ -11,7 +11,7 @@ const ECDSA_WITH_SHA256 = Buffer.from('2a8648ce3d040302', 'hex');
 export function selfSignedCertificate(): { cert: string; key: string } {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const algorithm = der(TAG.sequence, der(TAG.oid, ECDSA_WITH_SHA256));
-  const commonName = der(TAG.sequence, der(TAG.oid, COMMON_NAME), der(TAG.utf8, 'troupe node'));
+  const commonName = der(TAG.sequence, der(TAG.oid, COMMON_NAME), der(TAG.utf8, 'troupe-node'));
   const name = der(TAG.sequence, der(TAG.set, commonName));
   const content = der(
     TAG.sequence,
