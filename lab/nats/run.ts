@@ -221,9 +221,9 @@ export class NatsRun {
     return !hasInput(this.settings) && process!.hasSucceeded && !process!.wasKilled;
   }
 
-  wrote({ shutdown }: Instance, entry: Entry): void {
+  wrote({ shutdown, process }: Instance, entry: Entry): void {
     const { place } = entry;
-    if (this.mode.isControl) this.scope.addBackground(place);
+    if (this.mode.isControl) this.scope.addBackground(place, () => process!.members);
     else if (!this.scope.isIgnored(place)) {
       this.journal.countWrite(place);
       if (shutdown && !this.journal.isFull) this.#shutdownLabels.add(labelOf(place));

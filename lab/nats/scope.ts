@@ -10,6 +10,8 @@ const MAX_LISTED = 5;
 const MAX_BACKGROUND = 1_000;
 /** A token that may name a process: a PID or a random suffix. */
 const INSTANCE_TOKEN = /<id>|<time>|(?<=[./_-])(?=[a-z]*\d)[a-z0-9]{4,}/gi;
+/** In a container, a PID can be shorter. */
+const SHORT_NUMBER = /(?<=[./_-])\d{1,3}(?![a-z0-9])/gi;
 
 /** Leaves the stream out, because a subject can be written before the run has seen the stream that stores it. */
 const keyOf = ({ sort, group, name }: Place): string => `${sort === 'stream' ? '' : group} ${name}`;
@@ -51,9 +53,13 @@ export class Scope {
   }
 
   /** Learns from a run without input. What it writes, such as a heartbeat, depends on time and on restarts. */
-  addBackground(place: Place): void {
+  addBackground(place: Place, pids: () => readonly number[]): void {
     if (this.#writtenOnce.size >= MAX_BACKGROUND || this.isBackground(place)) return;
-    const general = { ...place, name: this.values.mask(place.name).replace(INSTANCE_TOKEN, '*') };
+    const name = this.values
+      .mask(place.name)
+      .replace(INSTANCE_TOKEN, '*')
+      .replace(SHORT_NUMBER, (number) => (pids().includes(Number(number)) ? '*' : number));
+    const general = { ...place, name };
     const isInitialValue =
       holdsOneValue(place) &&
       !this.#writtenOnce.has(labelOf(place)) &&

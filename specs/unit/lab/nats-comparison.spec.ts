@@ -25,6 +25,18 @@ const compare = (runs: Entry[][], found: Entry[], options = {}) =>
   );
 const types = (...args: Parameters<typeof compare>) => compare(...args).map(({ type }) => type);
 
+test.each([7, 42, 999, 1_000, 4_000_000])(
+  'a heartbeat that names the PID %i is ignored in other processes',
+  (pid) => {
+    const scope = new Scope(settingsOf({ command: ['x'] }));
+    for (const subject of [`alive.${pid}`, 'shard.1']) scope.addBackground(placeOf(subject), () => [pid]);
+    const ignored = ['alive.8', 'alive.12345', 'shard.1', 'shard.2'].filter((one) =>
+      scope.isIgnored(placeOf(one)),
+    );
+    expect(ignored).toEqual(['alive.8', 'alive.12345', 'shard.1']);
+  },
+);
+
 test('any order passes, one message less is lost work, and one more is repeated work', () => {
   const entries = fc.array(
     fc
