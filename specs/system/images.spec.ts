@@ -183,7 +183,8 @@ test('a pull from a private registry fails with no password or a wrong one, and 
   );
   expect(refused).toMatchObject({
     reason: expect.stringMatching(/^(ErrImagePull|ImagePullBackOff)$/),
-    message: expect.stringContaining('401 Unauthorized'),
+    // containerd 1.6 and containerd 2
+    message: expect.stringMatching(/401 Unauthorized|no basic auth credentials/),
   });
   putSecret('wrong-horse-9');
   const spec = { imagePullSecrets: [{ name: 'registry' }] };
