@@ -111,7 +111,8 @@ export class Traffic {
           data,
           key: headerOf(head, 'Nats-Msg-Id') ?? headerOf(head, 'Idempotency-Key'),
         });
-      else if (verb === 'request' && this.#run.mode.isControl) this.#run.scope.addBackground(place!);
+      else if (verb === 'request' && this.#run.mode.isControl)
+        this.#run.scope.addBackground(place!, () => instance.process!.members);
     };
     this.#cross({ instance, link, frame, operation }, forward);
   }
