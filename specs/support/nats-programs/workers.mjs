@@ -128,8 +128,11 @@ const sources = {
       nats.publish('$JS.API.CONSUMER.MSG.NEXT.ORDERS.worker', body, { reply: inbox.getSubject() });
     const timer = setInterval(pull, 300);
     for await (const message of inbox) {
-      if (message.reply) await effects[effect](message.json()).then(() => message.respond('+ACK'));
-      else if (message.headers.code === 409 && has('gives-up')) clearInterval(timer);
+      if (message.reply) {
+        // Only a request that is waiting gets the status of a shutdown.
+        pull();
+        await effects[effect](message.json()).then(() => message.respond('+ACK'));
+      } else if (message.headers.code === 409 && has('gives-up')) clearInterval(timer);
     }
   },
   ephemeral: () => consume({}),
