@@ -123,7 +123,10 @@ test('a cluster at the same path as that of a container leaves its processes and
   mkdirSync(`${root}/other`);
   const uplink =
     'ip link add up0 type bridge; ip address add 192.0.2.1/24 dev up0; ip link set up0 up; ip route add default dev up0';
-  const inner = await startContainer(`mount --bind ${root}/other ${root}/volume; ${uplink}`);
+  // The queue hides the root cgroup, by which Troupe knows that it shares the computer. This sysctl tells the same.
+  const shares = 'mount -t tmpfs tmpfs /proc/sys/net/core; touch /proc/sys/net/core/netdev_max_backlog';
+  const sign = existsSync('/sys/fs/cgroup/memory/release_agent') ? ':' : shares;
+  const inner = await startContainer(`mount --bind ${root}/other ${root}/volume; ${uplink}; ${sign}`);
   const up =
     'up --detach --wait 180s --system-reserved memory=100Mi --registry-mirror _default=http://127.0.0.1:1';
   const outer = (args: string) => troupe([...args.split(' '), '--directory', directory]);
