@@ -281,8 +281,11 @@ step('a rolling upgrade restarts no container', async () => {
   const before = await containers();
   failedOrders.length = 0;
   for (const member of MEMBERS) {
+    const stoppedAt = performance.now();
     await lab.onMember(member, 'stop --keep-containers');
     await lab.onMember(member, UP);
+    // After 40 s without a heartbeat, the database leaves its Service.
+    console.log(`The restart of ${member} took ${Math.round(performance.now() - stoppedAt)} ms.`);
     await untilHealthy();
   }
   await untilOrdersSucceed();
