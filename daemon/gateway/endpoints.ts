@@ -15,7 +15,8 @@ import type { View } from '../../actors/runtime/index.ts';
 import type { Client } from '../../client/index.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { updateWithRetry } from '../../messaging/retry.ts';
+import { retryUntilAborted, updateWithRetry } from '../../messaging/retry.ts';
+import { backOff } from '../../schemas/back-off.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -26,6 +27,7 @@ const NAME = 'default/kubernetes';
 const KEY = keyOf({ plural: 'endpoints', namespace: 'default', name: 'kubernetes' });
 const RECONCILE_MS = 15_000;
 const PROBE_TIMEOUT_MS = 2_000;
+const FIRST_RETRY_MS = 1_000;
 /** Consecutive failed probes after which a gateway is removed. */
 const MAX_FAILED_PROBES = 3;
 /** Gateways that start at the same time conflict on their updates. */
@@ -83,7 +85,7 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
   const localAddress = { ip, port };
   /** Consecutive failed probes, by address. */
   const failedProbes = new Map<string, number>();
-  const stopListening = options.view && probeWhenLate(options, options.view, localAddress);
+  const stopListening = options.view && probeWhenLate(options, options.view, localAddress, signal);
   while (!signal.aborted) {
     try {
       for (const other of await register(options, localAddress)) {
@@ -154,27 +156,31 @@ function addressesInView(view: Pick<View, 'get'>): Address[] {
   return gatewayAddressesIn(view.get(KEY)?.record.object as Endpoints | undefined);
 }
 
-/** Reads the view, so that the probes do not wait for an election. Returns a function that stops it. */
+/**
+ * Reads the view, so that the probes do not wait for an election. If the removal fails in one, the probe is repeated,
+ * because the periodic probes do not notice a frozen host. Returns a function that stops it.
+ */
 function probeWhenLate(
   { client, clock, trace }: GatewayEndpointOptions,
   view: View,
   own: Address,
+  signal: AbortSignal,
 ): () => void {
   const lateNodes = lateNodesOf(view);
   const probing = new Set<string>();
+  const delayMs = (attempt: number) => backOff(attempt, FIRST_RETRY_MS, RECONCILE_MS);
+  const onRetry = (error: unknown) =>
+    trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) });
   const probe = async (other: Address) => {
     const gateway = `${other.ip}:${other.port}`;
     if (probing.has(gateway)) return;
     probing.add(gateway);
-    try {
+    await retryUntilAborted({ clock, delayMs, onRetry }, signal, async () => {
       if (await acceptsConnection(clock, other, 'secureConnect')) return;
       await updateEndpoints(client, (now) => without(now, other));
       trace.log('warn', 'removed an unresponsive gateway from the kubernetes Service', { gateway });
-    } catch (error) {
-      trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) });
-    } finally {
-      probing.delete(gateway);
-    }
+    });
+    probing.delete(gateway);
   };
   return lateNodes.onChange((node, change) => {
     if (change !== 'late' || !lateNodes.isLate(node)) return;

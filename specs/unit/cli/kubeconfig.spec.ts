@@ -1,10 +1,13 @@
 // How kubectl reaches a cluster: the output of `troupe kubeconfig`, and the Endpoints of the `kubernetes` Service.
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'yaml';
+import { lateNodesOf } from '../../../actors/node/late-nodes.ts';
 import { parseApiListen } from '../../../cli/gateway/flag.ts';
 import { apiAuthoritySecret, issueApiCertificates } from '../../../daemon/gateway/certificates.ts';
 import {
@@ -18,7 +21,9 @@ import {
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
 import { type ClusterPlan, statePaths } from '../../../daemon/state/state-directory.ts';
 import { startCluster } from '../../../library/cluster.ts';
-import { silentTrace } from '../../../messaging/system/index.ts';
+import { poll } from '../../../messaging/retry.ts';
+import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import { Rig } from './rig.ts';
 
@@ -133,6 +138,38 @@ test('a gateway adds itself to the Endpoints, removes unreachable gateways, and 
   await withdraw();
   expect(gatewayAddressesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([
     other,
+  ]);
+});
+
+test('the frozen gateway of a late node is removed, although the store has no leader at first', async () => {
+  // It accepts connections, but completes no handshake.
+  const server = createServer((socket) => socket.destroy()).unref();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const [frozen, own] = [(server.address() as any).port, 6443].map((port) => ({ ip: '127.0.0.1', port }));
+  // A cluster would refuse these addresses.
+  let object = gatewayEndpoints([frozen!, own!]);
+  const client: any = { get: jest.fn(async () => object), replace: async (next: any) => (object = next) };
+  const view: any = { get: () => ({ record: { object } }) };
+  const messages: string[] = [];
+  const trace = { ...silentTrace, log: (_level: string, message: string) => void messages.push(message) };
+  const clock = systemClock();
+  const until = (isDone: () => boolean) => poll({ clock, delayMs: 10, withinMs: 4_000 }, undefined, isDone);
+  const withdraw = publishGatewayEndpoint({ client, clock, trace, view, address: own!.ip, port: own!.port });
+  await until(() => client.get.mock.calls.length > 0);
+
+  client.get.mockRejectedValueOnce(new TroupeError('UNAVAILABLE', 'the store has no confirmed leader'));
+  const lateNodes = lateNodesOf(view);
+  lateNodes.onHeartbeat('lost', { intervalMs: 1_000 } as any, 0);
+  lateNodes.onHeartbeat('live', { intervalMs: 1_000 } as any, 7_000);
+  lateNodes.check(7_000, 40_000, () => 'ready');
+  await until(() => messages.length === 2);
+  const listed = gatewayAddressesIn(object as Endpoints);
+  await withdraw();
+  server.close();
+  expect(listed).toEqual([own]);
+  expect(messages).toEqual([
+    'the Endpoints of the Kubernetes API are not up to date',
+    'removed an unresponsive gateway from the kubernetes Service',
   ]);
 });
 
