@@ -15,8 +15,7 @@ import type { View } from '../../actors/runtime/index.ts';
 import type { Client } from '../../client/index.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { retryUntilAborted, updateWithRetry } from '../../messaging/retry.ts';
-import { backOff } from '../../schemas/back-off.ts';
+import { exponential, retryUntilAborted, updateWithRetry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { sameJson } from '../../schemas/json.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -157,8 +156,8 @@ function addressesInView(view: Pick<View, 'get'>): Address[] {
 }
 
 /**
- * Reads the view, so that the probes do not wait for an election. If the removal fails in one, the probe is repeated,
- * because the periodic probes do not notice a frozen host. Returns a function that stops it.
+ * Reads the view, so that the first probes do not wait for an election. If a removal fails, the probe and the removal
+ * are repeated, because the periodic probes do not notice a frozen host. Returns a function that stops it.
  */
 function probeWhenLate(
   { client, clock, trace }: GatewayEndpointOptions,
@@ -168,14 +167,16 @@ function probeWhenLate(
 ): () => void {
   const lateNodes = lateNodesOf(view);
   const probing = new Set<string>();
-  const delayMs = (attempt: number) => backOff(attempt, FIRST_RETRY_MS, RECONCILE_MS);
+  const delayMs = exponential(FIRST_RETRY_MS, RECONCILE_MS);
   const onRetry = (error: unknown) =>
     trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', { message: String(error) });
   const probe = async (other: Address) => {
     const gateway = `${other.ip}:${other.port}`;
     if (probing.has(gateway)) return;
     probing.add(gateway);
-    await retryUntilAborted({ clock, delayMs, onRetry }, signal, async () => {
+    await retryUntilAborted({ clock, delayMs, onRetry }, signal, async (attempt) => {
+      // The gateway may come back while the store is away, so a later probe waits for the store.
+      if (attempt > 0) await client.get('endpoints', NAME);
       if (await acceptsConnection(clock, other, 'secureConnect')) return;
       await updateEndpoints(client, (now) => without(now, other));
       trace.log('warn', 'removed an unresponsive gateway from the kubernetes Service', { gateway });
