@@ -137,7 +137,7 @@ export class LocalBus {
       const wait = (leftMs: number): Timer =>
         this.#clock.after(Math.min(leftMs, STEP_MS), () => {
           if (leftMs > STEP_MS) timer = wait(leftMs - STEP_MS);
-          else fail(`no response within ${timeoutMs} ms`);
+          else fail(`no response within ${Math.round(timeoutMs)} ms`);
         });
       let timer = wait(timeoutMs);
       this.#waiting.add(fail);

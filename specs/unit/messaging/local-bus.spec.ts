@@ -114,6 +114,15 @@ describe('another member of the queue group', () => {
   });
 });
 
+test('the timeout of a local request is reported in whole milliseconds', async () => {
+  const { clock, local } = start();
+  local.services.subscribe('silent', () => {}, { queue: 'hosts' });
+  const options = { timeoutMs: 1_489.305, headers: { [HEADER.id]: 'r1' } };
+  await expect(clock.until(local.client.request('silent', new Uint8Array(), options))).rejects.toThrow(
+    'silent: no response within 1489 ms',
+  );
+});
+
 test('closing the bus fails a local request, and leaves no timer that would delay the exit', async () => {
   const { clock, local } = start();
   local.services.subscribe('silent', () => {}, { queue: 'hosts' });
