@@ -3,7 +3,7 @@ import { type ActorId, fromToken, idOfKey, keyOf } from '../messaging/identity.t
 import type { ActorInspection, InspectedWait } from '../messaging/inspection.ts';
 import { humanDuration } from '../schemas/columns/age.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
-import { failureOfDeadLetter, OVERDUE_MS, unservedFailure } from '../schemas/custom/failures.ts';
+import { EDITED, failureOfDeadLetter, OVERDUE_MS, unservedFailure } from '../schemas/custom/failures.ts';
 import { stuckConditionOf } from '../schemas/custom/stuck.ts';
 import { inspectedTimerName } from '../schemas/custom/work-names.ts';
 import { type ErrorCode, hasCode } from '../schemas/errors.ts';
@@ -38,8 +38,6 @@ const CYCLE_AFTER_MS = 1_000;
 const FOLLOWED: readonly InspectedWait['reason'][] = ['Call', 'Delivery', 'ReceiverFull'];
 /** The name in the key of an actor that the user may not get. */
 const HIDDEN = '._._';
-/** This timer is always due. The wait `Upgrade` stands for it. */
-const EDITED = 'troupe.edited';
 
 /** `object` is the actor as it was just read. */
 export async function diagnoseActor(client: Source, kind: Kind, object: KubeObject): Promise<ActorDiagnosis> {

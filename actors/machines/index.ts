@@ -57,7 +57,7 @@ export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.t
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { finishedWorkName } from './invocations/work.ts';
 export { scheduledEvent, scheduleEvents } from './lifecycle/kernel-timers.ts';
-export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
+export { isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { shapeText } from './lifecycle/shape-text.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';

@@ -4,7 +4,7 @@
 
 import { idOfKey } from '../../messaging/identity.ts';
 import { inParallel } from '../../messaging/parallel.ts';
-import { type FailureSort, OVERDUE_MS, sortOfReason } from '../../schemas/custom/failures.ts';
+import { EDITED, type FailureSort, OVERDUE_MS, sortOfReason } from '../../schemas/custom/failures.ts';
 import { hasFailed } from '../machines/index.ts';
 import {
   type ActorRecord,
@@ -46,9 +46,12 @@ export function summaryOf(record: ActorRecord): Summary {
   };
 }
 
-/** Infinite without a deadline. */
+/** Infinite without a timer. */
 export function firstDeadline({ deadlines }: Pick<ActorRecord['actor'], 'deadlines'>): number {
-  return Object.values(deadlines ?? {}).reduce((first, at) => Math.min(first, at), Number.POSITIVE_INFINITY);
+  return Object.entries(deadlines ?? {}).reduce(
+    (first, [name, at]) => (name === EDITED ? first : Math.min(first, at)),
+    Number.POSITIVE_INFINITY,
+  );
 }
 
 export class ActorStates {

@@ -3,6 +3,7 @@
 
 import type { ActorId } from '../../messaging/identity.ts';
 import type { InspectedWait } from '../../messaging/inspection.ts';
+import { EDITED } from '../../schemas/custom/failures.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import {
@@ -10,7 +11,6 @@ import {
   CHILD_QUARANTINED,
   controller,
   durableMachine,
-  EDITED,
   type Effect,
   isDurable,
   isUserEvent,

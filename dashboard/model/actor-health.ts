@@ -1,6 +1,6 @@
 // Sums up whether an actor has failed work, from its inspection and its dead letters.
 import type { ActorInspection } from '../../messaging/inspection.ts';
-import { type FailureCause, OVERDUE_MS } from '../../schemas/custom/failures.ts';
+import { EDITED, type FailureCause, OVERDUE_MS } from '../../schemas/custom/failures.ts';
 import { readableError, workName } from '../../schemas/custom/work-names.ts';
 import type { Health } from './protocol.ts';
 
@@ -35,7 +35,7 @@ export function healthOf(
   if (actor?.isRetrying || waits.some(({ reason }) => reason === 'RetryDelay'))
     return warn('Retrying', 'An attempt has failed');
   if (owner?.activation?.failures) return warn('Retrying');
-  if (timers.some(({ dueMs }) => dueMs <= nowMs - OVERDUE_MS))
+  if (timers.some(({ name, dueMs }) => name !== EDITED && dueMs <= nowMs - OVERDUE_MS))
     return warn('Overdue', 'A timer has not fired');
   if (!letters) return { tone: 'idle', title: 'Unknown', detail: 'Its dead letters have not been read' };
   return { tone: 'good', title: 'Healthy' };

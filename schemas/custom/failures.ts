@@ -48,6 +48,11 @@ export interface FailureDetails extends FailureCause {
 export const CAUSE_ID = /^[0-9a-f]{8}$/;
 /** A timer is overdue when it is this late. */
 export const OVERDUE_MS = 60_000;
+/**
+ * The deadline of a record that an operator has edited. It wakes the actor, and the upgrade removes it. Its value is
+ * not a time, so it is never overdue.
+ */
+export const EDITED = 'troupe.edited';
 
 const MAX_MESSAGE_LENGTH = 512;
 const MAX_STACK_LENGTH = 2_048;

@@ -1,6 +1,7 @@
 // The stage that follows each step of an actor from `defineHandlers`. The step that starts a call leaves its request
 // pending, and the one that ends it gives the outcome to the ledger. The step of a mutation does both. Pure.
 
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, type Decision, type FailedRun, hasKey } from '../../runtime/index.ts';
@@ -29,7 +30,6 @@ import {
 } from '../handlers/failed-runs.ts';
 import { MUTATION_ENDED, type Mutated } from '../handlers/mutation-steps.ts';
 import { withoutCallsOf } from '../handlers/timed-calls.ts';
-import { EDITED } from '../lifecycle/release.ts';
 import { recordLimitsOn } from '../outbox/progress.ts';
 import { refusalMessage } from '../outbox/refusals.ts';
 import { isRunActive, runOfInvocation } from '../outbox/runs.ts';

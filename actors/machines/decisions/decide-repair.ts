@@ -3,6 +3,7 @@
 // A failed machine continues with the children and timers that it had before its failure. A child keeps its ref, and so
 // its idempotency key and the calls that it has made. Timers have stood still meanwhile.
 
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorRecord,
@@ -16,7 +17,7 @@ import {
 } from '../../runtime/index.ts';
 import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 import { workRefOf } from '../invocations/work.ts';
-import { EDITED, isOutdated } from '../lifecycle/release.ts';
+import { isOutdated } from '../lifecycle/release.ts';
 import { RESUME_EFFECTS, upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
 import { withoutFailedCalls } from '../record/stored-calls.ts';

@@ -3,6 +3,7 @@
 
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import type { MachineOutline } from '../../../schemas/custom/outline.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
@@ -55,9 +56,6 @@ function deferralsOf(node: AnyStateNode): unknown[] {
     .filter(([, transitions]) => transitions.some((one) => one.actions.some(isDefer)))
     .map(([type, transitions]) => [type, transitions.map(({ guard }) => guards[guard as string] ?? guard)]);
 }
-
-/** The deadline of a record that an operator has edited. It wakes the actor, and the upgrade removes it. */
-export const EDITED = 'troupe.edited';
 
 /** True if the record must be upgraded before its machine runs. */
 export function isOutdated(record: ActorRecord, { release }: DurableDefinition): boolean {

@@ -1,6 +1,7 @@
 // Derives the shape of a stored machine: its states, fields, timers and children, without the user's data. Pure.
+
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import type { ActorRecord, ActorState, MachineShape, Ref, Shape, StoredChild } from '../../runtime/index.ts';
-import { EDITED } from './release.ts';
 
 /** Stands for the fields whose names may be data, as in a context that is a map. */
 const OTHER_FIELDS = '*';

@@ -3,6 +3,7 @@
 // Each commit stores a digest of the kind's definition. An actor whose digest differs is upgraded in a commit of its
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import type { Outline } from '../../../schemas/custom/outline.ts';
 import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -17,7 +18,7 @@ import { activeMachines, timerKey } from '../xstate/declarations.ts';
 import type { KeyRule, Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
-import { EDITED, isOutdated, releaseOf } from './release.ts';
+import { isOutdated, releaseOf } from './release.ts';
 
 /** An effect that has the activation resume the entry effects when it loads the upgraded record. */
 export const RESUME_EFFECTS = 'troupe.resume';

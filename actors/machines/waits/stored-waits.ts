@@ -1,12 +1,12 @@
 // Names what a user's actor waits for, as far as its record shows it. It needs no machine, so any host can tell. Pure.
 
 import type { InspectedWait } from '../../../messaging/inspection.ts';
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import { workName } from '../../../schemas/custom/work-names.ts';
 import type { ActorRecord, StoredMachine } from '../../runtime/index.ts';
 import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 import { authorsNameOf } from '../invocations/work.ts';
 import { isExpiry } from '../lifecycle/kernel-timers.ts';
-import { EDITED } from '../lifecycle/release.ts';
 import { runningCallOf } from '../record/stored-call.ts';
 import { RECALL } from '../record/stored-deferred.ts';
 import { MAX_WAITING_BYTES } from '../record/stored-log.ts';

@@ -7,6 +7,7 @@
 import type { FailedWork, FailureList } from '../../../messaging/failure-list.ts';
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
 import {
+  EDITED,
   type FailureCause,
   failureOfActor,
   failureOfDeadLetter,
@@ -212,7 +213,8 @@ function refusalFailure(refusal: RefusedChange): Found {
 }
 
 function overdueIn({ actor }: ActorRecord, nowMs: number) {
-  const [first] = Object.entries(actor.deadlines).sort(([, left], [, right]) => left - right);
+  const timers = Object.entries(actor.deadlines).filter(([name]) => name !== EDITED);
+  const [first] = timers.sort(([, left], [, right]) => left - right);
   if (!first || actor.isPaused || first[1] > nowMs - OVERDUE_MS) return undefined;
   return overdueFailure(workName(timerEventType(actor.machine, first[0])), timestamp(first[1]));
 }

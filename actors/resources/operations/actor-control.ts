@@ -7,10 +7,10 @@
 
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
 import { WAIT } from '../../../messaging/state-wait.ts';
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
   type DurableOwner,
-  EDITED,
   messageOf,
   noChange,
   READ,

@@ -1,10 +1,11 @@
 // What pause, resume and edit do to a record. They need no machine, so any host of the cluster can apply them. Pure.
 
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
+import { EDITED } from '../../../schemas/custom/failures.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { EDITED, IDLE, outboxOf, RUNNING, showStored, withCondition } from '../../machines/index.ts';
+import { IDLE, outboxOf, RUNNING, showStored, withCondition } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
 type Context = ActorRecord['actor']['context'];

@@ -74,16 +74,17 @@ test.each([
 ])('each sort is listed and counted in a %s kind', async (_, idleRecordBytes) => {
   const app = await start(idleRecordBytes);
   const { run, client, clock, send } = app;
-  await send(ids('fine', 40), { type: 'touch' });
+  await send([...ids('fine', 40), 'edited'], { type: 'touch' });
   await send(['paused', 'punctual', 'late0', 'late1'], { type: 'remind' });
   await run(client.actor(Order, 'paused').pause());
   expect([await app.listed(), await app.counted()]).toEqual([[], {}]);
 
-  // No replica can read a record of a later version, so its timer does not fire.
+  // No replica can read a record of a later version, so its timer does not fire. The deadline of an edit is no timer.
   const bucket = await run(app.network.store('spec').bucket('troupe_dev'));
-  for (const id of ['late0', 'late1']) {
+  for (const id of ['late0', 'late1', 'edited']) {
     const { key, value, revision } = (await run(bucket.get(`${ORDERS.plural}.default.${id}`)))!;
     const { object, actor }: any = decode(value);
+    if (id !== 'late0') actor.deadlines['troupe.edited'] = revision;
     await run(bucket.update(key, encode({ object, actor: { ...actor, version: 9 } }), revision));
   }
   await send(ids('jam', 3), { type: 'jam', why: 'rust' });
