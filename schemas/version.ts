@@ -1,5 +1,5 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
-export const VERSION = '0.11.0-dev';
+export const VERSION = '0.12.0-dev';
 
 /** The number of this release, by which processes compare each other: 11 for 0.11.x. */
 export const RELEASE = 11;
