@@ -22,8 +22,7 @@ import { isAlive, SUPERVISE } from '../../daemon/supervision/roles.ts';
 import { spawnRole } from '../../daemon/supervision/supervised-process.ts';
 import { retry } from '../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { confirm, isInteractive } from '../confirm.ts';
-import { UsageError } from '../errors.ts';
+import { requireConsent } from '../confirm.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
 import { type LocalMember, withClient } from './context.ts';
@@ -76,15 +75,14 @@ export async function reset(
   const report = await describeReset(local.store, membership).catch(({ message }: Error) => [
     `The replica could not be checked: ${message}`,
   ]);
-  for (const line of report) session.warn(line);
-  if (!yes) {
-    const names = others.map((name) => `"${name}"`).join(', ');
-    const effect = `this removes ${names} permanently, and loses any write that had not reached this member`;
-    const warning = `${effect}. Make sure that they are off, not just unreachable`;
-    if (!isInteractive(io)) throw new UsageError(`${warning}, and pass --yes`, 'member');
-    if (!(await confirm(io, `Warning: ${warning}. Reset the cluster?`)))
-      throw new TroupeError('SETUP', 'the cluster was not reset');
-  }
+  const names = others.map((name) => `"${name}"`).join(', ');
+  await requireConsent(io, {
+    command: 'member',
+    yes,
+    details: [...report, 'Make sure that the other members are off, not just unreachable.'],
+    effect: `this removes ${names} permanently, and loses any write that had not reached this member`,
+    declined: 'the cluster was not reset',
+  });
   const started =
     supervisorPid(paths.directory) === undefined ? spawnRole('up', [SUPERVISE], paths) : undefined;
   started?.unref();
