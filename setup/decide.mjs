@@ -193,24 +193,14 @@ export function costTable(files) {
 }
 
 const SHORT_SPEC_MS = 1_000;
-/** A spec's CPU time varies with what its worker has already loaded and optimized, and with the processor's caches. */
-const NOISE_FACTOR = 2;
-/** On a slower processor all specs take longer, so the limit is at least this multiple of their mean. */
-const MEANS = 60;
 
-/** Lists the short specs that took too much CPU time. Only those that noise cannot explain count as `failed`. */
+/** Lists the short specs that took more CPU time than they should. That depends on the computer, so none fails for it. */
 export function slowSpecs(files) {
-  const specs = files.flatMap(({ path, specs = [] }) => specs.map((spec) => ({ ...spec, path })));
-  const meanMs = specs.reduce((total, { cpuMs }) => total + cpuMs, 0) / specs.length;
-  const limitMs = Math.max(NOISE_FACTOR * SHORT_SPEC_MS, MEANS * meanMs);
-  const slow = specs.filter(({ cpuMs }) => cpuMs > SHORT_SPEC_MS);
-  return {
-    lines: slow.map(
-      ({ path, title, cpuMs }) =>
-        `${cpuMs > limitMs ? 'too slow' : 'slow'}: ${(cpuMs / 1000).toFixed(1)} s of CPU time in ${path}: ${title}`,
-    ),
-    failed: slow.filter(({ cpuMs }) => cpuMs > limitMs).length,
-  };
+  return files.flatMap(({ path, specs = [] }) =>
+    specs
+      .filter(({ cpuMs }) => cpuMs > SHORT_SPEC_MS)
+      .map(({ title, cpuMs }) => `slow: ${(cpuMs / 1000).toFixed(1)} s of CPU time in ${path}: ${title}`),
+  );
 }
 
 /** Counts the results of one jest run from the reporter's file. `result` is undefined if no file was written. */

@@ -12,7 +12,7 @@ import { TOOLS } from './build.mjs';
 import { costTable, jestPart, nodeFolders, slowSpecs, summaryOf } from './decide.mjs';
 import { runOnGateMachine } from './gate-machine.mjs';
 import { countsIn, jestArguments, specVariables } from './jest-command.mjs';
-import { LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
+import { LONG_SUFFIX } from './long-specs.cjs';
 import { containerd2Variables, ensureNewerPrograms } from './newer-programs.mjs';
 import { print, step } from './progress.mjs';
 import { runSelection, runSystemSuite } from './queue/main.mjs';
@@ -56,13 +56,9 @@ export async function runChecks(root, args) {
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
   const specs = await quickSpecs(root, args);
-  const parts = [];
   // In a filtered run, a few specs would pay for warming up the whole product.
-  const { lines, failed } = slowSpecs(args.length === 0 ? (specs.files ?? []) : []);
-  for (const line of lines) print(line);
-  if (failed > 0)
-    parts.push({ name: 'short specs', failed, why: `too slow, so add ${LONG_TAG} to their titles` });
-  return report(parts, [specs], args);
+  if (args.length === 0) for (const line of slowSpecs(specs.files ?? [])) print(line);
+  return report([], [specs], args);
 }
 
 /** The suites that need a built tree and system packages. They call `build` for those once they have read `args`. */

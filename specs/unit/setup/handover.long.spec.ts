@@ -110,16 +110,14 @@ test('`npm test` reports only the specs, and `npm run check` only types and lint
   expect(bootstrap('check')).toMatchObject({ status: 0, stdout: '2 passed, 0 failed\n' });
 });
 
-test('`npm test` fails for a slow short spec, unless it is near the limit or the whole run is slow', async () => {
-  const runWith = async (usualMs: number, slowMs: number) => {
-    const specs = [...Array(500).fill({ title: 'usual', cpuMs: usualMs }), { title: 'big', cpuMs: slowMs }];
+test('`npm test` lists a slow short spec, and no time decides its exit code', async () => {
+  const runWith = async (cpuMs: number) => {
+    const specs = [...Array(500).fill({ title: 'usual', cpuMs: 20 }), { title: 'big', cpuMs }];
     const files = [{ path: 'a.spec.ts', cpuMs: 0, wallMs: 0, specs }];
     await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
     const { status, stderr } = bootstrap('test');
     return [status, /^.*: big$/m.exec(stderr)?.[0]];
   };
-  expect(await runWith(20, 900)).toEqual([0, undefined]);
-  expect(await runWith(20, 1_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
-  expect(await runWith(20, 2_500)).toEqual([1, 'too slow: 0.0 s of CPU time in a.spec.ts: big']);
-  expect(await runWith(60, 2_500)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
+  expect(await runWith(900)).toEqual([0, undefined]);
+  expect(await runWith(60_000)).toEqual([0, 'slow: 0.0 s of CPU time in a.spec.ts: big']);
 });
