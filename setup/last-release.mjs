@@ -11,6 +11,7 @@ import { passSignals, run, SetupProblem, Stopped } from './run.mjs';
 
 /** The newest first. Each has a commit ID, because a clone may have no tags. */
 export const RELEASES = [
+  { version: '0.11.0', commit: 'eecdbb5b65a7f5e1d02f5b3c16dc3b87ee62b397' },
   { version: '0.10.0', commit: 'b32ea27997b515e3f483fb0fa3dabba026a343e5' },
   { version: '0.9.0', commit: '41edf5308cce47ed499c68eac008bbcc7ea168dd' },
   { version: '0.8.0', commit: 'e2c2dd8a1650301797fe4788d9bd3b6188459265' },

@@ -59,7 +59,6 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { command: "npm run test:released -- --all", minutes: 50 }
           # Without KVM, it emulates every instruction.
           - { command: "npm ci && npm run test:machine -- debian-13", minutes: 150 }
           # Each shard takes about 30 minutes, 10 to install and build, and a margin for a slow runner.

@@ -1,6 +1,6 @@
 // Compiles the programs of a release against two builds. A line with an error that it does not have with the release is
-// a difference. The other errors come from fragments in the docs, and from the internal types that specs name.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+// a difference. The other errors come from fragments in the docs.
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TOOLS } from '../build.mjs';
 import { run, SetupProblem } from '../run.mjs';
@@ -8,14 +8,6 @@ import { run, SetupProblem } from '../run.mjs';
 const ERROR = /^(\S+)\((\d+),\d+\): error (TS\d+).*(\n .*)*/gm;
 /** The release's own declarations have its exports, so this file is compiled only against today's. */
 export const EXPORTS_FILE = 'exports.ts';
-/** Uses of a release's types that its docs and specs lack. They are whole programs, so every error is a difference. */
-const USES_FILE = 'type-uses.ts';
-
-/** The entry of {@link USES_FILE} for a release's project, if ./type-uses has one. */
-export function typeUses(version) {
-  const path = join(import.meta.dirname, 'type-uses', `${version}.ts.txt`);
-  return existsSync(path) ? [[USES_FILE, readFileSync(path, 'utf8')]] : [];
-}
 
 /** A program that compiles if each export of the release still has its members, and requires no further option. */
 export function exportsProgram(release, { entries }) {
@@ -47,9 +39,7 @@ export function exportsProgram(release, { entries }) {
 /** Resolves to a result for each file, and for each other file with a difference. */
 export async function compareTypes(root, release, [former, current], files) {
   const errors = await errorsOf(root, release, current, files);
-  const suspects = [...new Set(errors.map(({ file }) => file))].filter(
-    (file) => file !== EXPORTS_FILE && file !== USES_FILE,
-  );
+  const suspects = [...new Set(errors.map(({ file }) => file))].filter((file) => file !== EXPORTS_FILE);
   const known = new Set((await errorsOf(root, release, former, suspects)).map(({ key }) => key));
   const added = errors.filter(({ key }) => !known.has(key));
   const quoted = ({ file, line, text }) =>

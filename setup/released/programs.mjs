@@ -1,5 +1,5 @@
 // Finds the documented programs of a release, and compares what they and its examples print with two builds.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { buildSync } from 'esbuild';
 import { run } from '../run.mjs';
@@ -8,7 +8,7 @@ import { COMMANDS, ONLY_COMPILED, PROGRAMS } from './selection.mjs';
 
 const HANG_MS = 180_000;
 const BLOCK = /(?:as `(\S+)`:\n\n)?^```(tsx?|js)\n(.*?)^```/gms;
-/** What differs between two runs of one build: UIDs and idempotency keys. The probes compare the form of keys. */
+/** What differs between two runs of one build: UIDs and idempotency keys. */
 const RANDOM_ID = /\b[0-9a-f]{8}[0-9a-f.-]{28,}/g;
 /** Of a log entry, the level and the message are compared. Its stack has the paths and lines of the build. */
 const LOG_ENTRY = /^\{"time":"[^"]*",("level":"\w+","message":"[^"]*").*/gm;
@@ -48,20 +48,13 @@ function isRunnable([path, text]) {
   return /console\.log|stdout\.write/.test(text) && !/'containerd'|nats:\/\/\w|process\.argv/.test(text);
 }
 
-/**
- * Resolves to a result for each program whose name `isChosen` and whose code, with its own modules, `isNew`. `projects`
- * are the release's and today's.
- */
-export async function comparePrograms(projects, documented, isChosen, isNew) {
-  const listed = PROGRAMS.map((names) => [names].flat()).map(
-    (names) => names.find((name) => existsSync(join(projects[0], name.split(' ')[0]))) ?? names[0],
-  );
-  const programs = [...documented.filter(isRunnable).map(([path]) => path), ...listed];
+/** Resolves to a result for each program whose name `isChosen`. `projects` are the release's and today's. */
+export async function comparePrograms(projects, documented, isChosen) {
+  const programs = [...documented.filter(isRunnable).map(([path]) => path), ...PROGRAMS];
   const results = [];
   for (const name of programs.filter(isChosen)) {
     const [path, ...args] = name.split(' ');
     const code = bundled(join(projects[0], path));
-    if (!isNew(code)) continue;
     for (const project of projects) writeFileSync(join(project, `${path}.mjs`), code);
     const [before, now] = await Promise.all(
       projects.map((project) => node(project, [`${path}.mjs`, ...args])),
@@ -97,11 +90,9 @@ export async function compareCommands(project, isChosen) {
 const outcomeOf = ({ code, late, output }) =>
   `${late ? 'did not end' : `exited with ${code}`} and printed:\n${output}`;
 
-/** Without the comments that name the project's path. */
 function bundled(path) {
   const options = { bundle: true, packages: 'external', platform: 'node', format: 'esm', target: 'node20' };
-  return buildSync({ ...options, entryPoints: [path], minifyWhitespace: true, write: false }).outputFiles[0]
-    .text;
+  return buildSync({ ...options, entryPoints: [path], write: false }).outputFiles[0].text;
 }
 
 /** With NATS_URL, the programs would write to that server. */

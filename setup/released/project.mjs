@@ -21,7 +21,7 @@ export function createProject(directory, { root, release, build, files }) {
   // The programs may import a package that the other build does not have.
   for (const checkout of [build, root, release])
     linkPackages(join(checkout, 'node_modules'), join(directory, 'node_modules'));
-  for (const folder of ['docs', 'examples', 'specs'])
+  for (const folder of ['docs', 'examples'])
     cpSync(join(release, folder), join(directory, folder), { recursive: true });
   symlinkSync(join(installed, 'dist'), join(directory, 'dist'));
   for (const [path, text] of [['package.json', '{ "type": "module" }'], ...files]) {

@@ -21,7 +21,7 @@ const LAST = built();
 const TOO_OLD = built('0.4.0');
 // A replica sends heartbeats as a host and for each of its kinds, and the first that arrives is named.
 const REFUSAL =
-  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.9\.0 or older, and 0\.11 runs only beside 0\.10 or newer\. Stop the older/;
+  /"old"( of \w+\.actors\.troupe\.dev)? runs Troupe 0\.10\.0 or older, and 0\.12 runs only beside 0\.11 or newer\. Stop the older/;
 const [Page, Tally] = ['Page', 'Tally'].map((kind) =>
   defineKind({ kind, machine: createMachine({}) }),
 ) as any[];
@@ -179,7 +179,7 @@ test('[long] a replica is refused beside 0.4.0, and opens the store once 0.4.0 h
   expect(await storedPage(nats.url, 'a')).toEqual(before);
 });
 
-test.each(['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])(
+test.each(['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'])(
   '[long] a replica is refused beside %s, and starts on the leases of one that was killed',
   async (version) => {
     await using nats = await userNats(JETSTREAM);
@@ -203,7 +203,7 @@ test.each(['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])(
 );
 
 // The store has no record in format 5, which would make 0.4.0 stop by itself before a heartbeat can tell it to.
-test.each(['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])(
+test.each(['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'])(
   '[long] a replica of %s that starts later is told to stop',
   async (version) => {
     await using nats = await userNats(JETSTREAM);

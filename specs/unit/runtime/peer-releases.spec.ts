@@ -48,7 +48,12 @@ function peer(world: RuntimeWorld, host: string, fields: object, shardGroup?: st
 test('the number is the minor version, and a heartbeat has it beside the flags that 0.5.0 reads', () => {
   expect(VERSION.startsWith(`0.${RELEASE}.`)).toBe(true);
   expect(releaseFields('heartbeat')).toEqual({ troupe: RELEASE, ...FIELDS[5] });
-  expect([releaseFields('heartbeat'), FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([11, 5, 5, 5]);
+  expect([releaseFields('heartbeat'), FIELDS[5], FIELDS[4], FIELDS[2]].map(releaseOf)).toEqual([
+    RELEASE,
+    5,
+    5,
+    5,
+  ]);
 });
 
 test('the oldest release is that of a running peer, and rises when the peer has gone', async () => {
@@ -96,7 +101,7 @@ describe.each([
   [2, undefined, 'host or replica "old"'],
   [5, 'carts_spec_dev', 'replica "old" of carts.spec.dev'],
 ] as const)('a process of 0.%i.0 in the shard group %s', (release, group, name) => {
-  const text = `${name} runs Troupe 0.9.0 or older, and 0.11 runs only beside 0.10 or newer. Stop the older`;
+  const text = `${name} runs Troupe 0.10.0 or older, and 0.12 runs only beside 0.11 or newer. Stop the older`;
 
   test('that holds a shard keeps running, and the host does not start until it has crashed', async () => {
     const world = new RuntimeWorld();

@@ -38,23 +38,6 @@ const FILES = {
   'former/program.ts': PROGRAM,
   'current/program.ts': PROGRAM,
   'release/tsconfig.json': JSON.stringify({ compilerOptions: { module: 'nodenext', lib: ['es5'] } }),
-  'release/specs/fixture.ts': `import { serve } from '../serve.ts';
-    import { Kernel } from '../kernel.ts';
-    export const start = () => serve('é');
-    export const inspect = () => later(start());
-    const later = (app) => new Kernel(app);`,
-  'release/specs/a.spec.ts': `import { inspect, start } from './fixture.ts';
-    test('public', () => start().inspect);
-    test('internal', () => inspect(start()));
-    test('unrelated', () => {});
-    describe('with an internal hook', () => {
-      beforeEach(inspect);
-      test('hooked', start);
-    });
-    describe('with a public hook', () => {
-      beforeEach(start);
-      test('nested', () => {});
-    });`,
 };
 
 let cwd: string;
@@ -77,20 +60,6 @@ function evaluate(file: string, body: string) {
     execFileSync(process.execPath, ['--input-type=module', '--eval', program], { cwd, encoding: 'utf8' }),
   );
 }
-
-test('only the tests that use the package and nothing internal remain, on their lines', () => {
-  const [spec, fixture] = evaluate(
-    'public-specs',
-    `const specs = new it.PublicSpecs(release, declarations.entries);
-    return ['specs/a.spec.ts', 'specs/fixture.ts'].map((path) => specs.rewrite(path).text);`,
-  );
-  expect(spec.match(/(?<=test\(')\w+/g)).toEqual(['public', 'nested']);
-  expect(spec.split('\n')[10]).toContain('nested');
-  expect(fixture.trim().split(/\n\s*/)).toEqual([
-    "import { serve as serve } from 'troupe';",
-    "export const start = () => serve('é');",
-  ]);
-});
 
 test('the report has what the exports reach, without comments and private members', () => {
   expect(evaluate('types-report', 'return it.typesReport(declarations)').split('\n\n').slice(1)).toEqual([
@@ -131,41 +100,4 @@ test('an entry with a difference accepts no other', () => {
     return it.verdictOf(results, ['a', 'b'].map((name) => ({ name, difference: 'is 59' })), false);`,
   );
   expect(failures).toEqual(['b\nis 55']);
-});
-
-test('a test that a newer release has too is removed', () => {
-  const spec = evaluate(
-    'public-specs',
-    `const isNew = (text) => text !== "test('public',()=>start().inspect);";
-    return new it.PublicSpecs(release, declarations.entries, undefined, isNew).rewrite('specs/a.spec.ts').text;`,
-  );
-  expect(spec.match(/(?<=test\(')\w+/g)).toEqual(['nested']);
-});
-
-test('an observation differs only in the direction that can break a program', () => {
-  const record = (length: number, alphabet: string, routes: string, order: string) => ({
-    probe: {
-      length: { atMost: length },
-      alphabet: { within: [...alphabet] },
-      routes: { includes: [...routes] },
-      order: { same: [...order] },
-    },
-  });
-  const todays = [
-    record(39, 'a', 'xyz', '12'),
-    record(41, 'abc', 'x', '21'),
-    { probe: {} },
-    { probe: { error: 'threw' } },
-  ];
-  const differences = evaluate(
-    'observations',
-    `return ${JSON.stringify(todays)}.map((today) =>
-      it.compareObservations(${JSON.stringify(record(40, 'ab', 'xy', '12'))}, today).flatMap(({ difference }) => difference ?? []));`,
-  );
-  expect(differences).toEqual([
-    [],
-    ['was 40, and is 41', 'now also has ["c"]', 'no longer has ["y"]', 'was ["1","2"], and is ["2","1"]'],
-    Array(4).fill('is no longer seen'),
-    ['threw'],
-  ]);
 });

@@ -28,7 +28,7 @@ test.each([
   world.clock.after(900, () => beat(world, 'old', 1));
   await expect(serve(world)).rejects.toMatchObject({
     code: 'SETUP',
-    message: expect.stringContaining('host "old" runs Troupe 0.9.0 or older'),
+    message: expect.stringContaining('host "old" runs Troupe 0.10.0 or older'),
   });
 });
 
@@ -44,9 +44,9 @@ test("a service's oldest release covers the cluster's hosts", async () => {
     }
     return peers.oldest();
   };
-  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { troupe: 10 }))).toEqual({
-    release: 10,
+  expect(await oldestAfter(4, (second) => beat(world, 'former', second, { troupe: 11 }))).toEqual({
+    release: 11,
     process: 'host or replica "former"',
   });
-  expect(await oldestAfter(8)).toMatchObject({ release: 11 });
+  expect(await oldestAfter(8)).toMatchObject({ release: 12 });
 });
