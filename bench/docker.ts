@@ -62,5 +62,5 @@ function firstPodMs(directory: string, flags: readonly string[]): Promise<number
     await client
       .pod('first')
       .until(({ status }) => isConditionTrue(status?.conditions, 'Ready'), { withinMs: LIMIT_MS });
-  }).finally(() => troupe(['down', '--volumes', '--grace-period', '0', '--directory', directory]));
+  }).finally(() => troupe(['down', '--yes', '--volumes', '--grace-period', '0', '--directory', directory]));
 }

@@ -48,7 +48,7 @@ export async function imageImport(): Promise<Figure[]> {
       { name: 'image-import', value: quantile(own, 0.5), unit: 's', baseline: quantile(baseline, 0.5) },
     ];
   } finally {
-    await troupe(['down', '--volumes', '--directory', directory]);
+    await troupe(['down', '--yes', '--volumes', '--directory', directory]);
     await rm(work, { recursive: true, force: true });
   }
 }

@@ -40,7 +40,7 @@ async function plainUpMs(): Promise<number> {
   try {
     return await timed(() => troupe('up', '--detach'));
   } finally {
-    await troupe('down', '--volumes');
+    await troupe('down', '--yes', '--volumes');
     await rm(directory, { recursive: true, force: true });
   }
 }

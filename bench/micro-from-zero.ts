@@ -148,7 +148,7 @@ export async function microFromZero(): Promise<Figure[]> {
     return [await measure(directory)];
   } finally {
     registry.close().closeAllConnections();
-    await troupe(['down', '--volumes', '--grace-period', '0', '--directory', directory]);
+    await troupe(['down', '--yes', '--volumes', '--grace-period', '0', '--directory', directory]);
     await rm(work, { recursive: true, force: true });
   }
 }

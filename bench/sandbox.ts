@@ -117,7 +117,7 @@ export async function withCluster<T>(
     return await use(cluster, work, archive);
   } finally {
     registry.close().closeAllConnections();
-    await troupe(['down', '--volumes', '--directory', directory]);
+    await troupe(['down', '--yes', '--volumes', '--directory', directory]);
     await rm(work, { recursive: true, force: true });
   }
 }

@@ -19,7 +19,7 @@ export async function startTroupe(): Promise<Side> {
     execFileSync(process.execPath, [programPath(), ...args], { env, stdio: 'pipe' });
   const stop = (): void => {
     process.off('exit', stop);
-    troupe('down');
+    troupe('down', '--yes');
     rmSync(home, { recursive: true, force: true });
   };
   process.once('exit', stop);

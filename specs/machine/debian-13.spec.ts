@@ -156,7 +156,7 @@ test("the sandbox guide's unit keeps a sandbox through a deploy and a crash", as
     ]);
   } finally {
     await machine.run(
-      'systemctl disable --now sandboxes; troupe down --volumes --directory /var/lib/sandboxes',
+      'systemctl disable --now sandboxes; troupe down --yes --volumes --directory /var/lib/sandboxes',
     );
   }
 });

@@ -52,7 +52,7 @@ export async function startBareLab(home: string) {
     try {
       for (const machine of names) await kill(machine);
       for (const machine of names) await boot(machine);
-      await Promise.all(names.map((machine) => shell(machine, 'troupe down')));
+      await Promise.all(names.map((machine) => shell(machine, 'troupe down --yes')));
     } finally {
       await removeLab({ name, directory, clock });
     }

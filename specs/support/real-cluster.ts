@@ -108,7 +108,12 @@ export async function startRealCluster(options: RealClusterOptions): Promise<Rea
   if (mirror) flags.push('--registry-mirror', mirror.url);
   const up = () => troupe(['up', ...flags], () => {}, options.env, options.launcher);
   const remove = async () => {
-    const { code, stderr } = await troupe(['down', '--directory', directory], () => {}, {}, options.launcher);
+    const { code, stderr } = await troupe(
+      ['down', '--yes', '--directory', directory],
+      () => {},
+      {},
+      options.launcher,
+    );
     await mirror?.stop();
     const left = await leftovers(directory);
     await rm(directory, { recursive: true, force: true });

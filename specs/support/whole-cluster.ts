@@ -37,7 +37,7 @@ export async function startWithUp(runtime: Runtime): Promise<WholeCluster> {
       expect(await cluster.up()).toMatchObject({ code: 0 });
     },
     async remove() {
-      await troupe(['down', '--volumes', '--directory', cluster.directory]);
+      await troupe(['down', '--yes', '--volumes', '--directory', cluster.directory]);
       return cluster.remove();
     },
   };
@@ -69,7 +69,7 @@ export async function startWithLibrary(runtime: Runtime): Promise<WholeCluster> 
       await cluster.client.close();
       await mirror?.stop();
       await (mirror
-        ? troupe(['down', '--volumes', '--directory', directory])
+        ? troupe(['down', '--yes', '--volumes', '--directory', directory])
         : rm(directory, { recursive: true }));
       return leftovers(directory);
     },

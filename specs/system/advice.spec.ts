@@ -101,7 +101,7 @@ async function joins(one: Machine, invitation: string): Promise<string> {
 
 afterAll(async () => {
   const all = [m1, m2, m3, joined];
-  await Promise.all(all.map((one) => one.run(['down'])));
+  await Promise.all(all.map((one) => one.run(['down', '--yes'])));
   const left = (await Promise.all(all.map(({ directory }) => leftovers(directory)))).flat();
   rmSync(root, { recursive: true });
   expect(left).toEqual([]);

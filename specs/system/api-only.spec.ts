@@ -173,7 +173,7 @@ test('so does troupe up --api-only, which starts no node and cannot be turned of
       'is fixed when',
     );
   } finally {
-    await troupe('down');
+    await troupe('down', '--yes');
     rmSync(home, { recursive: true, force: true });
   }
 }, 240_000);

@@ -183,7 +183,7 @@ test('a trial with the same node name makes "latest" ambiguous, and neither clus
       fs.readFileSync(join(trial, 'up.log'), 'utf8').includes(' uploaded ') || undefined;
     await until('the trial uploads', hasUploaded, 120_000);
   } finally {
-    await must('down', trial);
+    await must('down --yes', trial);
   }
   expect(fs.readdirSync(trial)).toEqual(['backups']);
   const [ofTrial, ...others] = await listed();

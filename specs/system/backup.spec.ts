@@ -117,7 +117,7 @@ test('up encrypts a store, refuses a damaged one, and starts from a backup in a 
     // The flag is not remembered.
     await fails(cluster.up(), 'is damaged');
 
-    await succeeds(run('down'));
+    await succeeds(run('down', '--yes'));
     await fails(run('restore', file, '--cluster=spec'), 'it is encrypted');
     await fails(run('restore', file, '--cluster=other', key), 'not "other"');
     await succeeds(run('restore', file, '--cluster=spec', key));
@@ -197,7 +197,7 @@ test("backup and restore work on the user's replicated NATS", async () => {
     await succeeds(run(...UP));
     expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).not.toContain('kept');
   } finally {
-    await run('down');
+    await run('down', '--yes');
     await nats.stop();
   }
 });

@@ -248,7 +248,7 @@ test('down deletes no data on a published volume or below a mount inside a local
   await mount('-t', 'tmpfs', 'tmpfs', point);
   try {
     await writeFile(join(point, 'file'), 'kept');
-    const { code, stderr } = await troupe(['down', '--volumes', '--directory', cluster.directory]);
+    const { code, stderr } = await troupe(['down', '--yes', '--volumes', '--directory', cluster.directory]);
     expect([code, stderr]).toEqual([1, expect.stringContaining(`${point} is still mounted`)]);
     expect(await readFile(join(point, 'file'), 'utf8')).toBe('kept');
     expect(await readFile(join(disk, 'db/row'), 'utf8')).toBe('runc\n');

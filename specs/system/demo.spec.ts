@@ -66,7 +66,7 @@ test('--keep leaves the cluster running with a dashboard and a kubeconfig, and d
     const actor = await fetch(`${origin}api/actor?key=services.default.web`, { headers });
     expect(await actor.json()).toMatchObject({ actor: { state: 'active' } });
   } finally {
-    expect((await troupe(['down', '--directory', directory, '--volumes'])).code).toBe(0);
+    expect((await troupe(['down', '--yes', '--directory', directory, '--volumes'])).code).toBe(0);
   }
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);

@@ -128,7 +128,7 @@ beforeAll(async () => {
   await machine.eventually(`${TROUPE} exec client -- true`);
 });
 afterAll(async () => {
-  await machine?.attempt('troupe down --directory state');
+  await machine?.attempt('troupe down --yes --directory state');
   await machine?.remove();
 });
 

@@ -201,10 +201,10 @@ test('down erases the data of hostPath volumes only with --volumes, and never a 
   await user.run('troupe stop');
   const mounted = () => machine.run('find /home/user/site /home/user/data | sort');
   const before = await mounted();
-  expect(await user.run('troupe down 2>&1')).toContain(
+  expect(await user.run('troupe down --yes 2>&1')).toContain(
     'kept the data of hostPath volumes; erase with "troupe down --volumes"',
   );
-  const output = await user.run('troupe down --volumes 2>&1');
+  const output = await user.run('troupe down --yes --volumes 2>&1');
   expect(output).toContain('kept the mounted volume ');
   expect(output).toContain(`removed the container and the volume ${name}`);
   expect(await user.run('docker volume ls --quiet')).not.toContain(name);
@@ -216,5 +216,5 @@ test('down removes the volume of a cluster whose pods wrote to no hostPath', asy
     `${UP} --docker ${MIRROR_FLAGS}; troupe create deployment idle --image=busybox -- sleep 3600
     troupe rollout status deployment/idle`,
   );
-  expect(await user.run('troupe down 2>&1')).toContain('removed the container and the volume');
+  expect(await user.run('troupe down --yes 2>&1')).toContain('removed the container and the volume');
 });

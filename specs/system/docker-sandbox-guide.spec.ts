@@ -62,7 +62,7 @@ test('on several machines, tenants run on different nodes, and return to their f
   const compose = `env TROUPE_FLAGS='${MIRROR_FLAGS} --pod-max-pids 128' '${condaProgram('docker-compose')}' \
     -f '${CHECKOUT}/examples/compose/compose.yaml'`;
   const onFirst = (script: string) => machine.run(`${compose} exec -T -w /project m1 sh -e`, script);
-  await user.run(`docker tag $(docker ps --format '{{.Image}}') troupe; troupe down --volumes`);
+  await user.run(`docker tag $(docker ps --format '{{.Image}}') troupe; troupe down --yes --volumes`);
   await machine.run(`${compose} up --no-build --wait --wait-timeout 600; ${compose} cp project m1:/project`);
   await onFirst(`package=/usr/local/lib/node_modules/troupe
     rm node_modules/*; ln -s $package $package/node_modules/xstate node_modules

@@ -234,12 +234,16 @@ describe('with Docker', () => {
   });
 
   test('down keeps persistent volumes unless told otherwise, and removes nothing of the user', async () => {
-    const output = await user.run(`touch ${STATE}/notes; troupe down 2>&1`);
+    const output = await user.run(`touch ${STATE}/notes; troupe down --yes 2>&1`);
     expect(output).toMatch(/kept 1 persistent volume .*erase with "troupe down --volumes"/);
     expect(await objects()).toBe(`troupe-dev\n${name}`);
     await user.run(`docker create --name ${name} app:1`);
-    expect(await failure('troupe down --volumes')).toContain(`Troupe did not create the container ${name}`);
-    expect(await user.run(`docker rm ${name} >&2; troupe down --volumes >&2; ls ${STATE}`)).toBe('notes');
+    expect(await failure('troupe down --yes --volumes')).toContain(
+      `Troupe did not create the container ${name}`,
+    );
+    expect(await user.run(`docker rm ${name} >&2; troupe down --yes --volumes >&2; ls ${STATE}`)).toBe(
+      'notes',
+    );
     expect(await objects()).toBe('troupe-dev');
   });
 
@@ -263,7 +267,7 @@ describe('with Docker', () => {
     expect(await failure('troupe up --detach')).toMatch(
       /the volume \S+ of cluster "dev" is missing.*"troupe down"/,
     );
-    expect(await user.run(`troupe down >&2; ls ${STATE}`)).toBe('notes');
+    expect(await user.run(`troupe down --yes >&2; ls ${STATE}`)).toBe('notes');
   });
 });
 
@@ -300,7 +304,7 @@ describe("behind a company's CA", () => {
     const backups = '/var/lib/docker/volumes/*/_data/dev/backups';
     await machine.eventually(`ls ${backups} | grep 'backup$'`);
     const output = await user(
-      'troupe stop --grace-period 0; docker system prune --all --force >/dev/null; troupe down --volumes',
+      'troupe stop --grace-period 0; docker system prune --all --force >/dev/null; troupe down --yes --volumes',
     );
     expect(output).not.toContain('building');
     const folder = /^kept the volume's backups.* in (\S+)$/m.exec(output)![1];
@@ -332,11 +336,11 @@ describe('with Podman', () => {
     );
     await machine.run(`troupe ${UP} ${location}`);
     expect(await machine.eventually(PAGE)).toBe(page);
-    expect(await machine.run(`troupe down ${location} 2>&1`)).toContain(
+    expect(await machine.run(`troupe down --yes ${location} 2>&1`)).toContain(
       `"troupe down --volumes ${location}"`,
     );
     await machine.run(
-      `podman system prune --all --force; troupe down --volumes ${location}; test ! -e state`,
+      `podman system prune --all --force; troupe down --yes --volumes ${location}; test ! -e state`,
     );
     expect(await objects('podman')).toBe('');
   });

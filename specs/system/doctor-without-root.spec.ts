@@ -51,7 +51,7 @@ beforeAll(() => {
   });
 });
 afterAll(async () => {
-  await attempt('troupe down');
+  await attempt('troupe down --yes');
   rmSync(root, { recursive: true, force: true });
 }, 120_000);
 
@@ -79,7 +79,7 @@ test.each([
   '--fix reports %s, and keeps no file',
   async (_, file, edit, reason) => {
     execFileSync('sed', ['-i.good', edit, file], { cwd: root });
-    const { exitCode, stderr } = await attempt('troupe doctor --fix');
+    const { exitCode, stderr } = await attempt('troupe doctor --fix --yes');
     execFileSync('mv', [`${file}.good`, file], { cwd: root });
     expect([exitCode, stderr, cached()]).toEqual([1, expect.stringMatching(reason), []]);
   },
@@ -87,7 +87,7 @@ test.each([
 );
 
 test('--fix replaces a broken program in the cache, once, and root does not use it', async () => {
-  const fixed = await shell('install -D /dev/null .cache/troupe/nats-server; troupe doctor --fix');
+  const fixed = await shell('install -D /dev/null .cache/troupe/nats-server; troupe doctor --fix --yes');
   expect(fixed).toContain(`at ${root}/home/.cache/troupe/nats-server`);
   expect(cached()).toEqual(['nats-server']);
   expect(await shell('troupe doctor --fix 2>&1')).toMatch(/^no program is missing/);

@@ -50,6 +50,6 @@ test('the programs of the embedding guide print what their comments say', async 
     }
   } finally {
     await mirror.stop();
-    await installed.run(installed.bin, 'down', '--directory', state);
+    await installed.run(installed.bin, 'down', '--yes', '--directory', state);
   }
 }, 240_000);

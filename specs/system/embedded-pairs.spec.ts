@@ -63,7 +63,7 @@ beforeEach(() => {
   symlinkSync(directory, join(root, 'link'));
 });
 afterEach(async () => {
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--yes', '--directory', directory]);
   rmSync(root, { recursive: true });
 });
 

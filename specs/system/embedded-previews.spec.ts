@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   service.kill('SIGKILL');
-  await troupe(['down', '--volumes', '--directory', directory]);
+  await troupe(['down', '--yes', '--volumes', '--directory', directory]);
   await mirror.stop();
   expect(await leftovers(directory)).toEqual([]);
 });

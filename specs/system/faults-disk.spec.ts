@@ -84,7 +84,7 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
     const { stdout } = await runTroupe('get', 'configmaps', '-o', 'name');
     expect(stdout.match(/kept|deleted|refused|later/g)).toEqual(['kept', 'later']);
   } finally {
-    const down = await troupe(['down', '--directory', DIRECTORY]);
+    const down = await troupe(['down', '--yes', '--directory', DIRECTORY]);
     expect([down.code, down.stdout]).toEqual([0, 'cluster "full" is down\n']);
   }
   expect((await runProgram('ls', ['-A', DIRECTORY])).stdout).toBe('');

@@ -55,7 +55,7 @@ describe('installed from git', () => {
       expect(await troupe('logs', 'hello')).toBe('installed\n');
     } finally {
       await mirror.stop();
-      await run(bin, 'down', '--directory', state);
+      await run(bin, 'down', '--yes', '--directory', state);
     }
   }, 300_000);
 });

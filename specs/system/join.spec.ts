@@ -43,7 +43,7 @@ afterAll(async () => {
   const left: string[] = [];
   for (const name of await readdir(machines)) {
     const directory = path.join(machines, name);
-    const { code, stderr } = await troupe(['down', '--directory', directory]);
+    const { code, stderr } = await troupe(['down', '--yes', '--directory', directory]);
     if (code !== 0) left.push(stderr);
     left.push(...(await leftovers(directory)));
   }

@@ -68,7 +68,9 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await writers?.stop();
-  await Promise.all(['n2', 'h2'].map((name) => troupe(['down', '--directory', `${scratch}/${name}`])));
+  await Promise.all(
+    ['n2', 'h2'].map((name) => troupe(['down', '--yes', '--directory', `${scratch}/${name}`])),
+  );
   const left = (await cluster?.remove()) ?? [];
   rmSync(scratch, { recursive: true });
   expect(left).toEqual([]);

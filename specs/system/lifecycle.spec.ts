@@ -16,7 +16,7 @@ beforeEach(() => {
   fs.writeFileSync(join(directory, 'notes'), 'mine');
 });
 afterEach(async () => {
-  await run('down');
+  await run('down --yes');
   const left = [fs.readdirSync(directory), await leftovers(directory)];
   fs.rmSync(directory, { recursive: true });
   expect(left).toEqual([['notes'], [`directory ${directory}`]]);
@@ -183,7 +183,7 @@ test('a copy of a directory with a volume is refused, and its removal leaves the
     await run('down --volumes --yes');
     expect(String(await pod.readFile('/data/file'))).toBe('kept');
   } finally {
-    await troupe(['down', '--volumes', '--yes', '--directory', cluster.directory]);
+    await troupe(['down --yes', '--volumes', '--yes', '--directory', cluster.directory]);
     expect(await cluster.remove()).toEqual([]);
   }
 });
@@ -221,10 +221,10 @@ test('a simulated cluster runs without root and without /proc', async () => {
     await asUser('stop');
     expect(await leftovers(state)).toEqual([`directory ${state}`]);
     expect(await asUser('up -d')).toContain(`is up: ${state}`);
-    await asUser('down');
+    await asUser('down --yes');
     expect(await leftovers(state)).toEqual([]);
   } finally {
-    await troupe(['down', '--directory', state]);
+    await troupe(['down --yes', '--yes', '--directory', state]);
     fs.rmSync(home, { recursive: true });
   }
 });

@@ -34,7 +34,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   for (const machine of [second, first]) {
-    await machine?.attempt('troupe down --directory state');
+    await machine?.attempt('troupe down --yes --directory state');
     await machine?.remove();
   }
 });

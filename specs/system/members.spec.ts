@@ -102,7 +102,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   const others = [m2, m3, m4, worker];
-  await Promise.all(others.map((machine) => machine.run(['down'])));
+  await Promise.all(others.map((machine) => machine.run(['down', '--yes'])));
   const left = (await cluster?.remove()) ?? [];
   for (const { directory } of others) left.push(...(await leftovers(directory)));
   rmSync(root, { recursive: true });

@@ -78,7 +78,7 @@ beforeAll(async () => {
 afterAll(async () => {
   const left: string[] = [];
   for (const name of Object.values(JOINED)) {
-    await troupe(['down', '--directory', join(work, name)]);
+    await troupe(['down', '--yes', '--directory', join(work, name)]);
     left.push(...(await leftovers(join(work, name))));
   }
   left.push(...((await cluster?.remove()) ?? []));

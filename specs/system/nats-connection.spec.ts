@@ -102,7 +102,7 @@ authorization { timeout: 20, users: [{ nkey: ${user.getPublicKey()}, permissions
     await using second = await startCluster({ cluster: 'second', nats: { context: 'mine' } });
     expect((await second.list('pods')).items).toEqual([]);
   } finally {
-    await cli(home, ['down']);
+    await cli(home, ['down', '--yes']);
   }
 }, 120_000);
 
@@ -135,7 +135,7 @@ authorization { users: [{ user: app, password: spec, permissions: { publish: { d
     expect(stderr).toMatch(/\$KV\.troupe_dev\.\S+: this NATS user has no permission/);
     expect(stderr).not.toContain('app:spec');
   } finally {
-    await cli(server.directory, ['down']);
+    await cli(server.directory, ['down', '--yes']);
   }
 }, 120_000);
 

@@ -73,7 +73,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   const joined = ['n2', 'h2'].map((name) => join(root, name));
-  const shutdowns = joined.map((directory) => troupe(['down', '--directory', directory]));
+  const shutdowns = joined.map((directory) => troupe(['down', '--yes', '--directory', directory]));
   const left = (await cluster?.remove()) ?? [];
   await Promise.all(shutdowns);
   for (const directory of joined) left.push(...(await leftovers(directory)));

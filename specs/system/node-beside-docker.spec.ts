@@ -114,7 +114,7 @@ test('a node whose defaults lack the chain adds it only on request, and remember
 }, 400_000);
 
 test("down leaves only Docker's rules", async () => {
-  await machine.run('troupe down --directory state');
+  await machine.run('troupe down --yes --directory state');
   expect(await rules()).toEqual(dockerRules);
   expect(await machine.run('iptables-legacy -S')).not.toContain('troupe');
 }, 120_000);

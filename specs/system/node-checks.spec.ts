@@ -41,7 +41,7 @@ test(
       expect(hung.exitCode).toBe(1);
       await machine.eventually(`${troupe} exec one -- true`);
     } finally {
-      await machine.run('troupe down --directory o/s --volumes --grace-period 0');
+      await machine.run('troupe down --yes --directory o/s --volumes --grace-period 0');
     }
   },
   TIMEOUT_MS,
@@ -61,7 +61,7 @@ test(
       expect(await machine.run(`${UP} --directory o/old 2>&1`)).toMatch(/native snapshotter/);
       await machine.eventually(`${troupe} get pod one | grep Running`);
     } finally {
-      await machine.run('troupe down --directory o/old --volumes --grace-period 0');
+      await machine.run('troupe down --yes --directory o/old --volumes --grace-period 0');
     }
   },
   TIMEOUT_MS,
@@ -73,7 +73,7 @@ test(
     const output = await machine.run(
       'unshare -m sh -e 2>&1',
       `for tree in $(findmnt -nl -t cgroup,cgroup2 -o TARGET); do mount -o remount,bind,ro $tree; done
-    trap 'troupe down --directory limited' EXIT
+    trap 'troupe down --yes --directory limited' EXIT
     ${UP} --directory limited`,
     );
     expect(output).toMatch(/cannot create a cgroup in \S+ \(Read-only file system\): no pod can start/);

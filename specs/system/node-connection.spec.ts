@@ -32,7 +32,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--yes', '--directory', directory]);
   const isLeft = existsSync(directory);
   await rm(dirname(directory), { recursive: true });
   expect(isLeft).toBe(false);

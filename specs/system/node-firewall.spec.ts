@@ -52,7 +52,7 @@ beforeAll(async () => {
   await machine.eventually(fromPod(OUTSIDE));
 });
 afterAll(async () => {
-  await machine?.attempt('troupe down --directory state');
+  await machine?.attempt('troupe down --yes --directory state');
   await machine?.remove();
 });
 

@@ -45,7 +45,7 @@ beforeEach(async () => {
   await writeFile(containerdConfig, `${RUNC_RUNTIME}\noptions.BinaryName = "${scratch}/marked"`);
 });
 afterEach(async () => {
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--yes', '--directory', directory]);
   process.env.PATH = PATH;
   const left = await leftovers(directory);
   await rm(scratch, { recursive: true });
@@ -183,7 +183,7 @@ test('a node of 0.8.0 keeps its proxy, runtime, snapshotter and thresholds, and 
   expect(await up(MAIN, '--containerd-config', containerdConfig)).toEqual({ ...former, hasAddition: true });
   await restore();
   expect(await up(MAIN, '--forget', 'containerd-config')).toEqual(former);
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--yes', '--directory', directory]);
   const chosen = await up(MAIN);
   expect(chosen).toMatchObject({
     proxy: 'nftables',

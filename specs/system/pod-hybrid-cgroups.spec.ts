@@ -18,7 +18,7 @@ beforeAll(async () => {
     [ -e /sys/fs/cgroup/cgroup.controllers ] || mount -o remount,bind,ro /sys/fs/cgroup`);
 });
 afterAll(async () => {
-  await machine?.attempt('troupe down --directory state');
+  await machine?.attempt('troupe down --yes --directory state');
   await machine?.remove();
 });
 
@@ -43,7 +43,7 @@ test("crun and runc start pods with their limits, and the machine's mounts do no
     expect(await machine.eventually(`${CLIENT} logs ${name} | grep '^[0-9]'`)).toBe(String(64 * 2 ** 20));
   }
   expect(await machine.run(MOUNTS)).toBe(before);
-  await machine.run('troupe down --directory state');
+  await machine.run('troupe down --yes --directory state');
 });
 
 test('a namespace in which 0.6 has only unmounted the v2 hierarchy loses its mount point', async () => {

@@ -32,7 +32,7 @@ beforeAll(async () => {
 afterAll(async () => {
   // `down` keeps the profiles, and the volumes that have a claim.
   rmSync(profiles, { recursive: true, force: true });
-  await cluster.troupe('down', '--volumes', '--directory', cluster.directory);
+  await cluster.troupe('down', '--yes', '--volumes', '--directory', cluster.directory);
   rmSync(hostPath, { recursive: true });
   expect(await cluster.remove()).toEqual([]);
 });

@@ -117,7 +117,7 @@ class Run {
       if (has('up.json')) await this.#members.run(name, ['stop']);
     } else if (name === 'n1' || (await this.#hasJoined(name))) return;
     else if (isAcknowledged) throw new Error(`the join of ${name} was acknowledged, and then cancelled`);
-    else await this.#members.run(name, ['down']);
+    else await this.#members.run(name, ['down', '--yes']);
     if (name !== 'n1') await this.#workload.untilWritten();
     await start();
   }

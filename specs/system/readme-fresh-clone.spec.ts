@@ -49,7 +49,7 @@ beforeAll(() => {
 });
 
 afterAll(async () => {
-  await shell('if [ -d ~/.local/state/troupe/dev ]; then troupe down; fi');
+  await shell('if [ -d ~/.local/state/troupe/dev ]; then troupe down --yes; fi');
   rmSync(home, { recursive: true, force: true });
 });
 

@@ -121,6 +121,6 @@ test('the program of 0.2.0 that embeds containerd prints the log of its pod', as
   expect(source).toContain("directory: '/var/lib/my-service'");
   writeFileSync(file, source.replace("directory: '/var/lib/my-service'", options));
   const printed = await nodeIn(folder, file);
-  await troupe(['down', '--directory', directory]);
+  await troupe(['down', '--yes', '--directory', directory]);
   expect([printed, await leftovers(directory)]).toEqual(['hello\n', []]);
 }, 180_000);

@@ -96,7 +96,7 @@ async function restoreInTerminal(answer: string) {
 }
 
 async function removeCluster(): Promise<void> {
-  await here('down --volumes');
+  await here('down --volumes --yes');
   expect(await cluster.remove()).toEqual([]);
 }
 

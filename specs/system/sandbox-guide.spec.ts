@@ -35,7 +35,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await stop('SIGKILL');
-  await troupe(['down', '--volumes', '--directory', directory]);
+  await troupe(['down', '--yes', '--volumes', '--directory', directory]);
   await mirror.stop();
   expect(await leftovers(directory)).toEqual([]);
   await rm(project, { recursive: true });

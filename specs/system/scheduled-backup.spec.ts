@@ -27,7 +27,7 @@ test('after a restore with the keys, an old kubeconfig and a joined node keep wo
     const before = await until('a backup exists', () => saved().at(-1), 60_000);
     // The second backup after this one began after the join.
     await until('retention deletes that backup', () => !saved().includes(before) || undefined, 120_000);
-    await run(['down']);
+    await run(['down', '--yes']);
     const expiry = await readExpiry(join(backups, saved().at(-1)!));
     expect(expiry).toEqual({ writer: machineName(), expiresAt: expect.any(Number) });
 
@@ -42,7 +42,7 @@ test('after a restore with the keys, an old kubeconfig and a joined node keep wo
     await cluster.client.create(busybox('web', ['sleep', '1000'], { nodeName: 'n2' }));
     await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', waitLimit(90_000));
   } finally {
-    await troupe(['down', '--directory', node]);
+    await troupe(['down', '--yes', '--directory', node]);
     await cluster.remove();
     fs.rmSync(root, { recursive: true, force: true });
   }

@@ -18,7 +18,7 @@ test('a new cluster syncs each write, and keeps its setting until a flag changes
     expect(await syncAfter()).toBe('every 2 minutes');
     expect(await syncAfter('--forget', 'sync-always')).toBe('immediately');
   } finally {
-    await run('down');
+    await run('down', '--yes');
     rmSync(directory, { recursive: true, force: true });
   }
 }, 180_000);

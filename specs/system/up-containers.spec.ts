@@ -58,7 +58,7 @@ test('a second container is refused for as long as the store is written, and the
   expect(await first.troupe(UP)).toContain('is up');
   await first.client('create configmap kept');
   await first.client(`backup ${root}/backup`);
-  const commands = [UP, 'node', 'node join', `restore --yes ${root}/backup`, 'stop', 'down'];
+  const commands = [UP, 'node', 'node join', `restore --yes ${root}/backup`, 'stop', 'down --yes'];
   const expectRefusals = async () =>
     expect(await Promise.all(commands.map(second.troupe))).toEqual(
       commands.map(() => expect.stringContaining(IN_USE)),
@@ -71,7 +71,7 @@ test('a second container is refused for as long as the store is written, and the
   expect(await second.client('get configmaps')).toContain('kept');
   await second.troupe('stop');
   expect(await second.run(`find ${directory} -name '*.lock'`)).toBe('');
-  await second.troupe('down');
+  await second.troupe('down --yes');
   expect(existsSync(directory)).toBe(false);
 }, 300_000);
 
@@ -84,7 +84,7 @@ test.each(['0.8.0', `0.${OLDEST_PEER}.0`])(
     ).trim();
     const [old, next] = [await startContainer(':', `${release}/dist/bin/main.js`), await startContainer()];
     expect(await old.troupe(UP)).toContain('is up');
-    for (const command of [UP, 'down']) expect(await next.troupe(command)).toContain(IN_USE);
+    for (const command of [UP, 'down --yes']) expect(await next.troupe(command)).toContain(IN_USE);
     await old.kill();
     expect(await next.troupe(UP)).toContain('is up');
   },
@@ -94,7 +94,7 @@ test.each(['0.8.0', `0.${OLDEST_PEER}.0`])(
 test('an embedded cluster holds the lock until it is closed', async () => {
   const cluster = await startCluster({ nats: 'embedded', directory });
   removals.push(() => cluster.close());
-  expect(await (await startContainer()).troupe('down')).toContain(IN_USE);
+  expect(await (await startContainer()).troupe('down --yes')).toContain(IN_USE);
   await cluster.close();
   expect(readdirSync(directory).filter((name) => name.endsWith('.lock'))).toEqual([]);
 }, 120_000);
@@ -109,7 +109,7 @@ test('the directory of a running cluster can be copied, and the copy is not lock
 test('a pipe is the lock where flock has no effect', async () => {
   const first = await startContainer('mount --bind /bin/true "$(command -v flock)"');
   expect(await first.troupe(UP)).toContain('is up');
-  expect(await (await startContainer()).troupe('down')).toContain(`${directory} ${IN_USE}`);
+  expect(await (await startContainer()).troupe('down --yes')).toContain(`${directory} ${IN_USE}`);
 }, 300_000);
 
 test('concurrent starts on one store run one nats-server', async () => {
@@ -131,8 +131,8 @@ test('a cluster at the same path as that of a container leaves its processes and
     'up --detach --wait 180s --system-reserved memory=100Mi --registry-mirror _default=http://127.0.0.1:1';
   const outer = (args: string) => troupe([...args.split(' '), '--directory', directory]);
   removals.push(
-    () => inner.troupe('down'),
-    () => outer('down'),
+    () => inner.troupe('down --yes'),
+    () => outer('down --yes'),
   );
   expect(await inner.troupe(up)).toContain('is up');
   const { cgroupRoot } = JSON.parse(await inner.run(`cat ${directory}/up.json`));
@@ -142,8 +142,8 @@ test('a cluster at the same path as that of a container leaves its processes and
     );
   const before = await state();
   expect(before).toContain(cgroupRoot);
-  expect((await outer('down')).stdout).toContain('is not up');
+  expect((await outer('down --yes')).stdout).toContain('is not up');
   expect((await outer(up)).stdout).toContain('is up');
-  expect((await outer('down')).stdout).toContain('is down');
+  expect((await outer('down --yes')).stdout).toContain('is down');
   expect((await state()).split('\n')).toEqual(expect.arrayContaining(before.split('\n')));
 }, 300_000);

@@ -83,7 +83,7 @@ test('down cleans up after all processes were killed, and is idempotent', async 
     left = await cluster.remove();
   }
   expect(left).toEqual([]);
-  const again = await troupe(['down', '--directory', cluster.directory]);
+  const again = await troupe(['down', '--yes', '--directory', cluster.directory]);
   expect([again.code, again.stdout]).toEqual([0, 'cluster "dev" is not up\n']);
 }, 120_000);
 
@@ -238,7 +238,7 @@ test('Ctrl-C stops all processes of a foreground up and keeps the data', async (
     expect(roleProcesses(directory)).toEqual([]);
     expect(serverProcesses(statePaths(directory).nats)).toEqual([]);
   } finally {
-    await troupe(['down', '--directory', directory]);
+    await troupe(['down', '--yes', '--directory', directory]);
     await rm(directory, { recursive: true, force: true });
   }
 }, 60_000);

@@ -15,7 +15,7 @@ beforeAll(async () => {
 }, TEST_MS);
 
 afterAll(async () => {
-  await troupe(['down', '--volumes', '--directory', cluster.directory]);
+  await troupe(['down', '--yes', '--volumes', '--directory', cluster.directory]);
   const left = await cluster.remove();
   rmSync(disk, { recursive: true });
   expect(left).toEqual([]);
@@ -89,11 +89,11 @@ test(
 
     await cluster.client.delete('persistentvolumeclaims', 'short');
     await until('the reclaim', () => volumesOnDisk()[0] === 1 || undefined);
-    expect(await succeeds('down')).toMatch(
+    expect(await succeeds('down', '--yes')).toMatch(
       /kept 3 persistent volumes in \S+troupe-spec-n1 and \S+persistent;/,
     );
     expect([volumesOnDisk(), await loopDevicesUnder(disk)]).toEqual([[1, 1], []]);
-    await succeeds('down', '--volumes');
+    await succeeds('down', '--yes', '--volumes');
     expect(readdirSync(disk)).toEqual(['mine']);
   },
   TEST_MS,

@@ -76,7 +76,7 @@ async function progress(): Promise<number> {
 }
 
 async function removeCluster(): Promise<void> {
-  await troupe(['down', '--volumes', '--directory', cluster.directory]);
+  await troupe(['down', '--yes', '--volumes', '--directory', cluster.directory]);
   expect(await cluster.remove()).toEqual([]);
 }
 

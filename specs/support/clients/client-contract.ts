@@ -38,7 +38,7 @@ export function describeClient(command: readonly string[]): ClientFixture {
   afterAll(async () => {
     fixture.program?.stop();
     rmSync(fixture.local, { recursive: true });
-    await troupe(['down', '--volumes', '--directory', fixture.cluster.directory]);
+    await troupe(['down', '--yes', '--volumes', '--directory', fixture.cluster.directory]);
     expect(await fixture.cluster.remove()).toEqual([]);
   });
   describe('exec', () => describeCommands(fixture));

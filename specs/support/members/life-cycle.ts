@@ -44,7 +44,7 @@ export async function runLifeCycle(site: Site, parts: readonly string[]): Promis
   if (parts.includes('keys')) {
     await rotateClusterKeys(machines, observer);
     await observer.stage(`replacement of ${second.name} after the rotation`, async () => {
-      await second.must(['down']);
+      await second.must(['down', '--yes']);
       await untilQuorum(first);
       await first.must(['member', 'remove', second.name]);
       await join(second, await third.must(['member', 'invite']));
@@ -84,7 +84,7 @@ async function runFailures({ machines, lab }: Site, observer: Observer): Promise
     await untilQuorum(second);
     await second.must(['member', 'remove', first.name]);
     await lab('start', first.name);
-    await first.must(['down']);
+    await first.must(['down', '--yes']);
     await join(first, await second.must(['member', 'invite']));
     await first.untilHealthy(3);
   });
@@ -101,7 +101,7 @@ async function runFailures({ machines, lab }: Site, observer: Observer): Promise
     const again = await survivor.must(['member', 'invite']);
     for (const machine of lost) {
       await lab('start', machine.name);
-      await machine.must(['down']);
+      await machine.must(['down', '--yes']);
       await join(machine, again);
     }
     await survivor.untilHealthy(3);
