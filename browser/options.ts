@@ -1,4 +1,5 @@
-// The options of `remoteActor` and `remoteLog`. Only their names are checked, so that a page loads no validators.
+// The options of `remoteActor` and `remoteLog`. They are checked by hand, so that a page loads no validators.
+import { RemoteError } from './errors.ts';
 
 export interface RemoteActorOptions {
   /** Makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
@@ -27,12 +28,31 @@ export const REMOTE_LOG_OPTIONS: Record<keyof RemoteLogOptions, string> = {
   keep: 'a number from 1',
 };
 
-const warned = new Set<string>();
+type Given = RemoteLogOptions & { readonly until?: unknown; readonly withinMs?: number };
 
-/** Warns once for each function. */
-export function warnOfUnknown(owner: string, options: object, supported: readonly string[]): void {
-  const unknown = Object.keys(options).filter((name) => !supported.includes(name));
-  if (unknown.length === 0 || warned.has(owner)) return;
-  warned.add(owner);
-  console.warn(`${owner}: unknown option ${unknown.join(', ')}; supported options: ${supported.join(', ')}`);
+export const MAX_WAIT_MS = 60_000;
+
+export const ASK_OPTIONS = { until: 'a state or an array of states', withinMs: `from 1 to ${MAX_WAIT_MS}` };
+
+const isCount = (value: unknown) => Number.isInteger(value) && (value as number) >= 0;
+
+const IS_VALID: { [Name in keyof Given]-?: (value: NonNullable<Given[Name]>) => boolean } = {
+  fetch: (value) => typeof value === 'function',
+  after: isCount,
+  last: (value) => isCount(value) && value <= 1_000,
+  keep: (value) => value >= 1,
+  until: (value) => [value].flat().every((state) => typeof state === 'string'),
+  withinMs: (value) => value > 0 && value <= MAX_WAIT_MS,
+};
+
+/** Errors: `BAD_REQUEST` for an unknown or invalid option. */
+export function checkOptions(owner: string, options: Given, supported: Record<string, string>): void {
+  for (const [name, value] of Object.entries(options)) {
+    const problem = !Object.hasOwn(supported, name)
+      ? `unknown option ${name}; supported options: ${Object.keys(supported).join(', ')}`
+      : value !== undefined &&
+        !IS_VALID[name as keyof Given](value as never) &&
+        `${name} must be ${supported[name]}`;
+    if (problem) throw new RemoteError(0, { code: 'BAD_REQUEST', message: `${owner}: ${problem}` });
+  }
 }

@@ -5,7 +5,13 @@ import type { Plain } from '../schemas/custom/tagged-values.ts';
 import { type Endpoint, endpointOf } from './connection.ts';
 import { RemoteError } from './errors.ts';
 import { methodsOf, type RemoteCalls } from './methods.ts';
-import { REMOTE_ACTOR_OPTIONS, type RemoteActorOptions, warnOfUnknown } from './options.ts';
+import {
+  ASK_OPTIONS,
+  checkOptions,
+  MAX_WAIT_MS,
+  REMOTE_ACTOR_OPTIONS,
+  type RemoteActorOptions,
+} from './options.ts';
 import { Post } from './post.ts';
 import {
   type InternalOf,
@@ -57,8 +63,6 @@ export interface RemoteActor<Kind extends RemoteKind = RemoteKind> {
   ): Promise<Answer<Kind, Type>>;
 }
 
-const MAX_WAIT_MS = 60_000;
-
 /**
  * `url` is `<basePath>/<plural>/<id>`, with the ID passed through `encodeURIComponent`. No request is made until the
  * handle is used.
@@ -72,7 +76,7 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
   url: string,
   options: RemoteActorOptions = {},
 ): RemoteActor<Kind> & RemoteCalls<Kind> {
-  warnOfUnknown('remoteActor', options, Object.keys(REMOTE_ACTOR_OPTIONS));
+  checkOptions('remoteActor', options, REMOTE_ACTOR_OPTIONS);
   const endpoint = endpointOf(url, options);
   const turns = new Turns();
   const postOf = (event: unknown) => new Post(endpoint, event, (queries) => turns.exempt(queries));
@@ -90,13 +94,9 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
       const post = postOf(event);
       return (await turns.run(() => post.send(() => '/send'))).handled as boolean;
     },
-    async ask(event, { until, withinMs = MAX_WAIT_MS, ...others } = {}) {
-      warnOfUnknown('ask', others, ['until', 'withinMs']);
-      if (!(withinMs > 0 && withinMs <= MAX_WAIT_MS))
-        throw new RemoteError(0, {
-          code: 'BAD_REQUEST',
-          message: `withinMs must be from 1 to ${MAX_WAIT_MS}`,
-        });
+    async ask(event, options = {}) {
+      checkOptions('ask', options, ASK_OPTIONS);
+      const { until, withinMs = MAX_WAIT_MS } = options;
       const post = postOf(event);
       const states = until === undefined ? [] : ([until].flat() as string[]);
       const path = `/ask?${new URLSearchParams(states.map((state): [string, string] => ['until', state]))}`;
@@ -128,10 +128,9 @@ function snapshots<Kind extends RemoteKind>(
     return !isSame(before.data, { ...data, revision: before.data.revision });
   };
   const [handle] = subscriptions(endpoint, {
-    request(status): [string, Record<string, string>] {
+    request(): [string, Record<string, string>] {
       hasProgress = false;
-      // After a rollback, `publicContext` can throw for a missed version, and would at each attempt.
-      return ['/watch', data === LOADING || status === 500 ? {} : { 'last-event-id': `${data.revision}` }];
+      return ['/watch', data === LOADING ? {} : { 'last-event-id': `${data.revision}` }];
     },
     receive(message) {
       if (message.event === 'progress') {

@@ -2,7 +2,7 @@
 import type { PublicLogRange } from '../schemas/custom/page-protocol.ts';
 import { type Endpoint, endpointOf, JSON_TYPE } from './connection.ts';
 import { asRemoteError, backOff, check, isTransient, RemoteError } from './errors.ts';
-import { REMOTE_LOG_OPTIONS, type RemoteLogOptions, warnOfUnknown } from './options.ts';
+import { checkOptions, REMOTE_LOG_OPTIONS, type RemoteLogOptions } from './options.ts';
 import type { RemoteKind } from './snapshot.ts';
 import { type Observer, subscriptions } from './subscriptions.ts';
 
@@ -48,10 +48,9 @@ export function remoteLog<Kind extends RemoteKind = RemoteKind>(
   url: string,
   options: RemoteLogOptions = {},
 ): RemoteLog<Kind> {
-  warnOfUnknown('remoteLog', options, Object.keys(REMOTE_LOG_OPTIONS));
+  checkOptions('remoteLog', options, REMOTE_LOG_OPTIONS);
   const endpoint = endpointOf(url, options);
   let { after, last = after === undefined ? DEFAULT_COUNT : undefined, keep = 10_000 } = options;
-  if (!(keep >= 1)) throw new RemoteError(0, { code: 'BAD_REQUEST', message: 'keep must be at least 1' });
   let held: PublicLogRange | undefined;
   const [handle, publish] = subscriptions(endpoint, {
     request: () => [

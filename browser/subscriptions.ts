@@ -13,8 +13,8 @@ interface Status {
 }
 
 interface Source<Snapshot> {
-  /** Resumes after what has been received. Gets the status of the last refusal since then, or 0. */
-  request(status: number): [path: string, headers: Record<string, string>];
+  /** Resumes after what has been received. */
+  request(): [path: string, headers: Record<string, string>];
   /** Gets each message with data. Returns whether the snapshot has changed, or undefined if it is not whole yet. */
   receive(message: Message): boolean | undefined;
   snapshot(connected: boolean, error?: Error): Snapshot;
@@ -42,11 +42,11 @@ export function subscriptions<Snapshot extends Status>(endpoint: Endpoint, sourc
   };
   const follow = async (signal: AbortSignal) => {
     // Not retry(): the browser's bundle has no Clock.
-    for (let failures = 0, status = 0; !signal.aborted; await backOff(failures++)) {
+    for (let failures = 0; !signal.aborted; await backOff(failures++)) {
       try {
-        const [path, headers] = source.request(status);
+        const [path, headers] = source.request();
         const refusal = await runChannel(endpoint, path, { headers, signal }, (message) => {
-          failures = status = 0;
+          failures = 0;
           const hasChanged = message.data ? source.receive(message) : false;
           if (hasChanged || (hasChanged === false && !snapshot.connected)) publish(true);
         });
@@ -54,7 +54,7 @@ export function subscriptions<Snapshot extends Status>(endpoint: Endpoint, sourc
       } catch (thrown) {
         if (signal.aborted) return;
         const error = asRemoteError(thrown);
-        status = error.status;
+        const { status } = error;
         if (!isTransient(error) && status < 500 && !source.recovers?.(status, failures)) {
           following = undefined;
           return publish(false, error);

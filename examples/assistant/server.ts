@@ -19,10 +19,9 @@ function userOf(request: Request): string | undefined {
 const app = await serve({ nats: process.env.NATS_URL, kinds: [Chat], streams: { NOTICES: ['notices.*'] } });
 
 const actors = app.handler({
-  hideExceptions: true,
   authorize(request, access) {
     const user = userOf(request);
-    if (!user || access.id === undefined || ownerOf(access.id) !== user || access.lastEventId) return false;
+    if (!user || access.id === undefined || ownerOf(access.id) !== user) return false;
     return (access.action !== 'send' || PAGE_EVENTS.includes(access.event.type)) && { caller: user };
   },
 });

@@ -8,8 +8,8 @@ import { Booking } from '../kinds/booking.ts';
 const PRICE_CENTS = 1_200;
 
 /** A booking's ID is a random secret, so whoever knows it may use it. A real service checks its session here too. */
-function authorize(_request: Request, { action, event, lastEventId }: Access): boolean {
-  if (action !== 'send') return action === 'read' && !lastEventId;
+function authorize(_request: Request, { action, event }: Access): boolean {
+  if (action !== 'send') return action === 'read';
   // The kind has no `events` schema, so the fields of an event are checked here.
   const { type, cents, holdMs = 1, card } = event;
   if (type === 'hold')
@@ -24,7 +24,7 @@ const files = new Map([
 ]);
 
 const app = await serve({ nats: process.env.NATS_URL ?? 'nats://localhost:4222', kinds: [Booking] });
-const actors = toNodeListener(app.handler({ authorize, hideExceptions: true }));
+const actors = toNodeListener(app.handler({ authorize }));
 
 const server = createServer((request, response) => {
   const file = files.get(request.url ?? '');

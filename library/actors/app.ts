@@ -136,10 +136,9 @@ export class App implements AsyncDisposable {
    * @example
    * ```ts
    * const handler = app.handler({
-   *   hideExceptions: true,
-   *   authorize(request, { id, event, lastEventId }) {
+   *   authorize(request, { id, event }) {
    *     const caller = userOf(request);
-   *     if (!caller || id !== caller || lastEventId) return false;
+   *     if (!caller || id !== caller) return false;
    *     return (!event || event.type === 'pay') && { caller };
    *   },
    * });

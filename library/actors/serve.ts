@@ -52,10 +52,9 @@ export async function serve(options: ServeOptions): Promise<App> {
  * ```ts
  * const app = await connectApp({ nats: 'nats://localhost:4222', kinds: [Booking] });
  * export const GET = app.handler({
- *   hideExceptions: true,
- *   authorize(request, { id, event, lastEventId }) {
+ *   authorize(request, { id, event }) {
  *     const caller = userOf(request);
- *     if (!caller || id !== caller || lastEventId) return false;
+ *     if (!caller || id !== caller) return false;
  *     return (!event || event.type === 'pay') && { caller };
  *   },
  * });

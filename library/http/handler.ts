@@ -5,7 +5,7 @@ import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { authorizationOf, authorizationOfWatch, boundedCaller } from './authorization.ts';
+import { authorizationOf, boundedCaller } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
 import { readPublicLog } from './log-channel.ts';
@@ -29,7 +29,7 @@ import {
   requestIdIn,
   waitIn,
 } from './requests.ts';
-import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
+import { type AnyResponse, errorResponse, forbiddenResponse, JsonResponse } from './responses.ts';
 import { publicSnapshot, type Target } from './snapshots.ts';
 import { Streams } from './streams.ts';
 
@@ -115,11 +115,10 @@ class Routes {
     const wait = waitIn(searchParams, verb ?? 'get');
     const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
     const access: Access = event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' };
-    const decide = verb === 'watch' ? authorizationOfWatch : authorizationOf;
-    const { refusal, caller, mayResume } = await decide(this.#services.settings, request, access);
+    const { refusal, caller } = await authorizationOf(this.#services.settings, request, access);
     if (refusal) return refusal;
     if (event && isInternalMethod(definition, event.type))
-      throw new TroupeError('FORBIDDEN', `"${event.type}" is internal, so it cannot be called over HTTP`);
+      return forbiddenResponse(`"${event.type}" is internal, so it cannot be called over HTTP`);
     const target = { definition, id: resolveActor(definition.kind, { namespace, id: actor.id }) };
     const { counted, inTime } = this.#services;
     if (!verb) return counted(() => inTime(this.#get(target)));
@@ -131,7 +130,7 @@ class Routes {
     if (!event)
       return this.#stream(request, target, access, {
         type: 'snapshots',
-        after: mayResume ? lastEventIdIn(request) : undefined,
+        after: lastEventIdIn(request),
         member: definition.presence && boundedCaller(caller),
       });
     const call: Call = {

@@ -16,7 +16,7 @@ type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly b
  *
  * @example
  * const handler = app.handler({
- *   authorize: (_request, { action, id, lastEventId }) => action === 'read' && id === 'news' && !lastEventId,
+ *   authorize: (_request, { action, id }) => action === 'read' && id === 'news',
  * });
  * server.on('request', toNodeListener(handler));
  */

@@ -97,7 +97,7 @@ function pathsOf(definition: ActorDefinition): object {
     },
   });
   const key = parameter('header', 'Idempotency-Key', STRING, 'A repeated request gets the first outcome');
-  const resume = parameter('header', 'Last-Event-ID', STRING, 'The ID of the event to resume after');
+  const resume = parameter('header', 'Last-Event-ID', STRING, 'The ID of the last event that the reader has');
   const wait = [
     parameter(
       'query',

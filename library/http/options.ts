@@ -21,11 +21,8 @@ export interface UncheckedEvent {
 /** What a request wants to do. `kind` is a name such as `Booking`. An ask is a `send`, and a stream is a `read`. */
 export type Access = {
   readonly kind: string;
-  /**
-   * Set if a `read` asks for the past snapshots after this `Last-Event-ID`. If that is refused, `authorize` runs again
-   * without it, and the stream can start with the current snapshot.
-   */
-  readonly lastEventId?: string;
+  /** Never set: a stream starts with the current snapshot, whatever its `Last-Event-ID` is. */
+  readonly lastEventId?: undefined;
 } & (
   | { readonly action: 'read'; readonly id: string; readonly event?: undefined }
   | { readonly action: 'send'; readonly id: string; readonly event: UncheckedEvent }
@@ -51,8 +48,8 @@ export interface HandlerOptions {
    */
   readonly namespace?: string;
   /**
-   * If true, no response shows the name or message of an exception, which can contain private data. Otherwise a caller
-   * can ask for those of the handler or mutation that it calls. Default: false.
+   * No response shows the name or message of an exception, which can contain private data. If false, a caller can ask
+   * for those of the handler or mutation that it calls. Default: true.
    */
   readonly hideExceptions?: boolean;
   /** These limits bound the memory that callers can take. One that you omit keeps its default. */
@@ -118,7 +115,7 @@ export function settingsOf(
     basePath = '/actors',
     kinds = served,
     namespace = ownNamespace,
-    hideExceptions = false,
+    hideExceptions = true,
   } = options;
   for (const names of [kinds.map(pluralOf), kinds.map(({ kind }) => kind.kind)]) {
     const twice = names.find((name, index) => names.indexOf(name) !== index);

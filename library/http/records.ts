@@ -44,18 +44,6 @@ export class Records {
     return entry ? versionOf(entry) : { revision: 0 };
   }
 
-  /** A lower revision is from before the store went back. A read can find that before the view does. */
-  get epoch(): number {
-    const { bucket, view } = this.#source;
-    return Math.max(view.epoch, bucket.epoch?.revision ?? 0);
-  }
-
-  /** The retained versions from `from` to before `current`, without those of deleted actors. Errors: `UNAVAILABLE`. */
-  async before(key: string, current: Version, from: number): Promise<Version[]> {
-    const past = (await this.#history(key, from)).filter(({ revision }) => revision < current.revision);
-    return past.slice(past.findLastIndex((one) => one.record && uidOf(one) !== uidOf(current)) + 1);
-  }
-
   /**
    * The version at `commit`, from which an actor has answered with this object. If that is unknown or not retained, the
    * last version that has this revision of the object, or else the current one of the same actor.
@@ -90,7 +78,9 @@ export class Records {
 
   /** Waits briefly while the view reloads, during which {@link follow} fails. */
   async untilLoaded(): Promise<void> {
-    await this.#source.view.reach(this.epoch, RELOAD_MS).catch(() => {});
+    const { bucket, view } = this.#source;
+    // After the store went back, a read can find the new epoch before the view does.
+    await view.reach(Math.max(view.epoch, bucket.epoch?.revision ?? 0), RELOAD_MS).catch(() => {});
   }
 
   /** Passes on each later change of the key. Returns the function that stops. Errors: `UNAVAILABLE`. */
@@ -107,7 +97,7 @@ export class Records {
     return entry && versionOf(entry);
   }
 
-  async #history(key: string, from?: number): Promise<Version[]> {
-    return (await this.#source.bucket.history(key, from).catch(throwNoLeader)).map(versionOf);
+  async #history(key: string): Promise<Version[]> {
+    return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);
   }
 }

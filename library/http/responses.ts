@@ -20,9 +20,14 @@ export class JsonResponse {
 
 export type AnyResponse = Response | JsonResponse;
 
-/** The messages of these errors can contain an exception of the machine, or the names of subjects and replicas. */
+/** The messages of these errors can contain an exception of users' code, or the names of subjects and replicas. */
 export function isPrivate(code: ErrorCode): boolean {
-  return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE';
+  return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE' || code === 'FORBIDDEN';
+}
+
+/** The handler's own refusal, whose message is for the caller. */
+export function forbiddenResponse(message: string): JsonResponse {
+  return new JsonResponse({ code: 'FORBIDDEN', message }, ERRORS.FORBIDDEN.http);
 }
 
 /** `isOutcome` means that the actor has stored the error under the request's key, so it holds for every attempt. */

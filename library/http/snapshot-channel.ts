@@ -1,5 +1,5 @@
-// The snapshots and the progress of one actor. The ID of a snapshot is a revision of the store, so any replica can
-// resume the channel. A channel that might miss a change ends instead, and its client resumes it.
+// The snapshots and the progress of one actor. A channel starts with the current snapshot, since its reader may have
+// had no access to earlier ones. One that might miss a change ends, and its client opens another at any replica.
 import { lacksInputs } from '../../actors/runtime/index.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -47,7 +47,7 @@ export interface SnapshotOptions {
   readonly outlet: Outlet;
   readonly clock: Clock;
   readonly progress: ProgressReader | undefined;
-  /** Called before the channel shows another actor that has got the same ID. */
+  /** Called before the channel shows an actor that was created after it opened. */
   readonly isAllowed: () => Promise<boolean>;
   readonly onError: (error: unknown) => void;
   /** Reports the reader as a follower of the actor with this uid, until the returned function is called. */
@@ -77,7 +77,7 @@ export class SnapshotChannel implements Channel, Follower {
     if (options.join) options.outlet.signal.addEventListener('abort', () => this.#membership?.leave());
   }
 
-  /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
+  /** Starts with the current snapshot, unless the reader has it: `after` is its revision. Errors: `UNAVAILABLE`. */
   async open(
     records: Records,
     after: number | undefined,
@@ -94,13 +94,9 @@ export class SnapshotChannel implements Channel, Follower {
       target,
       await firstRead(target, 'record', () => records.current(key)),
     );
-    const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
-    const retained = mayResume ? await records.before(key, current, after) : [];
-    const past = await Promise.all(retained.map((version) => records.upgradable(target, version)));
-    const known = [...past, current].find(({ revision }) => revision === after);
-    if (known) [this.#version, this.#content] = [known, this.#messageOf(known).content];
-    const missed = past.filter(({ revision }) => revision > after!);
-    for (const version of [...missed, current]) this.#write(version);
+    if (after === current.revision)
+      [this.#version, this.#content] = [current, this.#messageOf(current).content];
+    else this.#write(current);
     this.#continueWith(current);
     return this;
   }
@@ -111,9 +107,7 @@ export class SnapshotChannel implements Channel, Follower {
       return;
     }
     if (this.#options.outlet.signal.aborted || version.revision <= this.#version.revision) return;
-    this.#uid ??= uidOf(version);
     try {
-      this.#join();
       if (version.record && uidOf(version) !== this.#uid) this.#authorize(version);
       else if (lacksInputs(version.record, this.#options.target.definition)) this.#readInputs(version);
       else this.#write(version);

@@ -178,7 +178,7 @@ describe('a mistake gets an error that says what to write', () => {
     const mistaken = await start(project, 'Express');
     await mistaken.serves(url, 'basePath');
     await mistaken.killGroup();
-    project.edit('src/actors.ts', 'hideExceptions', "basePath: '/api/actors', hideExceptions");
+    project.edit('src/actors.ts', 'authorize(', "basePath: '/api/actors', authorize(");
     await hasItems(project, await start(project, 'Express'), 0);
     expect((await post(`${url}/ask`, { type: 'add', input: 1 })).status).toBe(200);
   });

@@ -44,5 +44,5 @@ test('upgrades get the input for a current, a missed and a later snapshot', asyn
     text += Buffer.from(chunk);
     if (text.includes('"ticks":6')) break;
   }
-  expect(text.match(/\d(?=,"size":9000)/g)).toEqual(['3', '4', '5', '6']);
+  expect(text.match(/\d(?=,"size":9000)/g)).toEqual(['4', '5', '6']);
 }, 60_000);

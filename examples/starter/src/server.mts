@@ -12,10 +12,9 @@ const app = await serve({ ...store, kinds: [Counter] });
 const PAGE_METHODS = ['increment', 'decrement'];
 
 const actors = app.handler({
-  hideExceptions: true,
   // Anyone may use the counter "clicks", but not read its past values. Check your user's session here.
-  authorize(_request, { id, event, lastEventId }) {
-    if (id !== 'clicks' || lastEventId) return false;
+  authorize(_request, { id, event }) {
+    if (id !== 'clicks') return false;
     return !event || PAGE_METHODS.includes(event.type);
   },
 });

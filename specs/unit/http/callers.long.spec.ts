@@ -98,12 +98,8 @@ describe('a follower', () => {
     expect(await (await resume(0)).next()).toMatchObject({ exists: false, context: { cents: 0 } });
     await cart.send(add(1));
     await cart.send(add(1));
-    for (const id of [0, first - 1, first, first + 1]) {
-      const { next } = await resume(id);
-      expect([await next(), await next(), await next()].map(({ context }) => context.cents)).toEqual([
-        0, 1, 2,
-      ]);
-    }
+    for (const id of [0, first - 1, first, first + 1])
+      expect((await (await resume(id)).next()).context).toEqual({ cents: 2 });
     const current = await cart.get();
     expect(await cart.until(() => true)).toEqual(current);
     for (const options of [{}, { resourceVersion: '0' }]) {

@@ -251,7 +251,7 @@ describe('errors and limits', () => {
 });
 
 describe('server-sent events', () => {
-  test('a stream has each public change once, and resumes after a revision', async () => {
+  test('a stream has each public change once, and resumes with the current snapshot', async () => {
     const cart = app.actor(Cart, 's');
     const stream = await watch('carts/s');
     expect(await stream.next()).toMatchObject({ exists: false, value: 'open' });
@@ -266,7 +266,7 @@ describe('server-sent events', () => {
       { value: { shipping: 'picking' } },
     ]);
     const resumed = await watch('carts/s', { 'last-event-id': `${revision}` });
-    expect([await resumed.next(), await resumed.next()]).toEqual(later);
+    expect(await resumed.next()).toEqual(later[1]);
     const current = await watch('carts/s', { 'last-event-id': `${later[1].revision}` });
     await cart.send({ type: 'ship' });
     for (const one of [stream, resumed, current]) expect(await one.next()).toMatchObject({ status: 'done' });

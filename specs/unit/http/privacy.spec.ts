@@ -1,5 +1,5 @@
 // What a page cannot see or call: exceptions, past snapshots and internal methods.
-import { type Access, type App, askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
+import { type App, askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { setup } from 'xstate';
 import { z } from 'zod';
@@ -8,7 +8,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { meteredService } from '../../support/growth/service.ts';
 import { webProcess } from '../../support/web-processes.ts';
 import { answer, Cart, call, snapshotsIn } from './cart.ts';
-import { eventually, SILENT, siteOf } from './site.ts';
+import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
 const raise = (error: unknown): never => {
   throw error;
@@ -78,9 +78,11 @@ let app: App;
 beforeAll(async () => {
   app = await serve({ kinds: [Vault, Cart, Shop, Retrier, Asker, Seat, Usher], logger: SILENT });
 });
+afterEach(unfollowAll);
 afterAll(() => app.close());
 
 const handlerWith = (options = {}) => app.handler({ authorize: () => true, ...options });
+const SHOWN = { hideExceptions: false };
 const HIDDEN = { name: 'Error', message: expect.not.stringMatching(/hunter2|mine/) };
 const failed = (error: object) => [200, { reply: { call: 'c', error } }];
 
@@ -93,19 +95,22 @@ describe.each([
 
   test.each(Object.keys(FOREIGN))('that of another actor is hidden, also in a repeat (%s)', async (type) => {
     for (const first of ['ask?until=returned', 'ask', 'send']) {
-      expect(JSON.stringify(await post(first, type, first))).not.toContain('hunter2');
-      expect(await post('ask?until=returned', type, first)).toEqual(failed(HIDDEN));
+      expect(JSON.stringify(await post(first, type, first, SHOWN))).not.toContain('hunter2');
+      expect(await post('ask?until=returned', type, first, SHOWN)).toEqual(failed(HIDDEN));
     }
   });
 
-  test.each([...Object.keys(OWN), 'mutate'])('its own is shown, unless it is hidden (%s)', async (type) => {
-    expect(await post('ask?until=returned', type, 'k')).toMatchObject(failed({ message: 'mine' }));
-    expect(await post('ask?until=returned', type, 'k', { hideExceptions: true })).toEqual(failed(HIDDEN));
-  });
+  test.each([...Object.keys(OWN), 'mutate'])(
+    'its own is shown only with hideExceptions: false (%s)',
+    async (type) => {
+      expect(await post('ask?until=returned', type, 'k', SHOWN)).toMatchObject(failed({ message: 'mine' }));
+      expect(await post('ask?until=returned', type, 'k')).toEqual(failed(HIDDEN));
+    },
+  );
 });
 
 test('a call that ends in the stream of a page shows only its own exception', async () => {
-  const { url, fetch } = siteOf(handlerWith());
+  const { url, fetch } = siteOf(handlerWith(SHOWN));
   gate = new Promise((resolve) => setTimeout(resolve, 200));
   const replies = (['wrapped', 'replaced'] as const).map((type) =>
     remoteActor<typeof Shop>(`${url}/shops/${type}`, { fetch }).ask(
@@ -116,11 +121,11 @@ test('a call that ends in the stream of a page shows only its own exception', as
   expect(await Promise.all(replies)).toMatchObject([{ error: HIDDEN }, { error: { message: 'mine' } }]);
 });
 
-test('hideExceptions holds for a query and for any state, and code on the server still gets the message', async () => {
+test('exceptions are hidden for a query and for any state, and code on the server still gets the message', async () => {
   for (const type of ['read', 'own', 'mutate'])
     for (const until of ['idle', 'running']) {
       const path = `shops/q/ask?until=${until}&withinMs=50`;
-      const response = await call(handlerWith({ hideExceptions: true }), path, { type, call: 'c' });
+      const response = await call(handlerWith(), path, { type, call: 'c' });
       expect(await response.text()).not.toContain('mine');
     }
   await expect(Shop.of(app, 'q').passed()).rejects.toThrow('hunter2');
@@ -134,21 +139,49 @@ test('a machine that has failed with the exception of another actor does not sho
   expect(JSON.stringify(await app.actor(Asker, 'a').get())).toContain('hunter2');
 });
 
-test('a reader whose Last-Event-ID is refused starts with the current snapshot', async () => {
-  const add = () => answer(handlerWith(), 'carts/past/ask', { type: 'add', cents: 1 });
-  const id = `${(await add())[1].snapshot.revision}`;
+test('a reader starts with the current snapshot, whatever its Last-Event-ID is', async () => {
+  const add = async () => (await answer(handlerWith(), 'carts/past/ask', { type: 'add', cents: 1 }))[1];
+  const revisions = [(await add()).snapshot.revision, (await add()).snapshot.revision];
   await add();
-  await add();
-  const first = async (isAllowed: (access: Access) => boolean) => {
-    const handler = app.handler({ authorize: (_, access) => isAllowed(access) });
-    const response = await call(handler, 'carts/past/watch', undefined, { 'last-event-id': id });
-    if (!response.ok) return response.status;
-    const stream = snapshotsIn(response);
-    return (await stream.next().finally(stream.cancel)).context;
+  for (const id of [0, 1, ...revisions]) {
+    const stream = snapshotsIn(
+      await call(handlerWith(), 'carts/past/watch', undefined, { 'last-event-id': `${id}` }),
+    );
+    expect((await stream.next().finally(stream.cancel)).context).toEqual({ cents: 3 });
+  }
+});
+
+test('pages that follow an unused ID see its first actor only if they are still authorized', async () => {
+  let owner: string | undefined;
+  const site = siteOf(
+    app.handler({
+      authorize: ({ headers }, { id }) => id !== 'new' || !owner || owner === headers.get('user'),
+    }),
+  );
+  const follower = (user: string, id: string, url = site.url) => {
+    const fetch = (to: string, init: RequestInit) =>
+      site.fetch(to, { ...init, headers: { ...init.headers, user } });
+    return follow(remoteActor<typeof Cart>(`${url}/carts/${id}`, { fetch }));
   };
-  expect(await first(({ lastEventId }) => lastEventId === id)).toEqual({ cents: 2 });
-  expect(await first(({ lastEventId }) => !lastEventId)).toEqual({ cents: 3 });
-  expect(await first(() => false)).toBe(403);
+  // Eve's second tab joins a stream that is open already.
+  const tab = 'http://tab.test/actors';
+  const other = follower('eve', 'other', tab);
+  await eventually(() => expect(other).toHaveLength(1));
+  const [ada, ...eves] = [
+    follower('ada', 'new', 'http://ada.test/actors'),
+    follower('eve', 'new'),
+    follower('eve', 'new', tab),
+  ];
+  await eventually(() =>
+    expect([ada, ...eves].map((seen) => seen.at(-1)?.connected)).toEqual([true, true, true]),
+  );
+  owner = 'ada';
+  await app.actor(Cart, 'new').send({ type: 'add', cents: 7 });
+  await eventually(() => expect(ada.at(-1)?.context).toEqual({ cents: 7 }));
+  await eventually(() =>
+    expect(eves.map((seen) => seen.at(-1)?.error)).toMatchObject([{ status: 403 }, { status: 403 }]),
+  );
+  expect(eves.flat().filter(({ exists }) => exists)).toEqual([]);
 });
 
 describe('internal methods', () => {

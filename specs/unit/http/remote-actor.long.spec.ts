@@ -81,7 +81,7 @@ test('a wait for a state does not delay later events, and its timeout says that 
   await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', applied: true });
 });
 
-test('a subscriber gets each snapshot once through an outage, and the last one closes the stream', async () => {
+test('a subscriber gets the current snapshot after an outage, and the last one closes the stream', async () => {
   const streams: AbortSignal[] = [];
   const cut = new AbortController();
   let isDown = false;
@@ -103,7 +103,7 @@ test('a subscriber gets each snapshot once through an outage, and the last one c
   for (const cents of [1, 2]) await app.actor(Cart, 'followed').send({ type: 'add', cents });
   isDown = false;
   await until(cart, ({ context }) => context.cents === 3);
-  expect(seen).toEqual(['0 true', '0 false', '1 true', '3 true']);
+  expect(seen).toEqual(['0 true', '0 false', '3 true']);
   unsubscribe();
   expect(streams.map(({ aborted }) => aborted)).toEqual([true, true]);
 });

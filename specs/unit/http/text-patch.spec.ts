@@ -44,16 +44,17 @@ test.each(['opens', 'joins'])(
       accepts.push(request.headers.get('accept')!);
       return handler(request);
     });
+    await app.actor(List, 'a').apply({});
     if (how === 'joins') follow(remoteActor(`${site.url}/carts/a`, { fetch: site.fetch }));
     const page = remoteActor(`${site.url}/rosters/a`, { fetch: site.fetch });
     const plain = (await handler(new Request(`${site.url}/rosters/a/watch`))).body!.getReader();
     await plain.read();
     follow(page);
     for (let count = 1; count <= 10; count += 1) {
-      if (count === 5) site.cut();
       await app.actor(List, 'a').send({ type: 'drop' });
       const context = { names: names.toSpliced(9, count) };
       await eventually(() => expect(page.getSnapshot().context).toEqual(context));
+      if (count === 5) site.cut();
       let text = '';
       while (!text.includes('data:')) text = `${Buffer.from((await plain.read()).value!)}`;
       expect(text).toContain(JSON.stringify(context));

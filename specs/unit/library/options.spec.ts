@@ -2,7 +2,6 @@
 import { assign, createMachine } from 'xstate';
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { KIND_OPTIONS } from '../../../actors/resources/index.ts';
-import { remoteActor } from '../../../browser/index.ts';
 import * as troupe from '../../../index.ts';
 import { defaultScenario } from '../../../lab/index.ts';
 import { serve } from '../../../library/actors/index.ts';
@@ -120,12 +119,6 @@ test('a wait reports an unknown option', async () => {
   await using app = await serve({ kinds: [Lamp], time: 'virtual' });
   await app.actor(Lamp, 'a').untilGone({ uid: 'a', timeout: 1 } as object);
   expect(warnings).toEqual([expect.stringContaining('untilGone: options.timeout: unknown option')]);
-});
-
-test('remoteActor warns on the console', () => {
-  const warn = jest.spyOn(console, 'warn').mockImplementation(() => {});
-  remoteActor('/actors/lamps/a', { headers: {} } as object);
-  expect(warn.mock.calls).toEqual([['remoteActor: unknown option headers; supported options: fetch']]);
 });
 
 const same = (record: unknown) => record;
