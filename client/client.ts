@@ -44,6 +44,7 @@ import type {
   EvictOptions,
   ExecOptions,
   Fact,
+  FieldValidation,
   Forward,
   ForwardOptions,
   ListOptions,
@@ -68,7 +69,8 @@ const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceV
 /**
  * A client of one cluster. Unanswered requests are retried until `requestTimeoutMs` has passed, and each is applied
  * at most once. All errors are {@link TroupeError}s: `NOT_FOUND`, `ALREADY_EXISTS`, `CONFLICT`, `INVALID`, … and
- * `UNAVAILABLE` mean that a write was not applied; `TIMEOUT` means that its outcome is unknown.
+ * `UNAVAILABLE` mean that a write was not applied; `TIMEOUT` means that its outcome is unknown. A write with an unknown
+ * field fails with `BAD_REQUEST`, unless it sets `fieldValidation`.
  *
  * @example
  * await using client = await connect({ servers: 'nats://127.0.0.1:4222', cluster: 'dev' });
@@ -83,6 +85,8 @@ export class Client implements AsyncDisposable {
   readonly raw: RawClient;
   /** The kinds that the cluster serves, custom ones included. */
   readonly kinds: Discovery;
+  /** For writes that do not set `fieldValidation`. @internal */
+  protected readonly fieldValidation: FieldValidation | undefined = 'Strict';
   readonly #streams: PodStreams;
   readonly #requester: Requester;
   readonly #shutdown = sharedAbortController();
@@ -143,7 +147,8 @@ export class Client implements AsyncDisposable {
   /** Applies a patch atomically: a JSON merge patch (RFC 7386), unless `patchType` names another format. */
   async patch(kind: string, name: string, patch: object, options: PatchOptions = {}): Promise<KubeObject> {
     const id = parseObjectId(await this.kinds.named(kind), name);
-    return (await callApi(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
+    const request = { verb: 'patch', id, body: patch, options: this.#validated(options) };
+    return (await callApi(this.#requester, request)).value as KubeObject;
   }
 
   /**
@@ -385,13 +390,22 @@ export class Client implements AsyncDisposable {
   }
 
   #write(verb: string, object: KubeObject, options: WriteOptions): Promise<Applied> {
-    return writeObject(this.#requester, this.kinds, verb, object, options);
+    return writeObject(this.#requester, this.kinds, verb, object, this.#validated(options));
+  }
+
+  #validated<Options extends WriteOptions | PatchOptions>(options: Options): Options {
+    return { ...options, fieldValidation: options.fieldValidation ?? this.fieldValidation };
   }
 }
 
-class UncheckedClient extends Client {}
+class UncheckedClient extends Client {
+  protected override readonly fieldValidation = undefined;
+}
 
-/** A {@link Client} for Troupe's own callers, which pass wider objects as options. */
+/**
+ * A {@link Client} for Troupe's own callers. They pass wider objects as options, and write back stored objects, which
+ * can have unknown fields.
+ */
 export function clientOf(options: ClientOptions): Client {
   return new UncheckedClient(options);
 }

@@ -5,7 +5,7 @@ import { waitForActor } from '../messaging/system/waiter.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
-import { atLeast, checkArgument, fields, must, ofType, tolerated } from '../schemas/options.ts';
+import { atLeast, checkArgument, fields, must, ofType } from '../schemas/options.ts';
 import type { CauseSource, LastExit } from './causes.ts';
 import type { Client } from './client.ts';
 import type { Patch } from './kind-types.ts';
@@ -17,15 +17,13 @@ import { WaitFailure } from './wait-failure.ts';
 
 type ExitSource = () => Promise<LastExit> | undefined;
 
-export const UNTIL_OPTIONS = tolerated(
-  fields<UntilOptions>({
-    withinMs: atLeast(0),
-    timeoutMs: atLeast(0),
-    expected: ofType('string'),
-    signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
-  }),
-);
-const GONE_OPTIONS = tolerated(fields({ ...UNTIL_OPTIONS.fields, uid: ofType('string') }));
+export const UNTIL_OPTIONS = fields<UntilOptions>({
+  withinMs: atLeast(0),
+  timeoutMs: atLeast(0),
+  expected: ofType('string'),
+  signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
+});
+const GONE_OPTIONS = fields({ ...UNTIL_OPTIONS.fields, uid: ofType('string') });
 
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 

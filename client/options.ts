@@ -8,7 +8,6 @@ import {
   ofType,
   type Rule,
   text,
-  tolerated,
   withMethods,
 } from '../schemas/options.ts';
 import type { Requester } from './request.ts';
@@ -35,21 +34,19 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   signal: hidden,
 };
 
-export const CLIENT_OPTIONS = tolerated(
-  fields<ClientOptions>({
-    bus: mandatory(withMethods('request', 'subscribe')),
-    clock: mandatory(withMethods('now', 'monotonic', 'after', 'sleep')),
-    random: mandatory(withMethods('next', 'below', 'uuid', 'token', 'fork')),
-    cluster: mandatory(text),
-    traceparent: ofType('function'),
-    requestTimeoutMs: atLeast(0),
-    pendingWriteMs: atLeast(0),
-    onWarning: ofType('function'),
-    onRetry: ofType('function'),
-    onRepeat: hidden,
-    onBehalfOf: hidden,
-    sender: hidden,
-    session: hidden,
-    ...SPREAD,
-  }),
-);
+export const CLIENT_OPTIONS = fields<ClientOptions>({
+  bus: mandatory(withMethods('request', 'subscribe')),
+  clock: mandatory(withMethods('now', 'monotonic', 'after', 'sleep')),
+  random: mandatory(withMethods('next', 'below', 'uuid', 'token', 'fork')),
+  cluster: mandatory(text),
+  traceparent: ofType('function'),
+  requestTimeoutMs: atLeast(0),
+  pendingWriteMs: atLeast(0),
+  onWarning: ofType('function'),
+  onRetry: ofType('function'),
+  onRepeat: hidden,
+  onBehalfOf: hidden,
+  sender: hidden,
+  session: hidden,
+  ...SPREAD,
+});

@@ -88,7 +88,7 @@ export interface WriteOptions extends RequestIdOption {
   readonly fieldManager?: string;
   /** Namespace for objects that specify none. Default `default`. */
   readonly namespace?: string;
-  /** Default `Warn`. */
+  /** Default `Strict`. */
   readonly fieldValidation?: FieldValidation;
   /** If true, validates the request and returns the result without storing it. */
   readonly dryRun?: boolean;
@@ -97,7 +97,7 @@ export interface WriteOptions extends RequestIdOption {
 export interface PatchOptions extends RequestIdOption {
   /** The name under which `managedFields` records the write. Default `troupe`. */
   readonly fieldManager?: string;
-  /** Default `Warn`; `Strict` on a handle. */
+  /** Default `Strict`. */
   readonly fieldValidation?: FieldValidation;
   readonly dryRun?: boolean;
   /** Fail with CONFLICT if the object has changed since this revision. */

@@ -11,7 +11,6 @@ import {
   anyObject,
   atLeast,
   checkArgument,
-  checkedLater,
   fields,
   hidden,
   integer,
@@ -20,8 +19,8 @@ import {
   must,
   ofType,
   type Rule,
+  target,
   text,
-  tolerated,
 } from '../schemas/options.ts';
 import { CLUSTER_OPTIONS } from './cluster-options.ts';
 import { NATS_TARGET } from './nats-target.ts';
@@ -52,8 +51,8 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   loadBalancerPool: cluster.loadBalancerPool,
   defaultStorageClass: boolean,
   hasDnsService: hidden,
-  historyRetention: checkedLater(cluster.historyRetention.expected!),
-  factRetention: checkedLater(cluster.factRetention.expected!),
+  historyRetention: cluster.historyRetention,
+  factRetention: cluster.factRetention,
   door: hidden,
   nodeEpoch: hidden,
   startingKinds: hidden,
@@ -137,6 +136,9 @@ export const NATS_OPTIONS = fields<nats.NatsOptions>({
   random: mandatory(cluster.random),
   trace: mandatory(cluster.trace),
   ...connection,
+  servers: target(
+    must(connection.servers.expected!, (urls) => typeof urls === 'string' || Array.isArray(urls)),
+  ),
   preferredServer: hidden,
   sharesSubscriptions: hidden,
   subscriptionsNeeded: hidden,
@@ -171,7 +173,7 @@ export const SERVER_OPTIONS = fields<Parameters<typeof server.startNatsServer>[0
   system: anyObject,
   cluster: anyObject,
   syncAlways: boolean,
-  leafnodePort: checkedLater('a port'),
+  leafnodePort: integer(1, 65_535),
   detached: boolean,
   maintenance: boolean,
   environment: anyObject,
@@ -182,7 +184,7 @@ export const CLOCK_OPTIONS = fields<clock.SystemClockOptions>({ background: bool
 
 function checked<Start extends (options: never) => unknown>(name: string, rule: Rule, start: Start): Start {
   const startChecked = (options: never) => {
-    checkArgument(tolerated(rule), options ?? {}, `${name}: options`);
+    checkArgument(rule, options ?? {}, `${name}: options`);
     return start(options);
   };
   return startChecked as Start;
@@ -196,7 +198,10 @@ export const startSimulatedNode = checked(
   node.startSimulatedNode,
 );
 export const simulatedDrivers = checked('simulatedDrivers', DRIVER_OPTIONS, node.simulatedDrivers);
-export const connectNats = checked('connectNats', NATS_OPTIONS, nats.connectNats);
+export const connectNats = checked('connectNats', NATS_OPTIONS, (options: nats.NatsOptions) => {
+  if (!options.connection) checkArgument(connection.servers, options.servers, 'connectNats: options.servers');
+  return nats.connectNats(options);
+});
 export const memoryNetwork = checked('memoryNetwork', NETWORK_OPTIONS, memory.memoryNetwork);
 export const startNatsServer = checked('startNatsServer', SERVER_OPTIONS, server.startNatsServer);
 export const systemClock = checked('systemClock', CLOCK_OPTIONS, clock.systemClock);

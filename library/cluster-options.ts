@@ -25,7 +25,6 @@ import type { NodeSettings } from '../daemon/node/settings/node-settings.ts';
 import { NODE_SETTINGS_OPTION, parseNodeSettings } from '../daemon/node/settings/parse.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
-import { CLUSTER_NAME_RULE, isClusterName } from '../messaging/subjects.ts';
 import { Findings } from '../schemas/findings.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import {
@@ -41,13 +40,13 @@ import {
   ofType,
   oneOf,
   refuse,
+  target,
   text,
-  tolerated,
   withMethods,
 } from '../schemas/options.ts';
 import { SERVE_OPTIONS } from './actors/options.ts';
 import type { Logger } from './logger.ts';
-import { NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
+import { checkDefaultStore, NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
 import { type NodeGroup, readNodeGroups } from './node-groups.ts';
 
 export interface ClusterOptions {
@@ -93,10 +92,11 @@ export interface ClusterOptions {
   readonly seed?: number | string;
   /**
    * Chooses the message bus and the store. `memory` needs no server and persists nothing, `embedded` starts a
-   * private nats-server in `directory`, and an object names your own servers. Default: `memory`.
+   * private nats-server in `directory`, and an object names your own servers. Default: `embedded` with `directory`,
+   * and otherwise `memory`, except under `NODE_ENV=production`.
    */
   readonly nats?: 'memory' | 'embedded' | NatsTarget;
-  /** The embedded server and containerd keep their state in this directory. It is required with either. */
+  /** The cluster stores its objects here, and containerd its state. It is required with `embedded` or `containerd`. */
   readonly directory?: string;
   /** Describes how images behave on simulated nodes. By default, a container runs until it is stopped. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
@@ -142,11 +142,11 @@ export interface ClusterOptions {
   readonly clock?: Clock;
   /** The cluster takes its random values from this source. By default, `seed` decides. */
   readonly random?: Random;
-  /** Troupe logs to this pino-compatible logger. Default: no log. */
+  /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger;
   /** Receives the log in place of `logger`. Default: none. */
   readonly trace?: Trace;
-  /** Gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
+  /** Gets each warning of the API, such as one about an unsupported field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
 }
 
@@ -181,7 +181,7 @@ const IMAGE = fields<SimulatedImage>({
   run: (value, path, findings) => typeof value === 'function' || RUN(value, path, findings),
 });
 
-const NATS_OPTIONS = tolerated(fields({ ...NATS_TARGET.fields, ...PASSED_ON }));
+const NATS_OPTIONS = fields({ ...NATS_TARGET.fields, ...PASSED_ON });
 
 function checkNodeGroups(groups: unknown, path: string): void {
   const findings = new Findings();
@@ -198,7 +198,7 @@ function checkNodeNames({ nodes, hosts = 1 }: ClusterOptions): void {
 }
 
 export const CLUSTER_OPTIONS = fields<ClusterOptions>({
-  cluster: must(CLUSTER_NAME_RULE, isClusterName),
+  cluster: SERVE_OPTIONS.fields.cluster,
   nodes: described({ expected: 'a number or an array of groups' }, (value, path, findings) =>
     Array.isArray(value) ? checkNodeGroups(value, path) : integer(0)(value, path, findings),
   ),
@@ -213,11 +213,13 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   apiOnly: ofType('boolean'),
   time: oneOf('real', 'virtual'),
   seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
-  nats: must(
-    '"memory", "embedded" or an object such as { servers }',
-    (nats) => nats === 'memory' || nats === 'embedded' || isPlainObject(nats),
+  nats: target(
+    must(
+      '"memory", "embedded" or an object such as { servers }',
+      (nats) => nats === 'memory' || nats === 'embedded' || isPlainObject(nats),
+    ),
   ),
-  directory: text,
+  directory: target(text),
   images: mapOf(
     IMAGE,
     must('a valid image name', (name) => imageReference(String(name)) !== undefined),
@@ -253,14 +255,14 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   trace: withMethods('log', 'with'),
 });
 
-/** Errors: `BAD_REQUEST`, which names the option. */
-export function checkClusterOptions(options: ClusterOptions): void {
+/** Returns the options, with the default of `nats`. Errors: `BAD_REQUEST`, which names the option. */
+export function checkedClusterOptions(options: ClusterOptions): ClusterOptions {
   checkArgument(CLUSTER_OPTIONS, options, 'options');
-  if (isPlainObject(options.nats)) checkArgument(NATS_OPTIONS, options.nats, 'startCluster: options.nats');
+  if (isPlainObject(options.nats)) checkArgument(NATS_OPTIONS, options.nats, 'options.nats');
   checkNodeNames(options);
   initialRanges(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
-  const { time, clock, seed, nats = 'memory', nodes = 1 } = options;
+  const { time, clock, seed, directory, nats = directory ? 'embedded' : 'memory', nodes = 1 } = options;
   const isReal = options.runtime === 'containerd';
   const isVirtual = time === 'virtual' || clock instanceof ManualClock;
   const conflicts: [found: unknown, option: string, reason: string][] = [
@@ -285,15 +287,24 @@ export function checkClusterOptions(options: ClusterOptions): void {
       'seed',
       'requires nats: "memory"; a restart would repeat stored UIDs',
     ],
-    [isVirtual && nats !== 'memory', 'nats', 'must be "memory" in virtual time'],
     [isVirtual && isReal, 'runtime', 'must be "simulated" in virtual time'],
-    [isReal && !options.directory, 'directory', 'is required with runtime: "containerd"'],
+    [isVirtual && directory, 'directory', 'cannot be used in virtual time'],
+    [isVirtual && nats !== 'memory', 'nats', 'must be "memory" in virtual time'],
+    [isReal && !directory, 'directory', 'is required with runtime: "containerd"'],
+    [nats === 'embedded' && !directory, 'directory', 'is required with nats: "embedded"'],
+    [
+      directory && nats !== 'embedded' && !isReal,
+      'directory',
+      'requires nats: "embedded" or runtime: "containerd"',
+    ],
     [isReal && nodes !== 1, 'nodes', 'must be 1 with runtime: "containerd"'],
     [isReal && options.images, 'images', 'requires runtime: "simulated"'],
     [!isReal && options.registryMirrors, 'registryMirrors', 'requires runtime: "containerd"'],
     [!isReal && options.nodeSettings, 'nodeSettings', 'requires runtime: "containerd"'],
   ];
   for (const [found, option, reason] of conflicts) if (found) refuse(`options.${option}`, reason);
+  if (!options.nats && !directory && !isVirtual) checkDefaultStore();
+  return { ...options, nats };
 }
 
 /** Errors: `BAD_REQUEST`, which names the setting, and `SETUP` for a file that a setting names. */

@@ -3,7 +3,6 @@ import { clientOf } from '../client/index.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { exponential, retry } from '../messaging/retry.ts';
 import { isUnanswered } from '../messaging/start-up.ts';
-import { silentTrace } from '../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 
 const RETRY_DELAY = exponential(250, 5_000);
@@ -18,7 +17,7 @@ export interface ClusterWait {
   readonly signal?: AbortSignal;
 }
 
-/** Repeats `start` while the cluster does not answer. Without a log, the wait is reported as a process warning. */
+/** Repeats `start` while the cluster does not answer. */
 export function untilClusterAnswers<T>(
   { clock, trace, withinMs, signal }: ClusterWait,
   start: (onExists: () => void) => Promise<T>,
@@ -29,8 +28,7 @@ export function untilClusterAnswers<T>(
     if (clock.monotonic() < reportAt) return;
     reportAt = clock.monotonic() + REPORT_EVERY_MS;
     const { message } = error as Error;
-    if (trace === silentTrace) process.emitWarning(`hostKinds is waiting for the cluster: ${message}`);
-    else trace.log('warn', 'still waiting for the cluster', { message });
+    trace.log('warn', 'still waiting for the cluster', { message });
   };
   const retryIf = (error: unknown) => waits && isUnanswered(error);
   return retry({ clock, delayMs: RETRY_DELAY, withinMs, retryIf, onRetry }, signal, () =>

@@ -24,7 +24,7 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
-import { type ClusterOptions, checkClusterOptions, nodeConfigOf } from './cluster-options.ts';
+import { type ClusterOptions, checkedClusterOptions, nodeConfigOf } from './cluster-options.ts';
 import { ClusterStreams, createStreams } from './cluster-streams.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { EmbeddedMember } from './embedded-member.ts';
@@ -189,7 +189,10 @@ async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Pro
  * ```
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  checkClusterOptions(options);
+  return openCluster(checkedClusterOptions(options));
+}
+
+async function openCluster(options: ClusterOptions): Promise<Cluster> {
   // The kubeconfig is written last, when the host may have adopted the store of serve().
   if (options.api) await (await import('../daemon/gateway/loopback.ts')).checkKubeconfigDirectory();
   const { cluster = 'dev', seed } = options;

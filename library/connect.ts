@@ -6,7 +6,6 @@ import type { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
-import { CLUSTER_NAME_RULE, isClusterName } from '../messaging/subjects.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import {
@@ -15,10 +14,9 @@ import {
   described,
   fields,
   hidden,
-  must,
   ofType,
+  target,
   text,
-  tolerated,
   withMethods,
 } from '../schemas/options.ts';
 import { areKinds, drainMsOf, SERVE_OPTIONS, type ServeOptions } from './actors/options.ts';
@@ -33,9 +31,9 @@ import { applicationTracing } from './tracing.ts';
 
 /** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
 export interface ConnectOptions extends NatsTarget {
-  /** Troupe logs to this pino-compatible logger. Default: no log. */
+  /** Troupe logs to this pino-compatible logger. By default, warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger;
-  /** Gets each warning of the API, such as one about an unknown field. By default, warnings are only logged. */
+  /** Gets each warning of the API, such as one about an unsupported field. By default, warnings are only logged. */
   readonly onWarning?: (warning: string) => void;
   /**
    * The client reads its settings from this `context.json`, which `troupe up --directory` writes. By default, unless
@@ -54,7 +52,7 @@ export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'dr
    * actors back at once. Default: a random name.
    */
   readonly name?: string;
-  /** Receives the log. Default: none. */
+  /** Receives the log in place of `logger`. Default: none. */
   readonly trace?: Trace;
   /**
    * The call waits this long for NATS, and for the cluster to be created and to answer. It can be `Infinity`. By
@@ -64,8 +62,8 @@ export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'dr
 }
 
 const CONNECTION = fields<ConnectOptions>({
-  cluster: must(CLUSTER_NAME_RULE, isClusterName),
-  contextFile: text,
+  cluster: SERVE_OPTIONS.fields.cluster,
+  contextFile: target(text),
   logger: withMethods('debug', 'info', 'warn', 'error'),
   onWarning: ofType('function'),
   ...NATS_TARGET.fields,
@@ -73,32 +71,29 @@ const CONNECTION = fields<ConnectOptions>({
 
 const UNLISTED = {
   ...PASSED_ON,
-  nats: described(hidden, (value, path, findings) =>
-    findings.invalid(
-      path,
-      value,
-      'is ignored, so another server may be used; pass servers, context or connection',
+  nats: target(
+    described(hidden, (value, path, findings) =>
+      findings.invalid(path, value, 'unknown option; pass servers, context or connection directly'),
     ),
   ),
 };
 
-export const CONNECT_OPTIONS = tolerated(fields({ ...CONNECTION, ...UNLISTED, trace: hidden }));
+export const CONNECT_OPTIONS = fields({ ...CONNECTION, ...UNLISTED, trace: hidden });
 
-export const HOST_KINDS_OPTIONS = tolerated(
-  fields<HostKindsOptions>({
-    definitions: SERVE_OPTIONS.fields.kinds,
-    name: text,
-    drain: SERVE_OPTIONS.fields.drain,
-    onError: SERVE_OPTIONS.fields.onError,
-    withinMs: checkedLater('a number that is not negative'),
-    trace: withMethods('log', 'with'),
-    ...CONNECTION,
-    ...UNLISTED,
-  }),
-);
+export const HOST_KINDS_OPTIONS = fields<HostKindsOptions>({
+  definitions: SERVE_OPTIONS.fields.kinds,
+  name: text,
+  drain: SERVE_OPTIONS.fields.drain,
+  onError: SERVE_OPTIONS.fields.onError,
+  withinMs: checkedLater('a number that is not negative'),
+  trace: withMethods('log', 'with'),
+  ...CONNECTION,
+  ...UNLISTED,
+});
 
 /**
- * Connects to a running cluster over NATS. Errors: `UNAVAILABLE` when no server answers, `UNAUTHORIZED`.
+ * Connects to a running cluster over NATS. Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` when
+ * no server answers; `UNAUTHORIZED`.
  *
  * @example
  * ```ts
@@ -125,7 +120,7 @@ export async function connect(options: ConnectOptions = {}): Promise<DashboardCl
  * @example
  * ```ts
  * await using cluster = await hostKinds({ definitions: [Order] });
- * await cluster.actor(Order, 'default/first').apply({ cents: 1200, payWithinSeconds: 900 });
+ * await cluster.actor(Order, 'first').apply({ cents: 1200, payWithinSeconds: 900 });
  * ```
  */
 export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Promise<DashboardClient> {
@@ -140,10 +135,10 @@ export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Pro
 }
 
 async function connectAndJoin(
-  { definitions, name: given, drain, onError, ...target }: HostKindsOptions,
+  { definitions, name: given, drain, onError, ...options }: HostKindsOptions,
   onExists: () => void,
 ): Promise<DashboardClient> {
-  const { world, cluster, onWarning, close, credential } = await open(target);
+  const { world, cluster, onWarning, close, credential } = await open(options);
   try {
     if (credential || (await findObjects(world.store, cluster))) onExists();
     if (!credential) {
@@ -202,8 +197,8 @@ async function dial(
   const { servers, context, connection } = given;
   const isExplicit = (servers || context || connection) && !contextFile;
   const local = isExplicit ? undefined : await chooseContext({ cluster, contextFile, context }, process.env);
-  const target = await resolveTarget(given, local);
-  return { ...(await connectNats({ ...target, ...ports })), cluster: target.cluster };
+  const resolved = await resolveTarget(given, local);
+  return { ...(await connectNats({ ...resolved, ...ports })), cluster: resolved.cluster };
 }
 
 class ConnectedClient extends DashboardClient {

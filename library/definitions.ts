@@ -12,7 +12,6 @@ import {
   mapOf,
   ofType,
   type Rule,
-  tolerated,
   withMethods,
 } from '../schemas/options.ts';
 
@@ -80,9 +79,7 @@ export const SCHEMA_KIND_OPTIONS = fields<SchemaOptions>({
 
 /** The low-level form of a definition, which every host of the cluster must be given. Prefer `defineKind`. */
 export function defineActor(definition: kernel.ActorDefinition): kernel.ActorDefinition {
-  const rule =
-    typeof definition?.kind === 'object' && definition.kind ? tolerated(ACTOR_OPTIONS) : ACTOR_OPTIONS;
-  checkDefinition(rule, definition, definition?.kind?.kind ?? 'defineActor');
+  checkDefinition(ACTOR_OPTIONS, definition, definition?.kind?.kind ?? 'defineActor');
   return kernel.defineActor(definition);
 }
 
@@ -95,6 +92,6 @@ export function defineActor(definition: kernel.ActorDefinition): kernel.ActorDef
  */
 export const defineKind = ((options: SchemaOptions) => {
   if (options?.schema?.plural !== undefined)
-    checkDefinition(tolerated(SCHEMA_KIND_OPTIONS), options, options.schema.kind);
+    checkDefinition(SCHEMA_KIND_OPTIONS, options, options.schema.kind);
   return kernel.defineKind(options);
 }) as typeof kernel.defineKind;

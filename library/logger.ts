@@ -1,7 +1,9 @@
 // Adapts a pino-compatible logger to the Trace port.
 import type { Trace, TraceLevel } from '../messaging/ports.ts';
-import { silentTrace } from '../messaging/system/index.ts';
+import { systemClock } from '../messaging/system/index.ts';
+import { standardErrorTrace } from '../messaging/system/standard-error.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { FoldedLog } from './actors/folded-log.ts';
 
 /** The part of pino's interface that Troupe uses. `console` also fits. */
 export type Logger = Record<TraceLevel, (fields: object, message: string) => void>;
@@ -10,11 +12,17 @@ const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 
 /** Errors: `BAD_REQUEST`. */
 export function traceOf({ logger, trace }: { readonly logger?: Logger; readonly trace?: Trace }): Trace {
-  if (logger === undefined) return trace ? guarded(trace) : silentTrace;
+  if (logger === undefined) return trace ? guarded(trace) : defaultTrace();
   if (trace) throw new TroupeError('BAD_REQUEST', 'logger and trace cannot be used together');
   if (LEVELS.some((level) => typeof logger?.[level] !== 'function'))
     throw new TroupeError('BAD_REQUEST', `logger must have the methods ${LEVELS.join(', ')}`);
   return guarded(loggerTrace(logger, {}));
+}
+
+/** Its timers keep no process alive, and are no part of a run in virtual time. */
+function defaultTrace(): Trace {
+  const clock = systemClock({ background: true });
+  return new FoldedLog(standardErrorTrace(clock), clock).with({});
 }
 
 /** Troupe logs from timers and between commits, where an exception would end the process or the work. */

@@ -3,7 +3,7 @@ import { loadNatsContext, type NatsContext } from '../daemon/nats-context.ts';
 import type { NatsOptions } from '../messaging/nats/index.ts';
 import { mergeSettings, type NatsSettings, readCaFile } from '../messaging/nats/settings.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { fields, hidden, must, ofType, tolerated, withMethods } from '../schemas/options.ts';
+import { fields, hidden, must, ofType, refuse, target, withMethods } from '../schemas/options.ts';
 
 /** How to reach NATS: by `servers`, by `context` or over an existing `connection`. */
 export interface NatsTarget extends NatsSettings {
@@ -20,14 +20,17 @@ export interface NatsTarget extends NatsSettings {
   readonly caFile?: string;
 }
 
-const string = tolerated(ofType('string'));
+const string = ofType('string');
+
+export function areUrls(urls: unknown): boolean {
+  const all = [urls].flat();
+  return all.length > 0 && all.every((url) => typeof url === 'string' && url.trim() !== '');
+}
 
 export const NATS_TARGET = fields<NatsTarget>({
-  servers: tolerated(
-    must('a URL or an array of URLs', (urls) => [urls].flat().every((url) => typeof url === 'string')),
-  ),
-  context: string,
-  connection: tolerated(withMethods('publish', 'subscribe')),
+  servers: target(must('a URL or an array of URLs', areUrls)),
+  context: target(string),
+  connection: target(withMethods('publish', 'subscribe')),
   caFile: string,
   user: string,
   token: string,
@@ -37,9 +40,9 @@ export const NATS_TARGET = fields<NatsTarget>({
   ca: string,
   certFile: string,
   keyFile: string,
-  tlsFirst: tolerated(ofType('boolean')),
-  jsDomain: string,
-  jsApiPrefix: string,
+  tlsFirst: ofType('boolean'),
+  jsDomain: target(string),
+  jsApiPrefix: target(string),
   inboxPrefix: string,
 });
 
@@ -54,18 +57,25 @@ export const PASSED_ON = {
   syncAlways: hidden,
 };
 
+/** Refuses the default store in production, where nobody expects state to end with the process. */
+export function checkDefaultStore(): void {
+  if (process.env.NODE_ENV !== 'production') return;
+  const reason = 'is required under NODE_ENV=production, unless directory is set';
+  refuse('options.nats', `${reason}; to keep all state in memory, pass nats: "memory"`);
+}
+
 type ResolvedTarget = NatsSettings &
   Pick<NatsOptions, 'servers' | 'connection'> & { readonly cluster?: string };
 
 /** `defaults` apply if the target names no context. Errors: `SETUP`. */
-export async function resolveTarget(target: NatsTarget, defaults?: NatsContext): Promise<ResolvedTarget> {
-  const { context, caFile, ...options } = target;
-  if (target.ca !== undefined && caFile !== undefined)
+export async function resolveTarget(given: NatsTarget, defaults?: NatsContext): Promise<ResolvedTarget> {
+  const { context, caFile, ...options } = given;
+  if (given.ca !== undefined && caFile !== undefined)
     throw new TroupeError('SETUP', 'ca and caFile cannot be used together');
   const base = context === undefined ? defaults : await loadNatsContext(context, process.env);
-  const servers = target.servers ?? base?.server.split(',');
-  if (servers === undefined && !target.connection)
+  const servers = given.servers ?? base?.server.split(',');
+  if (servers === undefined && !given.connection)
     throw new TroupeError('SETUP', 'the NATS options need servers, context or connection');
-  const settings = mergeSettings(base ?? {}, { ...target, ca: target.ca ?? readCaFile(caFile) });
+  const settings = mergeSettings(base ?? {}, { ...given, ca: given.ca ?? readCaFile(caFile) });
   return { ...options, ...settings, servers: servers ?? [], cluster: base?.cluster };
 }

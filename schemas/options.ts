@@ -13,6 +13,8 @@ export interface RuleDescription {
   /** Completes "must be". */
   readonly expected?: string;
   readonly isRequired?: boolean;
+  /** The option may be absent, but not undefined. */
+  readonly isTarget?: boolean;
   /** Accepted, but listed nowhere. */
   readonly isHidden?: boolean;
   /** The options of the object, or of each item if `itemPath` is set. */
@@ -63,7 +65,10 @@ export function closedObject<T>(knownFields: Fields, nameOf = (key: string) => k
   };
 }
 
-/** An options argument. A field is optional unless it is `mandatory`, and one that is undefined counts as absent. */
+/**
+ * An options argument. A field is optional unless it is `mandatory`. One that is undefined counts as absent, unless it
+ * is a `target`.
+ */
 export function fields<T>(rules: Record<keyof T, Rule>): Table<T> {
   const entries = Object.entries<Rule>(rules);
   const names = entries.filter(([, rule]) => !rule.isHidden).map(([name]) => name);
@@ -72,8 +77,11 @@ export function fields<T>(rules: Record<keyof T, Rule>): Table<T> {
       return findings.wrongType(path, value, `must be an object with the fields ${names.join(', ')}`);
     const given = Object.keys(value).filter((name) => value[name] !== undefined);
     for (const name of given) if (!Object.hasOwn(rules, name)) findings.unsupportedField(path, name, names);
-    for (const [name, rule] of entries)
-      if (given.includes(name)) rule(value[name], child(path, name), findings);
+    for (const [name, rule] of entries) {
+      if (rule.isTarget && name in value && (value[name] ?? '') === '')
+        findings.invalid(child(path, name), value[name], unset(value[name]));
+      else if (given.includes(name)) rule(value[name], child(path, name), findings);
+    }
     for (const [name, { isRequired, expected }] of entries)
       if (isRequired && value[name] === undefined)
         findings.required(child(path, name), `must be ${expected}`);
@@ -85,16 +93,17 @@ export function fields<T>(rules: Record<keyof T, Rule>): Table<T> {
 export const mandatory = (rule: Rule): Rule =>
   described({ ...rule, isRequired: true }, (...args) => rule(...args));
 
+/** An option that chooses a store or a cluster. A variable that is not set must not select the default one. */
+export const target = (rule: Rule): Rule =>
+  described({ ...rule, isTarget: true }, (...args) => rule(...args));
+
+const unset = (value: unknown) =>
+  `is ${value === '' ? 'empty' : value}; if it comes from an environment variable, set that variable`;
+
 /** A value that the code which uses it checks. */
 export const checkedLater = (expected: string): Rule => described({ expected }, (value) => value);
 
 export const hidden: Rule = described({ isHidden: true }, (value) => value);
-
-/** Warns instead of failing. For what a release has accepted, because a program that passes it must keep working. */
-export const tolerated = (rule: Rule): Rule =>
-  described(rule, (value, path, findings) =>
-    rule(value, path, findings instanceof OptionFindings ? findings.asWarnings() : findings),
-  );
 
 /** Applies `rule` only to some values, and accepts the others. */
 export const when = (applies: (value: unknown) => boolean, rule: Rule): Rule =>
@@ -246,10 +255,6 @@ class OptionFindings extends Findings {
     super();
     this.wording = wording;
     this.report = report;
-  }
-
-  asWarnings(): Findings {
-    return new OptionFindings(this.wording, warnOnce);
   }
 
   override invalid(path: string, _value: unknown, detail: string): void {

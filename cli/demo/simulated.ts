@@ -7,6 +7,7 @@ import type { Mount } from '../../actors/node/ports/runtime.ts';
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import type { SimulatedComputer } from '../../library/simulated-node.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
+import { silentTrace } from '../../messaging/system/index.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { nameOf, readyAddresses, WEB_ROOT } from './application.ts';
 import { check, type DemoCluster, type DemoOptions } from './context.ts';
@@ -24,7 +25,7 @@ export async function simulatedDemo(options: DemoOptions): Promise<void> {
   print("  left out:   nginx's page, and packet rules: the demo takes a request's target from the Endpoints");
   // The clock starts in the past, so that it is about right after the demo has skipped ahead.
   const virtual = new ManualClock(clock.now() - NODE_LOSS_MS);
-  const settings = { cluster: 'demo', nodes: 3, defaultStorageClass: true };
+  const settings = { cluster: 'demo', nodes: 3, defaultStorageClass: true, trace: silentTrace };
   await using cluster = await startCluster({ ...settings, clock: virtual, api: true });
   await runDemoSteps({ ...options, ...simulatedCluster(cluster) });
   if (!keep) return printNextSteps(options, 'simulation');

@@ -1,4 +1,5 @@
 // `troupe lab run`: runs one seed of a scenario on the lab that is up, or on a temporary one.
+
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
@@ -23,6 +24,7 @@ import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
 import { usedLabImages } from '../../lab/machines/used-images.ts';
 import { singleRunReport, strictReport } from '../../lab/reports/build.ts';
 import { appliedObjects } from '../../lab/scenarios/scenario.ts';
+import { silentTrace } from '../../messaging/system/index.ts';
 import { UsageError } from '../errors.ts';
 import { printableLine } from '../print/printable.ts';
 import type { Session } from '../session.ts';
@@ -106,9 +108,9 @@ async function runInLab(
   else await startLab(plan, images, { clock, progress, signal });
   await using world = await MachineWorld.open(plan, leases, clock, signal);
   const library = (): typeof import('../../library/connect.ts') => requireOwn('troupe');
-  const contextFile = labPaths(plan.directory).context;
+  const target = { contextFile: labPaths(plan.directory).context, trace: silentTrace };
   await using _kinds =
-    definitions.length > 0 ? await library().hostKinds({ definitions, contextFile }) : undefined;
+    definitions.length > 0 ? await library().hostKinds({ definitions, ...target }) : undefined;
   let step = progress.step('waiting for the manifests to settle');
   const stopPullWarnings = onFailedPull(world, (image) =>
     progress.log(

@@ -5,7 +5,7 @@
 // longer, but does not shorten the time that the operator gets.
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
-import { systemClock } from '../../messaging/system/index.ts';
+import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
@@ -65,7 +65,8 @@ export class OperatorRun {
   async start(name: string): Promise<void> {
     const { cluster: options, seed, manifests = [] } = this.#settings;
     const clock = new ManualClock(systemClock().now());
-    this.#cluster = await startCluster({ ...options, api: true, clock, seed: `${seed}/${name}` });
+    const own = { api: true, clock, seed: `${seed}/${name}`, trace: silentTrace };
+    this.#cluster = await startCluster({ ...options, ...own });
     const { view } = this.#cluster.hosts[0]!.kernel;
     const record = (key: string): void => {
       const object = view.get(key as Parameters<typeof view.get>[0])?.record.object;

@@ -17,7 +17,6 @@ import {
   oneOf,
   optional,
   required,
-  tolerated,
 } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText } from '../../schemas/scalars.ts';
@@ -66,13 +65,11 @@ export interface ScenarioOptions {
   readonly profile?: ProfileName;
 }
 
-export const SCENARIO_OPTIONS = tolerated(
-  fields<ScenarioOptions>({
-    readFile: ofType('function'),
-    nodes: arrayOf(anyObject),
-    profile: ofType('string'),
-  }),
-);
+export const SCENARIO_OPTIONS = fields<ScenarioOptions>({
+  readFile: ofType('function'),
+  nodes: arrayOf(anyObject),
+  profile: ofType('string'),
+});
 
 const labels = optional(map(anyText).read);
 

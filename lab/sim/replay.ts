@@ -1,5 +1,5 @@
 // Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the faults that it needs.
-import { checkArgument, described, fields, hidden, refuse, tolerated } from '../../schemas/options.ts';
+import { checkArgument, described, fields, hidden, refuse } from '../../schemas/options.ts';
 import type { ReplayFile, SimResult } from '../engine/result.ts';
 import { isSameFailure } from '../engine/summary.ts';
 import { execute, runSeed, SEED_OPTIONS, type SeedOptions } from './run.ts';
@@ -7,10 +7,8 @@ import type { UserCode } from './user-code.ts';
 
 export type ReplayOptions = UserCode & Pick<SeedOptions, 'record'>;
 
-const fromFile = tolerated(
-  described(hidden, (value, path, findings) =>
-    findings.invalid(path, value, 'is ignored, because the file has it'),
-  ),
+const fromFile = described(hidden, (value, path, findings) =>
+  findings.invalid(path, value, 'cannot be set, because the file has it'),
 );
 
 export const REPLAY_OPTIONS = fields<SeedOptions>({

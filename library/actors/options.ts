@@ -17,15 +17,16 @@ import {
   ofType,
   oneOf,
   refuse,
+  target,
   text,
   withMethods,
 } from '../../schemas/options.ts';
 import { parseDuration } from '../../schemas/time.ts';
 import type { Logger } from '../logger.ts';
-import { NATS_TARGET, type NatsTarget } from '../nats-target.ts';
+import { areUrls, checkDefaultStore, NATS_TARGET, type NatsTarget } from '../nats-target.ts';
 
 type Connection = NonNullable<NatsTarget['connection']>;
-/** Options often come from `process.env`, so they accept undefined under `exactOptionalPropertyTypes` too. */
+/** Options often come from `process.env`, so their types accept undefined. An unset store is refused at the start. */
 type ConnectionOptions = { readonly [Name in keyof NatsTarget]?: NatsTarget[Name] | undefined };
 
 const LIMITS = {
@@ -47,8 +48,8 @@ export interface ServeOptions {
   readonly kinds: readonly ActorDefinition[];
   /**
    * The actors are stored on these NATS servers. Pass one or more URLs, connection options, or your own connection from
-   * `@nats-io/transport-node` 3, which Troupe leaves open. By default, unless you set `directory`, the actors are in
-   * memory and end with the process.
+   * `@nats-io/transport-node` 3, which Troupe leaves open. With `memory`, the actors end with the process. That is the
+   * default without `directory`, except under `NODE_ENV=production`.
    */
   readonly nats?: string | readonly string[] | ConnectionOptions | Connection | undefined;
   /**
@@ -129,15 +130,17 @@ export interface ConnectAppOptions
 
 export const areKinds = (all: unknown): boolean =>
   Array.isArray(all) && all.length > 0 && all.every((one) => one?.crd);
-const isUrl = (url: unknown) => typeof url === 'string' && url !== '';
 
 export const SERVE_OPTIONS = fields<ServeOptions>({
   kinds: mandatory(must('an array of one or more results of defineKind', areKinds)),
-  nats: must('a URL, an array of URLs, options such as { servers }, or a NATS connection', (nats) =>
-    Array.isArray(nats) ? nats.length > 0 && nats.every(isUrl) : isUrl(nats) || isPlainObject(nats),
+  nats: target(
+    must(
+      'a URL, an array of URLs, options such as { servers }, or a NATS connection',
+      (nats) => areUrls(nats) || isPlainObject(nats),
+    ),
   ),
-  directory: must('the path of a directory', (path) => typeof path === 'string' && path !== ''),
-  cluster: must(CLUSTER_NAME_RULE, isClusterName),
+  directory: target(must('the path of a directory', (path) => typeof path === 'string')),
+  cluster: target(must(CLUSTER_NAME_RULE, isClusterName)),
   name: text,
   streams: mapOf(must('an array of subjects', Array.isArray)),
   logger: withMethods('debug', 'info', 'warn', 'error'),
@@ -172,8 +175,8 @@ export function limitsOf({ limits = {} }: ServeOptions): LimitOverrides {
   return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
 }
 
-/** Errors: `BAD_REQUEST`, which names the option. */
-export function checkServeOptions(options: ServeOptions): void {
+/** Returns the options, without `nats` if that is `memory`. Errors: `BAD_REQUEST`, which names the option. */
+export function checkedServeOptions(options: ServeOptions): ServeOptions {
   checkArgument(SERVE_OPTIONS, options, 'options');
   const { heartbeatMs, selfFenceMs, leaseMs } = resolveLimits(limitsOf(options));
   if (heartbeatMs >= selfFenceMs || selfFenceMs >= leaseMs) {
@@ -182,13 +185,17 @@ export function checkServeOptions(options: ServeOptions): void {
   }
   if (options.hotReload && (options.time === 'virtual' || options.seed !== undefined))
     refuse('options.hotReload', 'cannot be used in virtual time or with a seed');
-  if (!isDurable(options)) return;
-  const { nats, directory, replicas = 1 } = options;
-  if (nats !== undefined && directory !== undefined)
-    refuse(
-      'options.directory',
-      'cannot be used with nats: pass only one, as in nats ? { nats } : { directory }',
-    );
+  const { nats, ...others } = options;
+  if (nats !== undefined && options.directory !== undefined)
+    refuse('options.directory', 'cannot be used with nats: pass only one');
+  if (nats === 'memory') return others;
+  if (isDurable(options)) checkDurableStore(options);
+  else if (options.time !== 'virtual') checkDefaultStore();
+  return options;
+}
+
+function checkDurableStore(options: ServeOptions): void {
+  const { nats, replicas = 1 } = options;
   if (nats !== undefined) checkArgument(NATS_TARGET, natsTargetOf(nats), 'options.nats');
   else if (replicas > 1) refuse('options.replicas', 'must be 1 with directory, which has one server');
   const store = nats === undefined ? 'directory' : 'nats';

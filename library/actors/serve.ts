@@ -10,7 +10,7 @@ import { openApp, type StartTier } from './open-app.ts';
 import {
   CONNECT_APP_OPTIONS,
   type ConnectAppOptions,
-  checkServeOptions,
+  checkedServeOptions,
   drainMsOf,
   isDurable,
   limitsOf,
@@ -35,10 +35,11 @@ import { WebTier } from './web-tier.ts';
  * ```
  */
 export async function serve(options: ServeOptions): Promise<App> {
+  const checked = checkedServeOptions(options);
   const inStartContext = currentContext();
-  return open('serve', options, (given) => {
-    const start = () => startReplica(options, { ...given, world: { ...given.world, inStartContext } });
-    return options.nats === undefined ? start() : withinAccount(given.world, { ...options, ...given }, start);
+  return open('serve', checked, (given) => {
+    const start = () => startReplica(checked, { ...given, world: { ...given.world, inStartContext } });
+    return checked.nats === undefined ? start() : withinAccount(given.world, { ...checked, ...given }, start);
   });
 }
 
@@ -63,11 +64,11 @@ export async function serve(options: ServeOptions): Promise<App> {
 export async function connectApp(options: ConnectAppOptions): Promise<App> {
   checkArgument(CONNECT_APP_OPTIONS, options, 'options');
   if (!isDurable(options)) refuse('options.nats', 'is required, unless directory is set');
-  return open('connectApp', options, async (given) => new WebTier(given));
+  if (options.nats === 'memory') refuse('options.nats', 'cannot be "memory", which no replica could reach');
+  return open('connectApp', checkedServeOptions(options), async (given) => new WebTier(given));
 }
 
 function open(caller: string, options: ServeOptions, start: StartTier): Promise<App> {
-  checkServeOptions(options);
   return detached(() => (options.hotReload ? reloadApp(caller, options, start) : openApp(options, start)));
 }
 
@@ -75,10 +76,7 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
   const { streams, replicas, historyRetention, factRetention } = options;
   const { store, trace } = given.world;
   const isStoreExternal = isDurable(options);
-  if (!isStoreExternal && options.time !== 'virtual' && process.env.NODE_ENV === 'production')
-    trace.log('warn', 'the option nats is undefined, so the actors are in memory and end with this process');
-  if (!isStoreExternal && factRetention)
-    trace.log('warn', 'factRetention has no effect without the option nats');
+  if (!isStoreExternal && factRetention) trace.log('warn', 'factRetention has no effect in memory');
   if (streams) await createStreams(jetStreamOf(store), streams, replicas);
   const onNats = isStoreExternal && { replicas, factRetention };
   return Replica.start({

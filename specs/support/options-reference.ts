@@ -6,10 +6,7 @@ import { join } from 'node:path';
 import { RETRY_OPTIONS } from '../../actors/machines/invocations/retry.ts';
 import { ASK_INPUT } from '../../actors/machines/outbox/ask-actor.ts';
 import { PUBLISH_OPTIONS } from '../../actors/machines/outbox/targets.ts';
-import {
-  RENAME_INVOKES_OPTIONS,
-  RENAME_TIMERS_OPTIONS,
-} from '../../actors/machines/upgrades/rename-invokes.ts';
+import { RENAME_INVOKES_OPTIONS } from '../../actors/machines/upgrades/rename-invokes.ts';
 import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS, REMOTE_LOG_OPTIONS } from '../../browser/options.ts';
@@ -54,9 +51,11 @@ This page lists the options of each function, with their defaults. An option who
 API](subjects.md).
 
 An invalid or unknown option fails with an error that names it. The code is \`INVALID\` in the definition of a kind, and
-\`BAD_REQUEST\` elsewhere. If an earlier release accepted that option, the call continues as it did then, so that your
-program keeps working. It emits one process warning with the code \`TROUPE_OPTION\`, or in a browser a warning on the
-console.
+\`BAD_REQUEST\` elsewhere.
+
+An option that is \`undefined\` counts as absent, unless it chooses a store or a cluster. \`nats\`, \`directory\`, \`cluster\`,
+\`servers\`, \`context\`, \`contextFile\`, \`connection\`, \`jsDomain\` and \`jsApiPrefix\` must have a value if they are present, so that
+an unset environment variable never selects the default.
 `;
 
 interface Section {
@@ -126,7 +125,7 @@ const SECTIONS: readonly Section[] = [
   },
   {
     title: 'renameTimers',
-    table: RENAME_TIMERS_OPTIONS,
+    table: RENAME_INVOKES_OPTIONS,
     types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
   },
   {

@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => mirror.stop());
 beforeEach(async () => {
   directory = await mkdtemp('/tmp/troupe-spec-');
-  options = { runtime: 'containerd', directory, registryMirrors: { _default: mirror.url } };
+  options = { runtime: 'containerd', nats: 'memory', directory, registryMirrors: { _default: mirror.url } };
 });
 afterEach(async () => {
   const { code } = await troupe(['down', '--volumes', '--yes', '--directory', directory]);

@@ -22,7 +22,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 test('a cluster on an embedded server keeps its objects after it is closed and restarted', async () => {
   {
-    await using cluster = await startCluster({ nats: 'embedded', directory });
+    await using cluster = await startCluster({ directory });
     await cluster.apply(WEB);
     await cluster.pod('default/web').until((pod) => pod.status?.phase === 'Running', waitLimit(45_000));
   }

@@ -91,10 +91,10 @@ test(
     import { startCluster } from '${resolve('dist/index.js')}';
     createSocket('udp4').bind(53).unref();
     const registryMirrors = { _default: '${MIRROR}' };
-    const cluster = await startCluster({ runtime: 'containerd', directory: 'disk/s', registryMirrors });
+    const cluster = await startCluster({ runtime: 'containerd', nats: 'memory', directory: 'disk/s', registryMirrors });
     await cluster.close();`;
     const output = await machine.run(`cat > program.mjs; ${NODE} program.mjs 2>&1`, program);
-    expect(output.match(/(?<=\[TROUPE_MACHINE\] TroupeWarning: )\w+/g)).toEqual(['eviction', 'dns']);
+    expect(output.match(/(?<="level":"warn","message":")\w+(?=:)/g)).toEqual(['eviction', 'dns']);
   },
   TIMEOUT_MS,
 );

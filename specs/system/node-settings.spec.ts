@@ -53,7 +53,13 @@ afterEach(async () => {
 });
 
 const start = (nodeSettings: NodeSettings) =>
-  startCluster({ runtime: 'containerd', directory, registryMirrors: { _default: mirror.url }, nodeSettings });
+  startCluster({
+    runtime: 'containerd',
+    nats: 'memory',
+    directory,
+    registryMirrors: { _default: mirror.url },
+    nodeSettings,
+  });
 
 async function output(cluster: Cluster, name: string, script: string, spec: object = {}): Promise<string> {
   await cluster.apply(busybox(name, ['sh', '-c', script], { restartPolicy: 'Never', ...spec }));

@@ -16,8 +16,7 @@ import {
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { isPlainObject } from '../../../schemas/json.ts';
-import { checkDefinition, fields, limit, must, ofType, tolerated } from '../../../schemas/options.ts';
+import { checkDefinition, fields, limit, must, ofType } from '../../../schemas/options.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import type { Implementations } from '../xstate/internals.ts';
 import { ATTEMPT, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
@@ -134,7 +133,7 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   logic: Logic,
   policy: RetryPolicy = {},
 ): Logic {
-  checkDefinition(isPlainObject(policy) ? RETRY_OPTIONS : tolerated(RETRY_OPTIONS), policy, 'withRetry');
+  checkDefinition(RETRY_OPTIONS, policy, 'withRetry');
   const { attempts = 3, timeoutMs, retryIf: mayRetry = () => true } = policy;
   const retryIf = (error: unknown) =>
     !(hasCode(error, 'CONFLICT') && error.details.cancelled) && mayRetry(error);

@@ -1,7 +1,7 @@
 // The record upgrades that say which `invoke` or timer continues a former one.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import { checkDefinition, fields, text, tolerated } from '../../../schemas/options.ts';
+import { checkDefinition, fields, text } from '../../../schemas/options.ts';
 import type { ActorRecord, RecordUpgrade, StoredChild, StoredSnapshot } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { invokeKey } from '../xstate/declarations.ts';
@@ -18,8 +18,7 @@ interface RenameInvokesOptions {
   readonly state?: string;
 }
 
-export const RENAME_TIMERS_OPTIONS = fields<RenameInvokesOptions>({ actor: text, state: text });
-export const RENAME_INVOKES_OPTIONS = tolerated(RENAME_TIMERS_OPTIONS);
+export const RENAME_INVOKES_OPTIONS = fields<RenameInvokesOptions>({ actor: text, state: text });
 
 /**
  * `ids` has the new ID of an invoke by its former ID. It keeps its idempotency key, or is stopped if no invoke has the
@@ -52,7 +51,7 @@ export function renameTimers(
   ids: Readonly<Record<string, string>>,
   options: RenameInvokesOptions = {},
 ): RecordUpgrade {
-  checkDefinition(RENAME_TIMERS_OPTIONS, options, 'renameTimers');
+  checkDefinition(RENAME_INVOKES_OPTIONS, options, 'renameTimers');
   const [up, down] = bothWays(ids, 'renameTimers: each timer needs a new ID of its own');
   const other = [...up.keys()].find((id) => !id.startsWith(AFTER));
   if (other !== undefined)

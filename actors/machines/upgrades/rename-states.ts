@@ -1,14 +1,6 @@
 // The record upgrade for a machine whose states were renamed, moved, merged or split.
 
-import {
-  anyObject,
-  arrayOf,
-  checkDefinition,
-  fields,
-  mandatory,
-  text,
-  tolerated,
-} from '../../../schemas/options.ts';
+import { anyObject, arrayOf, checkDefinition, fields, mandatory, text } from '../../../schemas/options.ts';
 import {
   type ActorRecord,
   type RecordUpgrade,
@@ -37,14 +29,12 @@ interface Renaming<Context> {
   readonly actor?: string;
 }
 
-export const RENAME_STATES_OPTIONS = tolerated(
-  fields<Renaming<unknown>>({
-    up: mandatory(anyObject),
-    down: mandatory(anyObject),
-    added: arrayOf(text),
-    actor: text,
-  }),
-);
+export const RENAME_STATES_OPTIONS = fields<Renaming<unknown>>({
+  up: mandatory(anyObject),
+  down: mandatory(anyObject),
+  added: arrayOf(text),
+  actor: text,
+});
 
 type Path = readonly string[];
 

@@ -121,11 +121,6 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly resolver?: Partial<Resolver>;
 }
 
-export const REQUIRED_OPTIONS =
-  'world cluster node shards runtime files volumes storage capacity addresses'.split(
-    ' ',
-  ) as (keyof AgentOptions)[];
-
 export interface AgentPod {
   readonly uid: string;
   readonly namespace: string;

@@ -10,7 +10,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/cgroups/memory-cgroups.ts';
 import type { MetricsServer, PodMeter } from '../ports/metrics.ts';
 import type { Agent, ManagedAgent } from './agent-handle.ts';
-import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
+import type { AgentOptions, AgentPod } from './agent-options.ts';
 import { AgentClient } from './api/agent-client.ts';
 import { createFactPublisher } from './api/fact-publisher.ts';
 import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
@@ -65,8 +65,6 @@ export type { AgentOptions, AgentPod } from './agent-options.ts';
  * ```
  */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
-  const missing = REQUIRED_OPTIONS.filter((name) => options?.[name] === undefined);
-  if (missing.length > 0) throw new TypeError(`startAgent: missing options: ${missing.join(', ')}`);
   return startManagedAgent(upgradeOptions(options));
 }
 

@@ -17,7 +17,6 @@ import {
   ofType,
   oneOf,
   type Rule,
-  tolerated,
   when,
 } from '../../../schemas/options.ts';
 import type { PresenceEvents, StreamSubscription } from '../../machines/index.ts';
@@ -40,7 +39,7 @@ const related = must(
   (kind) => typeof kind === 'string' || isPlainObject(kind),
 );
 const perActor = checkedLater('a constant, or a function of the state');
-const byName = (rule: Rule) => nullable(both(tolerated(anyObject), eachValue(rule)));
+const byName = (rule: Rule) => nullable(both(anyObject, eachValue(rule)));
 
 /** For a rule whose error has a text of its own. */
 const worded = (expected: string, isValid: (value: unknown) => boolean, detail: string) =>
@@ -53,26 +52,12 @@ const codec = worded(
 );
 const hook = worded('a function', isFunction, 'is invalid: hooks must be functions');
 
-/** An object whose faults are warnings, except those of one field without which the kind cannot run. */
-const needing = (field: string, rule: Rule, table: Rule) =>
-  described(table, (value, path, findings) => {
-    rule((value as Record<string, unknown> | null)?.[field], `${path}.${field}`, findings);
-    return tolerated(table)(value, path, findings);
-  });
-
-// COMPAT(0.4.0): took an empty array for an empty object.
-const orEmptyArray = (rule: Rule) =>
-  described(rule, (value, ...at) =>
-    (Array.isArray(value) && !value.length ? tolerated(rule) : rule)(value, ...at),
-  );
-
 const LIMITS = fields<ActorLimits>({
   mailbox: atLeast(1),
   idleMs: atLeast(0),
   intensity: atLeast(0),
   periodMs: atLeast(0),
 });
-const mailbox = when((size) => size !== undefined && !(Number(size) > 0), LIMITS.fields.mailbox);
 const UPGRADE = fields<RecordUpgrade>({ up: mandatory(callback), down: mandatory(callback) });
 const CONCURRENCY = fields({ total: limit, actors: byName(limit), releaseWhileWaiting: ofType('boolean') });
 
@@ -84,25 +69,23 @@ export const KIND_OPTIONS = fields<Options>({
   plural: name,
   shortNames: names,
   categories: names,
-  namespaced: tolerated(ofType('boolean')),
+  namespaced: ofType('boolean'),
   spec: codec,
   events: codec,
   createOnMessage: ofType('boolean', 'function'),
-  effects: byName(tolerated(callback)),
+  effects: byName(callback),
   status: when(Boolean, callback),
   publicContext: callback,
   publicLog: ofType('function'),
   publicProgress: ofType('boolean'),
   presence: fields<PresenceEvents>({ joined: mandatory(string), left: mandatory(string) }),
   selectableFields: nullable(arrayOf(string, 'an array of strings')),
-  expireAfter: nullable(orEmptyArray(fields({ idle: perActor, final: perActor }))),
+  expireAfter: nullable(fields({ idle: perActor, final: perActor })),
   schedules: byName(fields({ cron: perActor, timeZone: perActor, event: checkedLater('an event') })),
-  replies: orEmptyArray(
-    worded(
-      'an object',
-      (all) => isPlainObject(all) && Object.values(all).every(isFunction),
-      'must have a function for each event type',
-    ),
+  replies: worded(
+    'an object',
+    (all) => isPlainObject(all) && Object.values(all).every(isFunction),
+    'must have a function for each event type',
   ),
   log: must('the result of defineLog', (log) => isPlainObject(log) && isFunction(log.append)),
   deadLetterRetention: must(
@@ -123,9 +106,7 @@ export const KIND_OPTIONS = fields<Options>({
     }),
   ),
   owns: nullable(arrayOf(related, "an array of built-in kinds' names and results of defineKind")),
-  watches: nullable(
-    arrayOf(needing('kind', related, fields({ kind: related, references: callback, selector: callback }))),
-  ),
+  watches: nullable(arrayOf(fields({ kind: mandatory(related), references: callback, selector: callback }))),
   admission: fields<UserAdmission<unknown>>({
     mutate: hook,
     validate: hook,
@@ -133,11 +114,11 @@ export const KIND_OPTIONS = fields<Options>({
   }),
   subresources: both(anyObject, eachValue(fields({ update: mandatory(callback) }))),
   scale: fields<UserScale>({ specPath: jsonPath, statusPath: jsonPath, selectorPath: jsonPath }),
-  columns: arrayOf(needing('path', string, fields({ name, path: jsonPath, wide: ofType('boolean') }))),
-  upgrades: arrayOf(needing('up', callback, UPGRADE)),
-  limits: nullable(needing('mailbox', mailbox, LIMITS)),
+  columns: arrayOf(fields({ name, path: mandatory(both(jsonPath, string)), wide: ofType('boolean') })),
+  upgrades: arrayOf(UPGRADE),
+  limits: nullable(LIMITS),
   concurrency: described({ ...CONCURRENCY, expected: `${limit.expected}, or an object` }, (value, ...at) =>
-    (isPlainObject(value) ? CONCURRENCY : orEmptyArray(limit))(value, ...at),
+    (isPlainObject(value) ? CONCURRENCY : limit)(value, ...at),
   ),
   crashLimit: limit,
   compatibility: oneOf('0.3', '0.4', '0.5'),

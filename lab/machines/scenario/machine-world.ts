@@ -6,7 +6,7 @@ import { LABEL } from '../../../actors/node/agent/scope.ts';
 import { gatewayAddress } from '../../../actors/node/drivers/network/gateway.ts';
 import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
 import { preferredHost, View } from '../../../actors/runtime/index.ts';
-import { type Client, clientOf } from '../../../client/index.ts';
+import { Client } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
@@ -79,7 +79,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     this.#leases = leases;
     this.#connection = connection;
     this.clock = connection.world.clock;
-    this.client = clientOf({ ...connection.world, cluster: plan.cluster });
+    this.client = new Client({ ...connection.world, cluster: plan.cluster });
     this.exits = new ExitWatch(this);
     this.hosts = this.#machines('host').map(hostNameOf);
   }

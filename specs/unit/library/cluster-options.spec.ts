@@ -21,7 +21,7 @@ test.each<[unknown, string]>([
   [{ hosts: 0 }, 'options.hosts: must be an integer of at least 1'],
   [{ nodes: Number.POSITIVE_INFINITY }, 'options.nodes: must be an integer of at least 0'],
   [{ nodes: '3' }, 'options.nodes: must be an integer'],
-  [{ cluster: '' }, 'options.cluster: must be a name of letters, digits, "-" and "."'],
+  [{ cluster: 'a b' }, 'options.cluster: must be a name of letters, digits, "-" and "."'],
   [{ runtime: 'docker' }, 'options.runtime: must be "simulated" or "containerd"'],
   [{ api: 'yes' }, 'options.api: must be a boolean'],
   [{ nats: 'memroy' }, 'options.nats: must be "memory", "embedded" or'],
@@ -41,6 +41,8 @@ test.each<[unknown, string]>([
   [{ seed: 0, nats: 'embedded' }, 'options.seed: requires nats: "memory"'],
   [{ clock: new ManualClock(), nats: 'embedded' }, 'options.nats: must be "memory" in virtual time'],
   [{ runtime: 'containerd' }, 'options.directory: is required'],
+  [{ directory: 'data', time: 'virtual' }, 'options.directory: cannot be used in virtual time'],
+  [{ directory: 'data', nats: 'memory' }, 'options.directory: requires nats: "embedded" or'],
   [{ ...REAL, time: 'virtual' }, 'options.runtime: must be "simulated"'],
   [{ ...REAL, nodes: 2 }, 'options.nodes: must be 1'],
   [{ ...REAL, images: {} }, 'options.images: requires runtime: "simulated"'],
@@ -82,7 +84,5 @@ test('the documented example of startAgent registers a node, and missing drivers
   await ports.clock.until(run(world, startAgent, simulatedDrivers));
   const node = await ports.clock.until(new Client({ ...world, cluster: 'dev' }).get('nodes', 'n1'));
   expect(node.status).toMatchObject({ capacity: { pods: '110' } });
-  await expect(run(world, startAgent, () => ({}))).rejects.toThrow(
-    'missing options: runtime, files, volumes, storage',
-  );
+  await expect(run(world, startAgent, () => ({}))).rejects.toThrow('startAgent: options.runtime: is required');
 });

@@ -44,5 +44,5 @@ test('two clusters in one process are isolated from each other', async () => {
 });
 
 test('rejects an embedded server without a directory', async () => {
-  await expect(startCluster({ nats: 'embedded' })).rejects.toThrow('nats: "embedded" needs a directory');
+  await expect(startCluster({ nats: 'embedded' })).rejects.toThrow('options.directory: is required');
 });

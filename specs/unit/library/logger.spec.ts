@@ -43,3 +43,17 @@ test.each([
   ]);
   warning.mockRestore();
 });
+
+test('without a logger, a cluster writes the exceptions of a kind to standard error, and nothing else', async () => {
+  const write = jest.spyOn(process.stderr, 'write').mockImplementation(() => true);
+  try {
+    const Tab = defineHandlers({ kind: 'Tab', state: {}, handlers: { add: async () => fail() } });
+    await using cluster = await startCluster({ definitions: [Tab], time: 'virtual' });
+    await cluster.advance('1m');
+    expect(write.mock.calls).toEqual([]);
+    await expect(Tab.of(cluster, 'a').add()).rejects.toThrow('disk full');
+    expect(write.mock.calls).toEqual([[expect.stringMatching(/"level":"warn".*disk full/)]]);
+  } finally {
+    write.mockRestore();
+  }
+});

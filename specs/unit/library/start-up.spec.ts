@@ -6,7 +6,6 @@ import { storeFull } from '../../../messaging/buckets.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import type { Trace } from '../../../messaging/ports.ts';
 import { whileProgressing } from '../../../messaging/start-up.ts';
-import { silentTrace } from '../../../messaging/system/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
@@ -73,13 +72,6 @@ test('a service waits for a cluster that exists, and for another only up to with
   expect(await waitFor(false)).toEqual(['no response', false]);
   expect(await waitFor(false, Infinity)).toEqual(['started', true]);
   expect(await waitFor(true, 100_000)).toEqual(['no response', true]);
-});
-
-test('a service without a log reports its wait as a process warning', async () => {
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  const { clock, start, outcome } = slowStart(20_000);
-  await outcome(untilClusterAnswers({ clock, trace: silentTrace, withinMs: Infinity }, start));
-  expect(warn.mock.calls).toEqual([['hostKinds is waiting for the cluster: no response']]);
 });
 
 test('a stage of a lab stalls when its log only repeats itself, and later on a busy computer', async () => {

@@ -2,13 +2,13 @@
 
 import { KERNEL_LIMITS, RENAMED_LIMITS, Registry, resolveLimits } from '../../../actors/resources/index.ts';
 import { userScope } from '../../../actors/resources/kinds/user-scope.ts';
-import { checkClusterOptions } from '../../../library/cluster-options.ts';
+import { checkedClusterOptions } from '../../../library/cluster-options.ts';
 import { counterKind } from '../../support/counter.ts';
 import { ScriptedApi } from '../client/scripted-api.ts';
 
 test.each(Object.entries(RENAMED_LIMITS))('the limit %s sets %s, unless that is given', (former, current) => {
   expect(KERNEL_LIMITS).toHaveProperty(current);
-  expect(() => checkClusterOptions({ limits: { [former]: 7 } })).not.toThrow();
+  expect(() => checkedClusterOptions({ limits: { [former]: 7 } })).not.toThrow();
   expect(resolveLimits({ [former]: 7 })).toMatchObject({ [current]: 7 });
   expect(resolveLimits({ [former]: 7, [current]: 8 })).toMatchObject({ [current]: 8 });
 });

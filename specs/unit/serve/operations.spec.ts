@@ -77,7 +77,7 @@ test('a web tier needs NATS', async () => {
 });
 
 test.each([
-  ['production', {}, ['the actors are in memory']],
+  ['production', { nats: 'memory' }, []],
   ['production', { time: 'virtual' as const }, []],
   ['development', { replicas: 3 }, []],
   ['development', { factRetention: {} }, ['factRetention has no effect']],

@@ -41,13 +41,15 @@ afterEach(() => cluster.close());
 
 test('defaults are filled in, unknown fields and the status are dropped, and a second apply changes nothing', async () => {
   const given = widget({ colour: 'red', extra: 1 }, { status: { count: 5 } });
-  const [first] = await cluster.apply(given);
+  const [first] = await cluster.apply(given, { fieldValidation: 'Warn' });
   expect([first!.object.spec, first!.object.status, first!.warnings]).toEqual([
     { colour: 'red', count: 1, limit: 10 },
     undefined,
     ['unknown field "spec.extra"'],
   ]);
-  expect((await cluster.apply([CRD, given])).map(({ result }) => result)).toEqual(['unchanged', 'unchanged']);
+  expect(
+    (await cluster.apply([CRD, given], { fieldValidation: 'Warn' })).map(({ result }) => result),
+  ).toEqual(['unchanged', 'unchanged']);
 });
 
 test.each([
