@@ -250,3 +250,15 @@ test.each(['sh', 'bash'])('%s passes any variable and the rest of its input unch
   });
   fc.assert(property, { seed: 1, numRuns: 5 });
 });
+
+test('an image without exec refuses commands and copies, and passes its probes', async () => {
+  await using plain = await startCluster({ time: 'virtual' });
+  const containers = [{ name: 'main', image: 'plain', readinessProbe: { exec: { command: ['true'] } } }];
+  await plain.resource('pods').create({ metadata: { name: 'a' }, spec: { containers } });
+  const pod = plain.pod('a');
+  await pod.until(({ status }) => status?.containerStatuses?.[0]?.ready);
+  const refusal = { code: 'UNSUPPORTED', message: expect.stringContaining('run.exec of startCluster') };
+  await expect(pod.run(['no-such-program'])).rejects.toMatchObject(refusal);
+  await expect(pod.writeFile('/a', 'text')).rejects.toMatchObject(refusal);
+  await expect(pod.readFile('/a')).rejects.toMatchObject(refusal);
+});

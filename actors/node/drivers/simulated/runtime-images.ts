@@ -29,7 +29,7 @@ export interface SimulatedRun {
   readonly log?: readonly string[];
   /** Files written on start, as content by container path. Files outside a volume are discarded. */
   readonly writes?: Readonly<Record<string, string>>;
-  /** Returns the result of an exec command. Default: exit code 0 and no output. */
+  /** Returns the result of a command. By default, probes and hooks succeed, and other commands are `UNSUPPORTED`. */
   readonly exec?: (command: readonly string[]) => SimulatedExec;
   /** The program that serves attached clients. Default: no output until the container exits. */
   readonly attached?: SimulatedProgram;

@@ -3,6 +3,7 @@
 
 import { asSimulated, copyBytes } from '../../../../messaging/bytes.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
 import { withoutSetup } from '../../../../schemas/protocols/command-setup.ts';
 import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
 import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
@@ -12,11 +13,16 @@ import type { SimulatedProgram } from './runtime-program.ts';
 
 const PIPE_BYTES = 64 * 1024;
 const NEWLINE = 0x0a;
+const NO_PROGRAMS =
+  'a simulated container has no programs and no files: use real containers, or in a test supply results with ' +
+  'images[NAME].run.exec of startCluster';
 
 export function execIn(container: SimulatedContainer, { command, tty }: ExecRequest, clock: Clock): Process {
+  const { exec } = container.definition.run;
+  if (!exec) throw new TroupeError('UNSUPPORTED', NO_PROGRAMS);
   // A test describes the command that its program runs, and not the shell that sets the directory and variables.
   const wrapped = withoutSetup(command);
-  const program = programOf(container.definition.run.exec?.(wrapped ?? command) ?? { exitCode: 0 }, clock);
+  const program = programOf(exec(wrapped ?? command) ?? { exitCode: 0 }, clock);
   const afterSetup: SimulatedProgram = (io) => program({ ...io, input: afterFirstLine(io.input) });
   return runProgram(wrapped ? afterSetup : program, { tty, container, isAttached: false });
 }
