@@ -3,20 +3,16 @@
 import { escapeId, MAX_NAME_BYTES, SHORTENED } from '../schemas/custom/actor-name.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
-import { labelErrors } from '../schemas/names.ts';
 import type { ActorId } from './identity.ts';
 import { sha256 } from './system/digest.ts';
 
-/**
- * An actor's ID, which is any string; an ID with a namespace; or the `metadata` of its object. For a kind with a
- * `spec`, a string that starts with a valid namespace name and a slash is read as `namespace/ID`.
- */
+/** An actor's ID, which is any string; an ID with a namespace; or the `metadata` of its object. */
 export type ActorAddress =
   | string
   | { readonly namespace?: string; readonly id: string }
   | { readonly namespace?: string; readonly name: string };
 
-type AddressedKind = Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
+type AddressedKind = Pick<Kind, 'plural' | 'namespaced'>;
 
 /** The start of a shortened name: 64 characters of the ID, escaped. */
 const START = /^(?:~u.{4}|~..|[^~]){0,64}/u;
@@ -24,7 +20,7 @@ const START = /^(?:~u.{4}|~..|[^~]){0,64}/u;
 /** `namespace` applies unless the address has one. Errors: `BAD_REQUEST`. */
 export function resolveActor(kind: AddressedKind, address: ActorAddress, namespace = 'default'): ActorId {
   const given: { namespace?: string; id?: unknown; name?: unknown } =
-    typeof address === 'string' ? parse(kind, address) : (address ?? {});
+    typeof address === 'string' ? { id: address } : (address ?? {});
   const name = typeof given.id === 'string' ? nameOf(given.id) : given.name;
   if (typeof name !== 'string' || name === '') {
     throw new TroupeError('BAD_REQUEST', 'an actor is addressed by a string, or by { namespace, id }');
@@ -34,14 +30,6 @@ export function resolveActor(kind: AddressedKind, address: ActorAddress, namespa
     namespace: kind.namespaced ? given.namespace || namespace || 'default' : '',
     name,
   };
-}
-
-function parse({ hasOpaqueIds }: AddressedKind, text: string): { namespace?: string; id: string } {
-  if (hasOpaqueIds) return { id: text };
-  const slash = text.indexOf('/');
-  const namespace = text.slice(0, Math.max(slash, 0));
-  const hasNamespace = slash === 0 || (slash > 0 && labelErrors(namespace).length === 0);
-  return hasNamespace ? { namespace, id: text.slice(slash + 1) } : { id: text };
 }
 
 function nameOf(id: string): string {

@@ -64,8 +64,6 @@ export interface Kind<Plural extends string = string, Own = any> {
   readonly isSelectableByState?: boolean;
   /** Validates names of this kind. Default: a DNS subdomain. */
   readonly nameErrors?: (name: string) => readonly string[];
-  /** A user's kind whose IDs never start with a namespace: `a/b` is one ID. */
-  readonly hasOpaqueIds?: true;
   /** @internal For a kind from `defineHandlers`: what each type of event calls. */
   readonly functions?: ReadonlyMap<string, 'handler' | 'query'>;
   /** @internal The types of the events that have a reply and no transition. */

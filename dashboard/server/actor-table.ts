@@ -138,7 +138,7 @@ async function failedActors(
 
 function actorWithId(source: TableSource, query: TableQuery): Promise<KubeObject | undefined> {
   const namespace = query.namespace || DEFAULT_NAMESPACE;
-  return find(source, resolveActor({ ...source.kind, hasOpaqueIds: true }, query.filter, namespace));
+  return find(source, resolveActor(source.kind, query.filter, namespace));
 }
 
 async function find(

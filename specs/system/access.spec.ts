@@ -297,7 +297,7 @@ describe('a NATS credential', () => {
     });
     const allow = (verbs: string, resources: string) =>
       host.apply(grantOf('bob', [rule(verbs, resources, 'example.dev')], 'default'));
-    const lamp = bob.actor(Lamp, 'default/a');
+    const lamp = bob.actor(Lamp, 'a');
     await allow('get patch', 'lamps');
     await expect(lamp.apply({})).rejects.toThrow('cannot create resource "lamps"');
     await allow('*', 'lamps');
@@ -324,7 +324,7 @@ describe('a NATS credential', () => {
     await expect(bob.redeliver('news')).rejects.toThrow('only an administrator');
     await host.apply(grantOf('bob', [redelivers, rule('create', 'lamps/send', 'example.dev')], 'default'));
     await bob.redeliver('event');
-    expect(await host.actor(Lamp, 'default/a').get()).toMatchObject({ status: { phase: 'on' } });
+    expect(await host.actor(Lamp, 'a').get()).toMatchObject({ status: { phase: 'on' } });
     await allow('create', 'lamps/send');
     expect((await lamp.ask({ type: 'toggle' })).status).toMatchObject({ phase: 'off' });
   });

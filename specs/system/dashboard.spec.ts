@@ -20,7 +20,9 @@ beforeAll(async () => {
   cluster = await startCluster({ nodes: 4, images: SHOP_IMAGES, definitions: [Order] });
   ({ url } = await cluster.dashboard({ namespace: 'shop' }));
   await openShop(cluster);
-  await cluster.actor(Order, 'shop/first').apply({ cents: 1_200, payWithinSeconds: 900 });
+  await cluster
+    .actor(Order, { namespace: 'shop', id: 'first' })
+    .apply({ cents: 1_200, payWithinSeconds: 900 });
   for (const name of ['web', 'api']) await ready(name);
 });
 
@@ -203,7 +205,7 @@ test('a custom kind has its own statechart, which follows its messages', async (
     'shipping',
     'unpaid',
   ]);
-  await cluster.actor(Order, 'shop/first').send({ type: 'pay', payment: 'card' });
+  await cluster.actor(Order, { namespace: 'shop', id: 'first' }).send({ type: 'pay', payment: 'card' });
   await untilVisible(page, '.state.current', 'shipped');
   await untilVisible(page, '.messages li', /pay.*from admin.*shipping/);
 });

@@ -318,7 +318,7 @@ test("the printed permissions are enough on a user's own server", async () => {
     definitions: [Shop],
   };
   await using service = await hostKinds({ ...target, user: 's' });
-  const shop = service.actor(Shop, 'kube-public/a');
+  const shop = service.actor(Shop, { namespace: 'kube-public', id: 'a' });
   await shop.apply({});
   expect((await shop.until(({ status }) => status.phase !== 'opening')).status.phase).toBe('open');
   await expect(hostKinds({ ...target, user: 't' })).rejects.toThrow(/inspect.*no permission to subscribe/);

@@ -32,15 +32,19 @@ const MAX_HEADER_BYTES = MAX_STORED_HEADER_BYTES - 1_024;
 export type KindOrName = { readonly kind: Kind } | string;
 
 export function targetOf(given: KindOrName, address: ActorAddress): Target {
-  const named = (name: string) => ({ plural: storagePlural(name), namespaced: true, hasOpaqueIds: true });
-  const {
-    plural = '',
-    namespaced,
-    hasOpaqueIds,
-  } = typeof given === 'string' ? named(given) : (given?.kind ?? {});
+  const named = (name: string) => ({ plural: storagePlural(name), namespaced: true });
+  const { plural = '', namespaced } = typeof given === 'string' ? named(given) : (given?.kind ?? {});
   if (!/^[a-z0-9-]+(_[a-z0-9-]+)+$/.test(plural))
     throw badTarget('the kind must come from defineKind, or be a name such as "wallets.actors.troupe.dev"');
-  return { kind: { plural, namespaced, ...(hasOpaqueIds && { hasOpaqueIds }) }, address };
+  return { kind: { plural, namespaced, hasOpaqueIds: true }, address };
+}
+
+function addressOf({ kind, address }: Target): ActorAddress {
+  if (kind.hasOpaqueIds || typeof address !== 'string') return address;
+  const [, namespace, id] = /^([^/]*)\/(.*)$/s.exec(address) ?? [];
+  return id !== undefined && (!namespace || labelErrors(namespace).length === 0)
+    ? { namespace, id }
+    : address;
 }
 
 export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId): EventMessage {
@@ -48,7 +52,7 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
     throw badTarget('the target must be a child or the result of actorOf()');
   if (typeof event?.type !== 'string') throw badTarget('an event needs a "type"');
   if (RESERVED_EVENT.test(event.type)) throw badTarget(`the event type "${event.type}" is reserved`);
-  const id = resolveActor(to.kind, to.address, sender.namespace);
+  const id = resolveActor(to.kind, addressOf(to), sender.namespace);
   if (labelErrors(id.namespace || 'default').length > 0) throw badTarget('the namespace is not valid');
   checkKey(keyOf(id));
   return { to: keyOf(id), event: eventJson(event), ...(to.onRefused && { onRefused: to.onRefused }) };

@@ -12,7 +12,8 @@ export const MAX_REPLY_BYTES = 16 * 1024;
 
 /** An actor of a user's kind. An address without a namespace is in that of the sender. */
 export interface Target {
-  readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
+  /** Without `hasOpaqueIds`, a release before 0.12 has stored the target, and a string can be `namespace/ID`. */
+  readonly kind: Pick<Kind, 'plural' | 'namespaced'> & { readonly hasOpaqueIds?: true };
   readonly address: ActorAddress;
   /** The sender's method that gets a refusal. It is here so that the timer of a delayed send stores it. */
   readonly onRefused?: string;

@@ -38,11 +38,7 @@ export function schemaFor({ kind, spec }: Options, crd: CustomResourceDefinition
     return { ...names, codec: objectOf(kind, names.apiVersion, shape, anything) };
   }
   const required = { apiVersion: text, kind: text, metadata: objectMeta };
-  return {
-    ...names,
-    hasOpaqueIds: true,
-    codec: struct(kind, required, { spec: anything, status: anything }),
-  };
+  return { ...names, codec: struct(kind, required, { spec: anything, status: anything }) };
 }
 
 export function retentionMsOf(value: unknown): number | undefined {

@@ -46,7 +46,7 @@ beforeAll(async () => {
   const images = { quick: { run: { exitAfterMs: 1 } } };
   cluster = await startCluster({ nodes: 2, time: 'virtual', seed: 1, images, definitions: [Database] });
   await cluster.apply(`${readFileSync('examples/simulation/single.yaml', 'utf8')}---${OTHERS}`);
-  await cluster.actor(Database, 'default/db').apply({ image: 'redis', replicas: 1 });
+  await cluster.actor(Database, 'db').apply({ image: 'redis', replicas: 1 });
   await cluster.patch('nodes', 'n2', {
     metadata: { labels: { zone: 'b' } },
     spec: { taints: [{ key: 'spot', effect: 'PreferNoSchedule' }] },

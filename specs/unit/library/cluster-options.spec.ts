@@ -84,5 +84,7 @@ test('the documented example of startAgent registers a node, and missing drivers
   await ports.clock.until(run(world, startAgent, simulatedDrivers));
   const node = await ports.clock.until(new Client({ ...world, cluster: 'dev' }).get('nodes', 'n1'));
   expect(node.status).toMatchObject({ capacity: { pods: '110' } });
-  await expect(run(world, startAgent, () => ({}))).rejects.toThrow('startAgent: options.runtime: is required');
+  await expect(run(world, startAgent, () => ({}))).rejects.toThrow(
+    'startAgent: options.runtime: is required',
+  );
 });

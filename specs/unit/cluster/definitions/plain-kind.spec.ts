@@ -127,7 +127,10 @@ test('an ID survives its name and key, and a kind with a spec still reads namesp
     { seed: 1, numRuns: 2_000 },
   );
   expect(actorNameErrors('a b')).toEqual(['must be written as "a~20b"']);
-  expect(resolveActor(Order.kind, 'shop/first')).toMatchObject({ namespace: 'shop', name: 'first' });
+  expect(resolveActor(Order.kind, 'shop/first')).toMatchObject({
+    namespace: 'default',
+    name: 'shop~2Ffirst',
+  });
   expect(resolveActor(Order.kind, 'https://a')).toMatchObject({
     namespace: 'default',
     name: 'https:~2F~2Fa',

@@ -1,6 +1,8 @@
 // Messages that a machine sends with `sendTo` and `publish`.
 import { assign, enqueueActions, sendTo, setup } from 'xstate';
+import { eventMessage, targetOf } from '../../../../actors/machines/outbox/targets.ts';
 import { FORGET } from '../../../../actors/runtime/index.ts';
+import { Order } from '../../../../examples/kinds/order.ts';
 import {
   actorOf,
   defineKind,
@@ -10,6 +12,7 @@ import {
   TroupeError,
 } from '../../../../index.ts';
 import { decode, encode, HEADER, respondError } from '../../../../messaging/envelope.ts';
+import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import { parseStamp, stampHeader } from '../../../../messaging/session.ts';
 import { add, Ledger, type LedgerEvent } from '../../../support/ledger.ts';
@@ -307,4 +310,15 @@ test.each([
 ])('publish refuses invalid message %#', async (message, text) => {
   const { run, api } = await startKinds(Relay);
   await expect(run(api.actor(Relay, 'a').send({ type: 'publish', message }))).rejects.toThrow(text);
+});
+
+test('a string is an ID, except in the target of a kind with a spec that 0.11 has stored', () => {
+  const sender = { plural: 'a', namespace: 'own', name: 'a' };
+  const target = targetOf(Order, 'shop/first');
+  const stored = { ...target, kind: { plural: target.kind.plural, namespaced: true } };
+  const keys = [target, stored].map((to) => eventMessage(to, { type: 'pay' }, sender).to);
+  expect(keys.map(idOfKey)).toMatchObject([
+    { namespace: 'own', name: 'shop~2Ffirst' },
+    { namespace: 'shop', name: 'first' },
+  ]);
 });
