@@ -108,7 +108,6 @@ export async function withCluster<T>(
     const registryMirrors = { _default: `http://127.0.0.1:${(registry.address() as AddressInfo).port}` };
     await using cluster = await startCluster({
       runtime: 'containerd',
-      nats: 'embedded',
       directory,
       registryMirrors,
     });

@@ -8,7 +8,7 @@ import { audit, isFinished, OPENING_CENTS, transferSpec, WALLETS } from './saga-
 
 const ROUNDS = 3;
 const TRANSFERS_PER_ROUND = 40;
-const contextFile = process.argv[2];
+const target = process.argv.length > 2 ? { contextFile: process.argv[2] } : {};
 
 async function startReplica(name: string): Promise<ChildProcess> {
   const replica = fork(import.meta.filename, process.argv.slice(2), {
@@ -30,7 +30,7 @@ async function retry<Result>(request: () => Promise<Result>, attempts = 5): Prom
 }
 
 async function runDemo(): Promise<void> {
-  const cluster = await connect({ contextFile });
+  const cluster = await connect(target);
   const replicas = await Promise.all([startReplica('replica-0'), startReplica('replica-1')]);
   const { metadata } = await cluster.create({
     apiVersion: 'v1',
@@ -73,7 +73,7 @@ async function runDemo(): Promise<void> {
 }
 
 async function runReplica(name: string): Promise<void> {
-  const service = await hostKinds({ definitions: [Wallet, Transfer], contextFile, name });
+  const service = await hostKinds({ definitions: [Wallet, Transfer], name, ...target });
   process.send!('ready');
   await once(process, 'disconnect');
   await service.close();

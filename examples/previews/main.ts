@@ -4,9 +4,6 @@ import { startPreviews } from './previews.ts';
 
 const { DIRECTORY: directory = '/var/lib/previews', PORT = '3000', MIRROR } = process.env;
 const registryMirrors = MIRROR ? { _default: MIRROR } : undefined;
-const previews = await startPreviews(
-  { runtime: 'containerd', nats: 'embedded', directory, registryMirrors },
-  Number(PORT),
-);
+const previews = await startPreviews({ runtime: 'containerd', directory, registryMirrors }, Number(PORT));
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, previews.close);
 console.log(previews.url);

@@ -4,8 +4,9 @@ import { createServer } from 'node:http';
 import { serve, toNodeListener } from 'troupe/actors';
 import { Counter } from './counter.mjs';
 
-const { NATS_URL, HOST = '127.0.0.1', PORT = '3000' } = process.env;
-const store = NATS_URL ? { nats: NATS_URL } : { directory: 'data' };
+const { NATS_URL, NODE_ENV, HOST = '127.0.0.1', PORT = '3000' } = process.env;
+// In production, a missing URL stops the start, so that no replica keeps actors on its own disk.
+const store = NATS_URL || NODE_ENV === 'production' ? { nats: NATS_URL } : { directory: 'data' };
 const app = await serve({ ...store, kinds: [Counter] });
 
 // The methods that the page may call

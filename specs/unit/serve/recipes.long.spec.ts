@@ -22,7 +22,7 @@ function evaluate(program: string, ending: string, given: object): Promise<any> 
     jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
     module: { type: 'commonjs' },
   });
-  const scope = { require, exports: {}, process: { env: {} }, ...given };
+  const scope = { require, exports: {}, process: { env: { NATS_URL: 'memory' } }, ...given };
   const body = `return (async () => {${code}\n${ending}})()`;
   return new Function(...Object.keys(scope), body)(...Object.values(scope));
 }
