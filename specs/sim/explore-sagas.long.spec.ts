@@ -195,7 +195,10 @@ describe('without an invariant', () => {
   });
 
   test("an effect's unawaited call fails", async () => {
-    const machine = setup({}).createMachine({ on: { go: { actions: 'pay' } } } as any);
+    const machine = setup({}).createMachine({
+      initial: 'idle',
+      states: { idle: { on: { go: 'paying' } }, paying: { entry: 'pay' } },
+    } as any);
     const pay = async (_: unknown, { send }: any) => void send(Wallet, 'w', { type: 'missing' });
     const Payout = defineKind({ kind: 'Payout', machine, effects: { pay } } as any);
     const { failure } = await failedReport(

@@ -35,6 +35,10 @@ const after = (time: string, query: string) => async (actor: any, cluster: any) 
 };
 
 let clock: any;
+const runningOnGo = (entry: string) => ({
+  initial: 'idle',
+  states: { idle: { on: { go: 'busy' } }, busy: { entry } },
+});
 const slowEffect = {
   chart: {
     initial: 'shipping',
@@ -91,7 +95,7 @@ export const DIFFERENCES: Difference[] = [
   {
     title: 'a Date in the reply to an effect',
     ...asText,
-    chart: { on: { go: { actions: 'look' }, found: typeOfDue } },
+    chart: { ...runningOnGo('look'), on: { found: typeOfDue } },
     options: {
       effects: {
         look: async (_: unknown, scope: any) => ({
@@ -136,7 +140,7 @@ export const DIFFERENCES: Difference[] = [
     title: "the `at` of an effect's result",
     former: 'string',
     current: 'number',
-    chart: { on: { go: { actions: 'work' }, worked: keep(({ at }) => typeof at) } },
+    chart: { ...runningOnGo('work'), on: { worked: keep(({ at }) => typeof at) } },
     options: { ...withCodec, effects: { work: async () => ({ type: 'worked', at: 'noon' }) } },
     run: after('1s', 'get'),
   },

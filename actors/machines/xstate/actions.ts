@@ -4,7 +4,7 @@ import type { AnyEventObject, ExecutableActionObject } from 'xstate';
 import { toToken } from '../../../messaging/identity.ts';
 import { ANNOUNCE, type Ref } from '../../runtime/index.ts';
 import type { Marker } from './charts.ts';
-import { effect, isEffect } from './declared-effects.ts';
+import { effect, isEffect, losableEffect } from './declared-effects.ts';
 import { copyJson, textIfJson } from './json.ts';
 import { LOG, type LocalWork, localEffect, SEND, type StepRuntime } from './protocol.ts';
 import type { Effect } from './step.ts';
@@ -57,6 +57,8 @@ export class Actions {
     this.entering = marks === 'entry' ? stateKey(ref, state) : undefined;
     if (marks === 'exit') this.exit(stateKey(ref, state));
     if (marks) return;
+    if (this.named.has(type) && entering === undefined)
+      throw new Error(losableEffect(type, 'by enqueueActions'));
     if (isEffect(type, exec, this.named)) this.effects.push({ type, params, state: entering });
     else if (exec && exec !== effect()) {
       this.local((runtime, traceparent) =>

@@ -4,7 +4,7 @@ import { type AnyStateMachine, type AnyStateNode, createMachine, type UnknownMac
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
-import { effect, isEffect } from './declared-effects.ts';
+import { effect, isEffect, losableEffect } from './declared-effects.ts';
 import type { ActionInternals, Implementations } from './internals.ts';
 import type { KindRules } from './kind-rules.ts';
 import type { MachineSteps } from './protocol.ts';
@@ -54,6 +54,7 @@ function problemsIn(node: AnyStateNode, { sources }: Chart, { effects, isStrict 
   return [
     node.entry.some((action) => effects.has(nameOf(action) ?? '') && readsEvent(action)) &&
       'an entry effect repeats after a restart, without its event; assign the values to the context first',
+    ...losableEffectsIn(node, effects),
     ...node.after.map(
       ({ delay }) =>
         typeof delay === 'string' &&
@@ -69,6 +70,29 @@ function problemsIn(node: AnyStateNode, { sources }: Chart, { effects, isStrict 
         (name) => name !== undefined && isMissing(name) && `the effect ${name} is missing from \`effects\``,
       ),
   ].filter((problem) => typeof problem === 'string');
+}
+
+function losableEffectsIn(node: AnyStateNode, effects: ReadonlySet<string>): string[] {
+  const among = (actions: readonly ActionInternals[], where: string) =>
+    actions
+      .map((action) => nameOf(action) ?? '')
+      .flatMap((name) => (effects.has(name) ? losableEffect(name, where) : []));
+  const transitions = [...node.transitions.values(), node.always ?? []].flat();
+  const { parent, always: [always] = [] } = node;
+  // The final state of a region can stay active.
+  const ends = node.type === 'final' && (!parent?.parent || parent.config.onDone !== undefined);
+  const isInside = (target: AnyStateNode | undefined): boolean =>
+    !!target && (target === node || isInside(target.parent));
+  const passes = always !== undefined && !always.guard && always.target?.some((target) => !isInside(target));
+  return [
+    ...among(
+      transitions.flatMap(({ actions }) => actions),
+      'on a transition',
+    ),
+    ...among(node.exit, 'on exit'),
+    ...(ends ? among(node.entry, 'on entry to a final state') : []),
+    ...(passes ? among(node.entry, 'on entry to a state that `always` leaves at once') : []),
+  ];
 }
 
 function readsEvent({ params }: ActionInternals): boolean {

@@ -169,7 +169,7 @@ export interface UserKindOptions<
    */
   readonly createOnMessage?: boolean | NoInfer<(actor: { readonly id: string }) => SpecInput<Spec, M>>;
   /**
-   * These `(params, scope)` functions implement the machine's actions of the same names. They run after the commit, so
+   * These `(params, scope)` functions implement the `entry` actions of the same names. They run after the commit, so
    * they act only on stored state. The machine gets the event that one returns, or `effect.failed` if it throws. The
    * scope has `id`, `object`, `uid`, `fence`, `signal`, `apply`, `delete`, `send`, `ask` and `recordEvent`.
    * Default: none.

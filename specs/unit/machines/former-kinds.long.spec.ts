@@ -14,10 +14,15 @@ test('with a spec, `at` is the time of the step unless the event declares it', a
     t.type({ type: t.literal('bid') }),
     t.type({ type: t.literal('read'), at: t.number }),
   ]);
-  const on = { bid: keepTime, read: keepTime, work: { actions: 'work' }, worked: keepTime };
+  const on = { bid: keepTime, read: keepTime, work: '.working', worked: keepTime };
+  const states = { idle: {}, working: { entry: 'work' } };
   const effects = { work: async () => ({ type: 'worked', at: 1 }) };
   const times = async (options: object, types: string[]) => {
-    const kind = await MachineHost.of(createMachine({ context: {}, on }), { status, effects, ...options });
+    const kind = await MachineHost.of(createMachine({ context: {}, on, initial: 'idle', states }), {
+      status,
+      effects,
+      ...options,
+    });
     const found = [];
     for (const type of types) {
       const sentAt = kind.host.clock.now();

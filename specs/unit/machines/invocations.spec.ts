@@ -283,7 +283,7 @@ describe('a named entry effect', () => {
   });
 
   test('of a state that is left in the same step still delivers its result', async () => {
-    const { calls, host, status } = await quote({ always: 'waiting' });
+    const { calls, host, status } = await quote({ always: { guard: () => true, target: 'waiting' } });
     calls[0].answer();
     await host.clock.advance(50);
     expect(await status()).toEqual({ priceOf: 'pencil' });

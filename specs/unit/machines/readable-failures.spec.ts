@@ -112,8 +112,12 @@ test('onError and the log get the exception of each sort of code, also if the ho
   const machine = createMachine(
     {
       initial: 'idle',
-      on: { step: { actions: assign(fail) }, action: { actions: 'notify' }, effect: { actions: 'mail' } },
-      states: { idle: { on: { invoke: 'busy' } }, busy: { invoke: { src: 'ship', onError: 'idle' } } },
+      on: { step: { actions: assign(fail) }, action: { actions: 'notify' }, effect: '.mailing' },
+      states: {
+        idle: {},
+        mailing: { entry: 'mail', on: { invoke: 'busy' } },
+        busy: { invoke: { src: 'ship', onError: 'idle' } },
+      },
     },
     { actions: { notify: fail }, actors: { ship: withRetry(fromPromise(fail), { attempts: 2 }) } },
   );

@@ -320,7 +320,7 @@ describe('entry effects of one name', () => {
     [
       'are left and entered as the machine settles',
       crediting('ab'),
-      { ...crediting('ab'), always: 'done' },
+      { ...crediting('ab'), always: { guard: () => true, target: 'done' } },
       [2, 2],
     ],
   ])('make each call once when they %s', async (_, before, after, expected) => {

@@ -169,8 +169,12 @@ describe('a function that throws', () => {
   const machine = createMachine(
     {
       initial: 'idle',
-      on: { step: { actions: assign(chargeCard) }, mail: { actions: 'mail' }, ring: { actions: 'ring' } },
-      states: { idle: { on: { load: 'busy' } }, busy: { invoke: { src: 'load', onError: 'idle' } } },
+      on: { step: { actions: assign(chargeCard) }, mail: '.mailing', ring: { actions: 'ring' } },
+      states: {
+        idle: {},
+        mailing: { entry: 'mail', on: { load: 'busy' } },
+        busy: { invoke: { src: 'load', onError: 'idle' } },
+      },
     },
     { actions: { ring: chargeCard }, actors: { load: fromPromise(async () => chargeCard()) } },
   );

@@ -160,9 +160,24 @@ test.each([
   expect(await run(api.actor(Lamp, 'b').send({ type: 'good' }))).toBe(true);
 });
 
+test('a step that enqueues an effect fails, since a crash could lose the effect', async () => {
+  const light = jest.fn(async () => {});
+  const actions = enqueueActions(({ enqueue }: any) => enqueue('light'));
+  const Lamp = lamp({ states: { off: { on: { go: { actions } } } } }, { effects: { light } });
+  const { api, run } = await startKinds(Lamp);
+  await run(api.actor(Lamp, 'a').apply({}));
+  await expect(run(api.actor(Lamp, 'a').send({ type: 'go' }))).rejects.toThrow('requested by enqueueActions');
+  expect(light).not.toHaveBeenCalled();
+});
+
 test.each<[object, RegExp]>([
   [{ invoke: { src: 'load' } }, /state lamp.off: the actor load is missing/],
   [{ exit: 'dim' }, /the effect dim is missing from `effects`/],
+  [{ exit: 'light' }, /the effect light is requested on exit, so a crash could lose it/],
+  [{ on: { go: { actions: 'light' } } }, /the effect light is requested on a transition/],
+  [{ after: { 5: { actions: 'light' } } }, /the effect light is requested on a transition/],
+  [{ type: 'final', entry: 'light' }, /the effect light is requested on entry to a final state/],
+  [{ initial: 'a', states: { a: { entry: 'light', always: 'b' }, b: {} } }, /that `always` leaves at once/],
   [{ after: { later: 'off' } }, /the delay later is missing/],
   [{ entry: { type: 'light', params: ({ event }: any) => event.watts } }, /assign the values to the context/],
 ])('defineKind rejects an incomplete machine: %j', (off, text) => {
