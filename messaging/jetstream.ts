@@ -23,6 +23,12 @@ export interface ConsumerOptions {
   readonly ackWaitMs?: number;
 }
 
+export interface ListedConsumer {
+  readonly consumer: string;
+  /** Its filter. */
+  readonly subject: string;
+}
+
 export interface ConsumerPosition {
   /** Every message up to this stream sequence is acknowledged. */
   readonly ackFloor: number;
@@ -75,6 +81,8 @@ export interface Consumers {
    * Errors: `INVALID` if the stream cannot have such a consumer.
    */
   open(options: ConsumerOptions): Promise<ConsumerRef>;
+  /** The consumers whose names have this prefix. */
+  list(stream: string, prefix: string): Promise<ListedConsumer[]>;
   position(ref: ConsumerRef): Promise<ConsumerPosition>;
   /** Redeliveries that are due, then new messages. Resolves as soon as there are any. */
   fetch(ref: ConsumerRef, options: FetchOptions, signal?: AbortSignal): Promise<Delivery[]>;

@@ -39,5 +39,5 @@ async function checkKinds(options: CheckOptions): Promise<void> {
     view.stop();
   }
   if (options.storesFacts) return;
-  for (const one of definitions) await checkSubscriptions(jetStreamOf(world.store), cluster, one);
+  for (const one of definitions) await checkSubscriptions(jetStreamOf(world.store), { cluster, bucket }, one);
 }

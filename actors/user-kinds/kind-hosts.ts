@@ -102,7 +102,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     const crds: KubeObject[] = [];
     const replica = { definitions, hotReload: options.hotReload };
     for (const one of definitions) crds.push(await checkRelease(one, source, replica));
-    await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));
+    await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), source, one)));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
     const paced = withPacedLeases(opened, world.clock);

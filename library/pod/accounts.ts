@@ -44,6 +44,7 @@ export function storeOf(current: () => Accounts): Store {
     hasElections: streams().hasElections,
     storesSubject: (subject) => streams().storesSubject!(subject),
     open: (options) => streams().open(options).catch(namingGrant('streams', options.stream)),
+    list: (stream, prefix) => streams().list(stream, prefix).catch(namingGrant('streams', stream)),
     position: (...args) => streams().position(...args),
     fetch: (...args) => streams().fetch(...args),
     ack: (...args) => streams().ack(...args),

@@ -11,6 +11,7 @@ import {
   type FetchOptions,
   foreignReceipt,
   type JetStream,
+  type ListedConsumer,
   type ManageRequest,
   missingConsumer,
   missingStream,
@@ -66,6 +67,13 @@ export class MemoryJetStream implements JetStream {
     if (!state.consumers.has(consumer))
       state.consumers.set(consumer, new ConsumerState(consumer, state, subject, ackWaitMs, now));
     return { stream, consumer };
+  }
+
+  async list(stream: string, prefix: string): Promise<ListedConsumer[]> {
+    const { consumers } = await this.#stream(stream);
+    return [...consumers]
+      .filter(([name]) => name.startsWith(prefix))
+      .map(([consumer, { settings }]) => ({ consumer, subject: String(settings.filter_subject || '>') }));
   }
 
   async position(ref: ConsumerRef): Promise<ConsumerPosition> {

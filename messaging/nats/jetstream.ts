@@ -17,6 +17,7 @@ import {
   type FetchOptions,
   foreignReceipt,
   type JetStream,
+  type ListedConsumer,
   type ManageRequest,
   missingConsumer,
   missingStream,
@@ -69,7 +70,7 @@ const EMPTY = new Uint8Array(0);
 
 interface ConsumerInfo {
   readonly created: string;
-  readonly config: { readonly max_ack_pending?: number };
+  readonly config: { readonly max_ack_pending?: number; readonly filter_subject?: string };
   readonly ack_floor: { readonly stream_seq: number; readonly consumer_seq: number };
   readonly delivered: { readonly stream_seq: number; readonly consumer_seq: number };
   readonly num_pending: number;
@@ -208,7 +209,7 @@ export class NatsJetStream implements JetStream {
     if (config.num_replicas > 1) this.#replicated.add(stream);
     else this.#replicated.delete(stream);
     // The creation time only names a new consumer, because a restore or a restart of the server can change it.
-    const found = await this.#findConsumer(stream, prefix);
+    const [found] = await this.#consumerNames(stream, prefix);
     if (found) return { stream, consumer: found };
     if (!config.mirror && !config.sources && !config.subject_transform)
       checkConsumerFilter(options, resumedSubjects(config.subjects));
@@ -223,6 +224,15 @@ export class NatsJetStream implements JetStream {
     const body = { stream_name: stream, config: settings };
     await this.#call(`CONSUMER.DURABLE.CREATE.${stream}.${consumer}`, { stream }, body);
     return { stream, consumer };
+  }
+
+  async list(stream: string, prefix: string): Promise<ListedConsumer[]> {
+    const listed: ListedConsumer[] = [];
+    for (const consumer of await this.#consumerNames(stream, prefix)) {
+      const { config } = await this.#infoFromLeader({ stream, consumer });
+      listed.push({ consumer, subject: config.filter_subject || '>' });
+    }
+    return listed;
   }
 
   async position(ref: ConsumerRef): Promise<ConsumerPosition> {
@@ -290,13 +300,14 @@ export class NatsJetStream implements JetStream {
     if (count > 0) this.#maxBatch.set(consumer, count);
   }
 
-  async #findConsumer(stream: string, prefix: string): Promise<string | undefined> {
+  async #consumerNames(stream: string, prefix: string): Promise<string[]> {
+    const found: string[] = [];
     for (let offset = 0; ; ) {
       type Page = { consumers: string[] | null; total: number };
       const { consumers, total } = await this.#call<Page>(`CONSUMER.NAMES.${stream}`, { stream }, { offset });
-      const found = consumers?.find((name) => name.startsWith(prefix));
+      found.push(...(consumers ?? []).filter((name) => name.startsWith(prefix)));
       offset += consumers?.length || total;
-      if (found || offset >= total) return found;
+      if (offset >= total) return found;
     }
   }
 

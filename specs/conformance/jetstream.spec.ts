@@ -37,6 +37,15 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
     return all;
   };
 
+  test('lists the consumers that have a prefix, with their subjects', async () => {
+    const { consumer } = await create('listed');
+    await js.open({ stream: 'listed', subject: 'listed.other', prefix: 'other_' });
+    const all = await js.open({ stream: 'listed', subject: '>', prefix: 'all_' });
+    expect(await js.list('listed', 'spec_')).toEqual([{ consumer, subject: 'listed.*.on' }]);
+    expect(await js.list('listed', 'all_')).toEqual([{ consumer: all.consumer, subject: '>' }]);
+    expect(await codeOf(js.list('missing', 'spec_'))).toBe('NOT_FOUND');
+  });
+
   test('delivers matching messages in order, with the same metadata as a read', async () => {
     const ref = await create('a');
     await publish('a.x.on', 'één', { Unit: 'C', 'Nats-Msg-Id': 'first' });

@@ -14,6 +14,7 @@ import { type StreamSubscription, streamMessageOf } from '../definition/subscrip
 import { deadLetterIdOf, storeDeadLetter } from '../failures/dead-letters.ts';
 import { eventMessage } from '../outbox/targets.ts';
 import { deliveryOptions } from '../outbox/transport.ts';
+import type { Handover } from './handover.ts';
 
 const RETRY_DELAY = exponential(50, 5_000);
 /** A warning is logged at this attempt and at each multiple of it. */
@@ -29,6 +30,7 @@ export interface Source extends ConsumerRef {
   readonly key: string;
   readonly kind: Kind;
   readonly subscription: StreamSubscription;
+  readonly handover: Handover;
   /** The ID of this release. */
   readonly release: string;
   /** Throws if a newer release may make an event of a message that this one skips or cannot read. */

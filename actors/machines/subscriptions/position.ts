@@ -16,15 +16,9 @@ import {
   writePlainRecord,
 } from '../../runtime/index.ts';
 import type { Source, SubscriptionHost } from './delivery.ts';
-
-export type Place = Pick<StoredMessage, 'sequence' | 'timeMicros'>;
+import { isUpTo, type Place } from './handover.ts';
 
 export const START: Place = { sequence: 0, timeMicros: 0 };
-
-/** Sequence numbers are issued again when a stream goes back, so the time must agree. */
-export function isUpTo(message: Place, place: Place): boolean {
-  return message.sequence <= place.sequence && message.timeMicros <= place.timeMicros;
-}
 
 type ReadAfter = (sequence: number) => Promise<StoredMessage | undefined>;
 
@@ -95,7 +89,14 @@ export class Position {
     const epoch = hasCaughtUp ? this.epoch : (stored?.epoch ?? 0);
     const isSamePlace = stored?.sequence === sequence && stored.timeMicros === timeMicros;
     if (isSamePlace && stored.epoch === epoch && stored.consumerCreatedAt === consumerCreatedAt) return;
-    const position = { sequence, timeMicros, epoch, consumerCreatedAt };
+    const { continued } = this.source.handover;
+    const position = {
+      sequence,
+      timeMicros,
+      epoch,
+      consumerCreatedAt,
+      ...(continued.length > 0 && { continued }),
+    };
     try {
       this.revision = await writePlainRecord(
         this.host.bucket,

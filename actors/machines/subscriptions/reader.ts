@@ -8,7 +8,8 @@ import type { Consumers, Delivery, StoredMessage } from '../../../messaging/jets
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { deliver, type RoutedMessage, route, type Source, type SubscriptionHost } from './delivery.ts';
-import { isUpTo, type Place, Position, START } from './position.ts';
+import { isUpTo, type Place } from './handover.ts';
+import { Position, START } from './position.ts';
 
 const MAX_MESSAGES = 256;
 const MAX_BYTES = 8 * 1_048_576;
@@ -170,8 +171,11 @@ export class Reader {
   private async drain(key: string, queue: HeldMessage[]): Promise<void> {
     const { signal } = this.stopping;
     for (let message = queue[0]; message; message = queue[0]) {
-      const isRepeat = message.stored.sequence <= this.inherited;
-      await deliver(this.host, this.source, message, { since: message.since, isRepeat, signal });
+      const { stored, since } = message;
+      const source = { ...this.source, key: this.source.handover.keyOf(stored) };
+      const isRepeat = stored.sequence <= this.inherited || source.key !== this.source.key;
+      if (!source.handover.isFinished(stored))
+        await deliver(this.host, source, message, { since, isRepeat, signal });
       queue.shift();
       this.held.delete(message.stored.sequence);
       this.heldBytes -= message.sizeBytes;

@@ -1,7 +1,7 @@
 // Runs a subscription's functions again on the stream message of a dead letter, for the host that redelivers it.
 //
-// The name of a dead letter follows from its subscription and its message, so the name identifies both. A release that
-// has changed the stream or the subject has another subscription, which has read the message itself.
+// The name of a dead letter follows from its subscription and its message, so the name identifies both. A wider
+// subscription takes over the dead letters of those that it continues.
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -14,6 +14,7 @@ import type { Runtime } from '../../runtime/index.ts';
 import type { MachineDefinition } from '../definition/definition.ts';
 import { consumerOf } from '../definition/subscription.ts';
 import { letterIdOf, route } from './delivery.ts';
+import { handoverTo } from './handover.ts';
 
 type Kept = NonNullable<DeadLetterSpec['streamMessage']>;
 
@@ -34,7 +35,7 @@ export function serveRerouting(host: Runtime, consumers: Consumers, definition: 
   const serve = async (message: Message) => {
     try {
       const request = decode(message.data) as RerouteRequest;
-      message.respond(encode(await reroute(host.cluster, consumers, definition, request)));
+      message.respond(encode(await reroute(host, consumers, definition, request)));
     } catch (error) {
       respondError(message, asTroupeError(error));
     }
@@ -46,7 +47,7 @@ export function serveRerouting(host: Runtime, consumers: Consumers, definition: 
 
 /** Errors: `BAD_REQUEST`; `UNAVAILABLE` while a reader may repeat the message; those of the stream. */
 async function reroute(
-  cluster: string,
+  { cluster, bucket }: Runtime,
   consumers: Consumers,
   { kind, subscribes = [] }: MachineDefinition,
   { name, message: kept }: RerouteRequest,
@@ -55,8 +56,10 @@ async function reroute(
   for (const subscription of subscribes.filter((one) => one.stream === stream)) {
     const options = consumerOf(cluster, kind, subscription);
     const stored = wholeMessage(kept) ?? (await consumers.read(stream, options.subject, sequence));
-    const source = { ...options, kind, subscription };
-    if (!stored || letterIdOf(source, stored, '').name !== name) continue;
+    if (!stored) continue;
+    const handover = await handoverTo({ cluster, bucket, consumers, kind, subscribes }, subscription);
+    const source = { ...options, key: handover.keyOf(stored), kind, subscription };
+    if (letterIdOf(source, stored, '').name !== name) continue;
     // Until the message is acknowledged, only its dead letter keeps the next reader from applying it.
     const { ackFloor, delivered, pending } = await consumers.position(await consumers.open(options));
     if (pending > 0 && ackFloor < sequence && sequence <= delivered) {

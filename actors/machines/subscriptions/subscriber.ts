@@ -9,6 +9,7 @@ import { asDurable, type MachineDefinition } from '../definition/definition.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
 import { passOnEvent } from '../releases/kind-releases.ts';
 import { STREAMS } from '../xstate/handlers.ts';
+import { handoverTo, type SubscribingKind } from './handover.ts';
 import { Reader } from './reader.ts';
 import { serveRerouting } from './rerouting.ts';
 
@@ -22,12 +23,13 @@ const MAX_RETRY_MS = 5_000;
  */
 export async function checkSubscriptions(
   consumers: Consumers,
-  cluster: string,
+  { cluster, bucket }: Pick<SubscribingKind, 'cluster' | 'bucket'>,
   { kind, subscribes = [] }: MachineDefinition,
 ): Promise<void> {
   for (const subscription of subscribes) {
     const options = consumerOf(cluster, kind, subscription);
     try {
+      await handoverTo({ cluster, bucket, consumers, kind, subscribes }, subscription);
       await consumers.position(await consumers.open(options));
       await consumers.read(options.stream, options.subject, Number.MAX_SAFE_INTEGER);
     } catch (cause) {
@@ -63,7 +65,8 @@ async function subscribe(
 ): Promise<void> {
   const { world, stopped } = host;
   const { clock, trace } = world;
-  const { kind } = definition;
+  const { kind, subscribes = [] } = definition;
+  const subscribing = { cluster: host.cluster, bucket: host.bucket, consumers, kind, subscribes };
   const options = consumerOf(host.cluster, kind, subscription);
   const { key, stream } = options;
   const actor = { plural: kind.plural, namespace: '', name: key };
@@ -90,11 +93,13 @@ async function subscribe(
     // The store may have gone back, and with it the position.
     const listeners = [host.view.onGap((isReload) => isReload && stop()), host.view.onEpoch(stop)];
     try {
+      const handover = await handoverTo(subscribing, subscription);
       reader = new Reader(host, consumers, {
         ...(await consumers.open(options)),
         key,
         kind,
         subscription,
+        handover,
         release: asDurable(definition).announced().id,
         beforeDrop,
       });

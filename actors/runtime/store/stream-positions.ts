@@ -15,6 +15,8 @@ export type StreamPosition = {
   readonly epoch: number;
   /** When the reader's consumer was created, if the port reports that. */
   readonly consumerCreatedAt?: number;
+  /** The subjects of the earlier subscriptions that this one continues. */
+  readonly continued?: readonly string[];
 };
 
 declare module './record.ts' {

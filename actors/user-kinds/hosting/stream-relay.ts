@@ -9,11 +9,12 @@ import type {
   Consumers,
   Delivery,
   FetchOptions,
+  ListedConsumer,
   StoredMessage,
 } from '../../../messaging/jetstream.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { missingPermission } from '../../access/service-grant.ts';
 import { consumerPrefixOf } from '../../machines/index.ts';
 import type { Host } from '../../resources/index.ts';
@@ -28,7 +29,7 @@ const MAX_COUNT = 256;
 interface StreamRequest extends Partial<FetchOptions> {
   readonly method: keyof Consumers;
   readonly stream: string;
-  /** For `open`, the prefix of the name. */
+  /** For `open` and `list`, the prefix of the name. */
   readonly consumer?: string;
   readonly subject?: string;
   readonly sequence?: number;
@@ -43,6 +44,14 @@ export function relayedConsumers(link: ClusterLink): Consumers {
   return {
     open: async ({ stream, subject, prefix: consumer }) =>
       (await read({ method: 'open', stream, subject, consumer }))[0]!.head as ConsumerRef,
+    async list(stream, consumer) {
+      const parts = await read({ method: 'list', stream, consumer }).catch((error: unknown) => {
+        // COMPAT(0.11.0): its hosts do not know the request.
+        if (hasCode(error, 'BAD_REQUEST')) return [];
+        throw error;
+      });
+      return parts.map(({ head }) => head as ListedConsumer);
+    },
     position: async (ref) => (await read({ method: 'position', ...ref }))[0]!.head as ConsumerPosition,
     fetch: async (ref, options) => (await call({ method: 'fetch', ...ref, ...options })).map(messageOf),
     ack: async (ref, receipts) => void (await call({ method: 'ack', ...ref, receipts })),
@@ -82,6 +91,8 @@ export async function relayStreamRequest(
   switch (method) {
     case 'open':
       return [{ head: await jetStream.open({ stream, subject, prefix: consumer }) }];
+    case 'list':
+      return (await jetStream.list(stream, consumer)).map((listed) => ({ head: listed }));
     case 'position':
       return [{ head: await jetStream.position(ref) }];
     case 'ack':

@@ -93,11 +93,11 @@ test('a message comes from its dead letter, or from the stream if 0.5.0 has stor
   expect(await items('a')).toEqual([1, 2]);
 });
 
-test('a message is not redelivered after another subscription has read it', async () => {
+test('a wider subscription leaves a dead letter to its redelivery', async () => {
   const { deploy, send, items, retry } = await started(journalKind(BUGS.actor));
   await send('a', add(1));
   await deploy({ subject: 'items.>' });
-  expect(await retry()).toMatchObject({ failed: 1 });
+  expect(await retry()).toMatchObject({ messages: 1, failed: 0 });
   expect(await items('a')).toEqual([1]);
 });
 
