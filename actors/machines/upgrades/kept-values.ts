@@ -12,6 +12,9 @@ import { outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
 
 type Fields = Record<string, unknown>;
 
+/** The first part of a path into the context of a child machine. The child's ref is the second. */
+const CHILDREN = '$troupe.children';
+
 /** Wraps the entry of a user's `upgrades` that has this index. */
 export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgrade {
   const { up, down } = upgrade;
@@ -22,17 +25,32 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
       const kept = outboxOf(older)?.kept?.[index];
       if (!kept) return up(older);
       const newer = up(withKept(older, index, []));
-      return withFields(newer, { context: kept.reduce(withValue, newer.actor.context) });
+      return withContexts(newer, kept.reduce(withValue, contextsOf(newer)));
     },
     down(newer) {
       // The functions may modify their argument.
-      const context = copyOf(newer.actor.context);
+      const context = copyOf(contextsOf(newer));
       const older = down(newer);
       // The next load reports an `up` that throws.
-      const derived = orElse(context, () => up(copyOf(older)).actor.context);
+      const derived = orElse(context, () => contextsOf(up(copyOf(older))));
       return withKept(older, index, lostValues(context, derived, []));
     },
   };
+}
+
+function contextsOf({ actor: { context, machine } }: ActorRecord): Fields {
+  const children = Object.entries(machine?.actors ?? {}).map(([ref, child]) => [ref, child.context]);
+  return { ...context, [CHILDREN]: Object.fromEntries(children) };
+}
+
+function withContexts(record: ActorRecord, { [CHILDREN]: children, ...context }: Fields): ActorRecord {
+  const { machine } = record.actor;
+  if (!machine?.actors) return withFields(record, { context });
+  const actors = Object.entries(machine.actors).map(([ref, child]) => [
+    ref,
+    child.context === undefined ? child : { ...child, context: (children as Fields)[ref] },
+  ]);
+  return withFields(record, { context, machine: { ...machine, actors: Object.fromEntries(actors) } });
 }
 
 function withKept(record: ActorRecord, index: number, values: readonly KeptValue[]): ActorRecord {

@@ -63,3 +63,25 @@ test('a change by the earlier release replaces only the value that derives from 
     price: { cents: 700, note: 'sale' },
   });
 });
+
+test("a field that `down` drops from a child machine's context returns with `up`", () => {
+  const withChild = (context: object): any =>
+    recordOf({}, { machine: { actors: { 1: { context }, 2: {} } } });
+  const onChild = (convert: (context: any) => object) => (record: any) => ({
+    ...record,
+    actor: {
+      ...record.actor,
+      machine: withChild(convert(record.actor.machine.actors[1].context)).actor.machine,
+    },
+  });
+  const upgrade = {
+    up: onChild(({ cents }) => ({ cents, tip: 0 })),
+    down: onChild(({ cents }) => ({ cents })),
+  };
+  const { up, down } = keepingValues(upgrade, 0);
+  const older = asStored(down(withChild({ cents: 5, tip: 2 })));
+  expect(older.actor.machine.actors[1].context).toEqual({ cents: 5 });
+  older.actor.machine.actors[1].context.cents = 7;
+  const { context, machine } = up(older).actor;
+  expect({ context, machine }).toEqual(withChild({ cents: 7, tip: 2 }).actor);
+});
