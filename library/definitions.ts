@@ -43,6 +43,7 @@ const SHARED = {
   // Troupe sets these, and a program can spread one definition into another.
   ...unlisted('layout', 'stepper', 'invocations', 'release', 'announced', 'replies', 'publicContext'),
   ...unlisted(
+    'fields',
     'dataUse',
     'publicLog',
     'publicProgress',

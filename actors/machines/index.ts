@@ -122,6 +122,18 @@ export { withCondition } from './record/stored-stuck.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export type { Rerouted, RerouteRequest } from './subscriptions/rerouting.ts';
 export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
+export {
+  DeclaredFields,
+  type Field,
+  fieldAt,
+  type Holder,
+  isMissing,
+  MAX_PATH_BYTES,
+  OPEN,
+  parentIn,
+  typeOfValue,
+  valueIn,
+} from './upgrades/declared-fields.ts';
 export { keepingValues } from './upgrades/kept-values.ts';
 export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';

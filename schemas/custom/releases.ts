@@ -31,6 +31,18 @@ export interface StartedRelease {
   readonly schedules?: Readonly<Record<string, string>>;
 }
 
+/** By the path of each declared field, the type of its initial value. It is empty for one such as `null`. */
+export type FieldTypes = Readonly<Record<string, string>>;
+
+export interface PublishedFields {
+  readonly types: FieldTypes;
+  /** The last type of each field that has had one in this record version, since actors keep a removed field. */
+  readonly lastTypes: FieldTypes;
+  // COMPAT(0.11.0): its records do not list the nested fields that their actors have deleted.
+  /** The nested fields of the first release that published any fields. */
+  readonly firstNested: readonly string[];
+}
+
 /** The release that started last. */
 export interface CheckedRelease {
   readonly digest: string;
@@ -50,6 +62,8 @@ export interface CheckedRelease {
   readonly formerMethods?: readonly string[];
   /** See {@link hasLongKeys}. */
   readonly shortKeys?: true;
+  // COMPAT(0.11.0): that release does not write this field, and drops it.
+  readonly fields?: PublishedFields;
 }
 
 /** It applies to the releases up to `serial`, so it ends for one that is deployed again. */

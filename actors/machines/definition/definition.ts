@@ -21,6 +21,7 @@ import type {
 import type { HandlersDefinition } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { PresenceEvents } from '../record/stored-members.ts';
+import type { DeclaredFields } from '../upgrades/declared-fields.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
@@ -136,6 +137,8 @@ interface DurableFields {
   readonly invocations: InvocationLimits;
   /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
   readonly release: () => string;
+  /** @internal */
+  readonly fields: () => DeclaredFields;
   /** @internal */
   readonly dataUse: DataUse;
   /** What the replicas of other releases learn about this one. */

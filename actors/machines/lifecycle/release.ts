@@ -15,7 +15,7 @@ import { type ActiveMachine, activeMachines, invokeKey, timerKey } from '../xsta
 import { type ActionInternals, isInvocation } from '../xstate/internals.ts';
 
 /** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
-export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
+export function releaseDigest(given: AnyStateMachine, charts: Charts, options: () => unknown): () => string {
   const outline = () =>
     charts.all.map((chart) => [
       chart === charts.root ? given.config.context : chart.machine.config.context,
@@ -35,7 +35,7 @@ export function releaseDigest(given: AnyStateMachine, charts: Charts, options: u
   const withoutValues = ([context, ...rest]: unknown[]) => [typeof context === 'function' && context, rest];
   let digest: string | undefined;
   return () => {
-    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options], text)).slice(0, 12);
+    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options()], text)).slice(0, 12);
     return digest;
   };
 }
@@ -98,8 +98,10 @@ function declarationsOf(machines: readonly ActiveMachine[]): string[] {
 /** The `release` field for a record that this definition stores. */
 export function releaseOf(record: ActorRecord, definition: DurableDefinition): ActorState['release'] {
   const declared = declaredIn(definition.stepper.charts, record.actor);
+  const deleted = definition.fields().deletedIn(record.actor);
   return {
     digest: definition.release(),
+    ...(deleted && { deleted }),
     ...(declared.length > 0 && { declared }),
     ...(definition.upgrades && { state: record.actor.value }),
   };

@@ -10,6 +10,7 @@ import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, inputPagesOf, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { isUnlistedFailure, ROOT } from '../record/stored-machine.ts';
+import type { Field } from '../upgrades/declared-fields.ts';
 import { checkEffects } from '../upgrades/match-effects.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';
 import { leaves } from '../upgrades/state-graph.ts';
@@ -46,6 +47,8 @@ export function upgradeStep(
     isEdited,
     deadlines: localDeadlines(actor, nowMs),
     input: definition.layout.inputOf(object),
+    fields: definition.fields(),
+    newNested: newNestedFields(record, definition, releases),
     nowMs,
     hasLongKeys: keys?.hasLongKeys,
   });
@@ -56,6 +59,17 @@ export function upgradeStep(
     one.state === undefined || step.settled ? one : { type: RESUME_EFFECTS, params: undefined },
   );
   return { ...step, effects, disarm: [...step.disarm, EDITED] };
+}
+
+/** The nested fields that are new to the actor, if it lacks them. It may have deleted the others. */
+function newNestedFields(
+  { actor }: ActorRecord,
+  definition: DurableDefinition,
+  { checked }: Releases,
+): Field[] {
+  const known = actor.release?.deleted ?? checked?.fields?.firstNested;
+  if (!known || actor.release?.digest === definition.release()) return [];
+  return definition.fields().nested.filter(({ path }) => !known.includes(path));
 }
 
 function stepFor(record: ActorRecord, definition: DurableDefinition, upgrade: Upgrade): Step {

@@ -6,6 +6,7 @@ import { orElse } from '../../../schemas/errors.ts';
 import { messageOf } from '../record/stored-machine.ts';
 import { evaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
+import { type Data, type Field, valueIn } from './declared-fields.ts';
 
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
 
@@ -35,6 +36,25 @@ export function newRootFields(
       throw new UpgradeNeeded(`the new context field "${field}" spawns a child; use \`invoke\`, or ${FIX}`);
   }
   return Object.fromEntries(missing);
+}
+
+/** Empty if the context function throws. */
+export function initialContextOf(machine: AnyStateMachine, input: unknown, self: unknown): Data {
+  return orElse({}, () => evaluate(machine, input, self));
+}
+
+/** A copy of `data` in which the nested fields have their initial values. Throws `UpgradeNeeded`. */
+export function withNestedFields(data: Data, fields: readonly Field[], initial: Data): Data {
+  const withValue = (parent: Data, [name, ...rest]: readonly string[], value: unknown): Data => ({
+    ...parent,
+    [name!]: rest.length > 0 ? withValue(parent[name!] as Data, rest, value) : value,
+  });
+  return fields.reduce((whole, field) => {
+    const value = valueIn(initial, field);
+    if (value === UNKNOWN || taggedText(value)?.includes(UNKNOWN_TEXT))
+      throw new UpgradeNeeded(`the new context field "${field.path}" needs an input or a child; ${FIX}`);
+    return value === undefined ? whole : withValue(whole, field.names, value);
+  }, data);
 }
 
 /** Like {@link newRootFields}. A child's input is not stored, so a new field must not depend on it. */

@@ -6,6 +6,7 @@ import { type ActorOptions, type AnyActorLogic, createActor } from 'xstate';
 import { orElse } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
+import { UNKNOWN } from '../xstate/context-probe.ts';
 import { type ActiveMachine, activeMachines } from '../xstate/declarations.ts';
 import { isMachine, isStopped, type XActor } from '../xstate/internals.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
@@ -16,8 +17,9 @@ import type { System } from '../xstate/system.ts';
 import { adjustTimers, pendingTimers } from './adjust-timers.ts';
 import { continueChildren, type FormerRelease, hasState, type Replaced } from './continue-children.ts';
 import { noteDataUse } from './data-use.ts';
+import { type DeclaredFields, type Field, isMissing } from './declared-fields.ts';
 import { evaluate } from './evaluate.ts';
-import { newChildFields, newRootFields } from './initial-context.ts';
+import { initialContextOf, newChildFields, newRootFields, withNestedFields } from './initial-context.ts';
 import { type ContinuedMachine, unclear } from './match.ts';
 import { isSameWork } from './match-invokes.ts';
 import { complete, type Ending, settle } from './settle.ts';
@@ -26,6 +28,9 @@ export interface Upgrade extends FormerRelease, KeyRule {
   readonly deadlines: Readonly<Record<string, number>>;
   /** The root machine's input. */
   readonly input: unknown;
+  readonly fields: DeclaredFields;
+  /** The nested fields to add where they are missing. */
+  readonly newNested: readonly Field[];
   readonly nowMs: number;
   /** Leaves the enabled transitions to the actor's next event. */
   readonly skipsSettling?: boolean;
@@ -38,7 +43,7 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
   const active = activeMachines(stepper.charts, state);
   const step = stepper.amend(withoutLostStates(stepper, state, active), nowMs, upgrade, (system) => {
     const { members, root } = system;
-    for (const { ref } of active) addFields(members.get(ref)!, upgrade.input);
+    for (const { ref } of active) addFields(members.get(ref)!, upgrade);
     for (const one of replaced) renewInput(system, one);
     const finished = active.flatMap(({ ref }) => (machines.has(ref) ? [] : members.get(ref)!));
     finished.forEach(complete);
@@ -107,7 +112,7 @@ function withoutLostStates(
   return { ...state, machine: { ...state.machine, actors: Object.fromEntries(actors) } };
 }
 
-function addFields({ ref, actor, chart, src }: Member, input: unknown): void {
+function addFields({ ref, actor, chart, src }: Member, { input, fields, newNested }: Upgrade): void {
   const snapshot = actor.getSnapshot();
   const context = snapshot.context ?? {};
   const added =
@@ -115,6 +120,17 @@ function addFields({ ref, actor, chart, src }: Member, input: unknown): void {
       ? newRootFields(chart!.machine, context, input, actor)
       : newChildFields(chart!.machine, context, src, actor);
   snapshot.context = { ...context, ...added };
+  const owner = fields.ownerOf(chart!);
+  const data = fields.dataOf(snapshot.context);
+  const missing = newNested.filter(
+    (field) => field.owner === owner && isMissing({ data, cleared: [] }, field),
+  );
+  if (missing.length === 0) return;
+  const initial = initialContextOf(chart!.machine, ref === ROOT ? input : UNKNOWN, actor);
+  snapshot.context = fields.withData(
+    snapshot.context,
+    withNestedFields(data, missing, fields.dataOf(initial)),
+  );
 }
 
 /** Other logic gets a new input. Logic that may only be renamed keeps its input, unless that now has other fields. */

@@ -39,6 +39,7 @@ import {
 } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { indexRules } from '../index-rules.ts';
+import { fieldProblems } from './check-fields.ts';
 import { BATCH, type CheckHost, checkMethods, type StartingReplica } from './check-methods.ts';
 import { MAX_PROBLEMS, ProblemList } from './problem-list.ts';
 import { publishedRelease } from './published-release.ts';
@@ -60,21 +61,21 @@ export async function checkRelease(
   const { checked: last, started } = releases;
   const own = publishedRelease(definition, releases, host.world.clock.now());
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
-  if (stored?.metadata.annotations?.[HOSTED] && !isChecked) {
+  const isHosted = stored?.metadata.annotations?.[HOSTED];
+  const problems = isHosted ? await fieldProblems(definition, releases, host) : [];
+  if (isHosted && !isChecked) {
     const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
-    const problems = (await passesSamples(definition, host, own))
-      ? []
-      : await storedProblems(definition, host, releases, own, isRollback);
+    if (!(await passesSamples(definition, host, own)))
+      problems.push(...(await storedProblems(definition, host, releases, own, isRollback)));
     if (problems.length === 0 && last && !isRollback)
       problems.push(...(await rollingProblems(definition, last, own, host)));
-    if (problems.length > 0)
-      throw new TroupeError(
-        'INVALID',
-        `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
-      );
   }
-  if (replica && stored?.metadata.annotations?.[HOSTED])
-    await checkMethods(definition, replica, releases, host);
+  if (problems.length > 0)
+    throw new TroupeError(
+      'INVALID',
+      `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
+    );
+  if (replica && isHosted) await checkMethods(definition, replica, releases, host);
   if (last && !definition.stepper.charts.rules.isChosen) warnOfFormerBehaviour(definition.kind.kind, last);
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };

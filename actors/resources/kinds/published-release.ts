@@ -5,6 +5,7 @@ import {
   type CheckedRelease,
   hasLongKeys,
   latestFirst,
+  type PublishedFields,
   type Releases,
   type StartedRelease,
 } from '../../../schemas/custom/releases.ts';
@@ -14,7 +15,9 @@ import {
   type DurableDefinition,
   handlersOf,
   invokesOf,
+  MAX_PATH_BYTES,
   nodesOf,
+  OPEN,
   outlineOf,
   REPLY,
   STREAMS,
@@ -72,9 +75,11 @@ export function publishedRelease(
   const schedules = scheduleEvents(definition);
   const derived = derivedAlike(definition, last?.version === version ? last : undefined);
   const shortKeys = hasLongKeys({ checked: last, started }, charts.rules) ? undefined : true;
+  const fields = publishedFields(definition, last);
   if (latest?.id === id)
     return {
       ...last!,
+      fields,
       derived,
       shortKeys,
       releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline, schedules } : one))),
@@ -100,6 +105,7 @@ export function publishedRelease(
     ),
     derived,
     shortKeys,
+    fields,
     invokes: invokesOf(definition.stepper.charts.root),
     releases: withinLimit(all.filter((one) => kept.includes(one))),
     ...(formerMethods.length > 0 && { formerMethods: formerMethods.slice(-MAX_FORMER_METHODS) }),
@@ -109,6 +115,17 @@ export function publishedRelease(
 /** Identifies the names of a release's mutations and handlers. */
 export function methodsDigest({ handlers }: Pick<StartedRelease, 'handlers'>): string {
   return sha256(JSON.stringify(transitionTypes(handlers).sort())).slice(0, 12);
+}
+
+function publishedFields(definition: DurableDefinition, last?: CheckedRelease): PublishedFields {
+  const { types, nested } = definition.fields();
+  const own = Object.fromEntries(Object.entries(types).filter(([, type]) => type !== OPEN));
+  const all = { ...(last?.version === newestVersion(definition) && last.fields?.lastTypes), ...own };
+  return {
+    types,
+    lastTypes: Buffer.byteLength(JSON.stringify(all)) > 2 * MAX_PATH_BYTES ? own : all,
+    firstNested: last?.fields?.firstNested ?? nested.map(({ path }) => path),
+  };
 }
 
 function derivedAlike(

@@ -13,8 +13,10 @@ import { checkDefinition } from '../../../schemas/options.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { selectorOf } from '../../../schemas/selector.ts';
 import {
+  type Charts,
   checkedSubscriptions,
   DELETE_SELF,
+  DeclaredFields,
   dataUseOf,
   describes,
   type HandlersDefinition,
@@ -54,7 +56,7 @@ export const HANDLERS: unique symbol = Symbol('handlers');
 /** Errors: `INVALID`. */
 export function fromUserOptions(options: Options & { readonly [HANDLERS]?: HandlersDefinition }) {
   checkDefinition(KIND_OPTIONS, options, options?.kind ?? 'defineKind');
-  const { kind, spec, events, status, upgrades, limits, [HANDLERS]: handlers } = options;
+  const { kind, spec, events, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind) => relatedKindOf(related, refuse);
   const rules = rulesOf(options, spec);
@@ -80,16 +82,12 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   );
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
-  const release = releaseDigest(options.machine, prepared.stepper.charts, [
-    upgrades?.length,
-    lifecycle,
-    status,
-    ...Object.keys(handlers?.initial ?? {}).sort(),
-  ]);
+  const { release, fields } = releaseOf(options, prepared.stepper.charts, lifecycle, handlers);
   return {
     schema: withQueries(schemaFor(options, crd), options),
     ...prepared,
     release,
+    fields,
     dataUse: dataUseOf(options, release),
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
     layout,
@@ -119,6 +117,24 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     crd,
     isHosted: true,
   };
+}
+
+/** Both are computed on first use, since they call the machine's context function. */
+function releaseOf(options: Options, charts: Charts, lifecycle: unknown, handlers?: HandlersDefinition) {
+  const { machine, spec, upgrades, status } = options;
+  let declared: DeclaredFields | undefined;
+  const fields = () => (declared ??= new DeclaredFields(charts, { isState: !!handlers, hasSpec: !!spec }));
+  const release = releaseDigest(machine, charts, () => {
+    const nested = fields().nested.map(({ path }) => path);
+    return [
+      upgrades?.length,
+      lifecycle,
+      status,
+      ...Object.keys(handlers?.initial ?? {}).sort(),
+      ...nested.sort(),
+    ];
+  });
+  return { release, fields };
 }
 
 function relatedKindOf(related: RelatedKind, refuse: (text: string) => Error): Kind {

@@ -78,6 +78,8 @@ interface MachineFields {
   readonly release?: {
     readonly digest: string;
     readonly declared?: readonly string[];
+    /** The paths of the nested fields that the release declares and the actor lacks. */
+    readonly deleted?: readonly string[];
     /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
     readonly state?: unknown;
   };

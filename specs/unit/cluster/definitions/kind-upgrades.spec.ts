@@ -287,7 +287,7 @@ test('only a changed kind is checked, and only actors that would miss something 
   let tries = 0;
   const context = ({ input }: any) => {
     // The digest of a release calls this function too, but not with a stored spec.
-    if (typeof input === 'object') tries += 1;
+    if (typeof input === 'object' && !input.object) tries += 1;
     return { n: 1, m: 2 };
   };
   const second = () => release({ context, states });
