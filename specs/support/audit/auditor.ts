@@ -43,6 +43,13 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
   const violations: { rule: string; detail: string }[] = [];
   const must = (rule: string, holds: unknown, detail: string) => holds || violations.push({ rule, detail });
   const has = (option: string) => plan.options.includes(option);
+  for (const { id, versions } of lives)
+    for (const { counts, totals, tally, revision } of versions as any[])
+      must(
+        'a deploy keeps the value of each field',
+        (counts ?? totals).all === Number(tally),
+        `${id} at ${revision}`,
+      );
   const livesOf = (id: string) => lives.filter((life) => life.id === id);
   const isDisturbed = (start: number, end = start) =>
     journal.disturbances.some(({ from, to }) => from <= end && start <= to + TAKEOVER_MS);

@@ -129,6 +129,7 @@ const GROUPS = {
     ...plain('concurrency', 'releaseWhileWaiting', 'retry policy', 'requestIds', 'small mailbox', 'schemas'),
     ...plain('presence', 'projection', 'drain', 'added field', 'upgrade', 'renamed schedule', 'idle records'),
     ...plain('admission', 'rerunFailed'),
+    ...plain('changed type', 'wider subject'),
     expireAfter: VIRTUAL,
     jitter: VIRTUAL,
     onError: JOB,

@@ -43,6 +43,8 @@ export class Program {
   readonly release: number;
   readonly log = defineLog<string>();
   readonly kinds = {} as Record<KindName, any>;
+  /** This kind lacks the upgrades of its fields. */
+  unconverted: KindName | undefined;
   clock!: Clock;
   /** Resolves when the process has started. */
   app!: Promise<any>;
@@ -82,7 +84,8 @@ export class Program {
     };
     return {
       ...state,
-      [this.#counter]: { all: 0 },
+      [this.#counter]: { all: 0, ...(this.hasChanged('added field') && { recent: 0 }) },
+      tally: this.hasChanged('changed type') ? '0' : 0,
       ...(this.hasChanged('added field') && { added: { all: 0 } }),
     };
   }
@@ -95,17 +98,26 @@ export class Program {
   optionsOf(kind: KindName, upgradeOf: (change: Record<'up' | 'down', (state: any) => object>) => unknown) {
     const up = ({ counts, ...state }: any) => ({ ...state, totals: counts });
     const down = ({ totals, added: _, ...state }: any) => ({ ...state, counts: totals });
+    const tallyAs = (type: (value: unknown) => unknown) => (state: any) => ({
+      ...state,
+      tally: type(state.tally),
+    });
+    const upgrades = [
+      ...(this.hasChanged('upgrade') ? [{ up, down }] : []),
+      ...(this.hasChanged('changed type') ? [{ up: tallyAs(String), down: tallyAs(Number) }] : []),
+    ];
+    const subject = `work.${kind}.${this.hasChanged('wider subject') ? '>' : '*'}`;
     const cron = ({ state, context }: any) => ((state ?? context).schedule ? '* * * * *' : undefined);
     const when = <T>(option: string, value: T) => (this.has(option) ? value : undefined);
     return {
       kind,
       log: this.log,
       selectableFields: ['status.state.isOpen'],
-      subscribes: [{ stream: STREAM, subject: `work.${kind}.*`, actor: ({ tokens }: any) => tokens[2] }],
+      subscribes: [{ stream: STREAM, subject, actor: ({ tokens }: any) => tokens[2] }],
       schedules: {
         [this.hasChanged('renamed schedule') ? 'minutely' : 'tick']: { cron, event: { type: 'tick' } },
       },
-      upgrades: this.hasChanged('upgrade') ? [upgradeOf({ up, down })] : [],
+      upgrades: this.unconverted === kind ? [] : upgrades.map(upgradeOf),
       concurrency: when('concurrency', {
         total: CONCURRENCY,
         releaseWhileWaiting: this.has('releaseWhileWaiting'),
@@ -146,7 +158,11 @@ export class Program {
     state.applied[token] = (state.applied[token] ?? 0) + 1;
     state.amount ||= Number(token.slice(1));
     state[this.#counter].all += 1;
-    if (this.hasChanged('added field')) state.added.all += 1;
+    state.tally = this.hasChanged('changed type') ? String(Number(state.tally) + 1) : state.tally + 1;
+    if (this.hasChanged('added field')) {
+      state.added.all += 1;
+      state[this.#counter].recent += 1;
+    }
     Object.assign(state.answers, outcome?.answers);
     if (outcome?.calls?.length) state.calls[token] = outcome.calls;
     if (extra === 'open' || extra === 'close') state.isOpen = extra === 'open';

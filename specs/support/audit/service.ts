@@ -4,6 +4,7 @@ import type { Client } from '../../../client/index.ts';
 import type { App } from '../../../library/actors/index.ts';
 import type { Clock, Random, World } from '../../../messaging/ports.ts';
 import type { Coverage } from './coverage.ts';
+import type { KindName } from './features.ts';
 import { jobOf } from './job.ts';
 import type { Journal } from './journal.ts';
 import { kindOf } from './plan.ts';
@@ -51,6 +52,7 @@ export class Service implements Outside {
   isEnding = false;
   #release = 0;
   #isDeploying = false;
+  #deploys = 0;
   #processes = 0;
 
   constructor(site: Site, journal: Journal, coverage: Coverage) {
@@ -144,9 +146,27 @@ export class Service implements Outside {
         );
       await this.site.clock.sleep(3_000);
     }
+    if (this.#deploys++ === 0) await this.#deployUnconverted();
     this.#release = 1 - this.#release;
     await replace();
     this.#isDeploying = false;
+  }
+
+  /** Tries the second release without the upgrades of its renamed or retyped fields. */
+  async #deployUnconverted(): Promise<void> {
+    const { program } = this.web;
+    if (!program.has('upgrade') && !program.has('changed type')) return;
+    for (const kind of ['Wallet', 'Job'] as const) {
+      const hasActor = this.journal.lives.some(
+        ({ id, endedAt }) => kindOf(id) === kind && endedAt === undefined,
+      );
+      // With another upgrade, only its actors would keep it from starting, and those can be deleted meanwhile.
+      if (!hasActor || this.replicas.length === 0 || (kind === 'Job' && program.has('edited machine')))
+        continue;
+      const error = await this.#open(1, true, kind).catch((thrown) => thrown);
+      if (!(error instanceof Error)) throw new Error(`${kind} has started without the upgrade of its fields`);
+      this.journal.note(`a release without its upgrade does not start: ${error.message}`);
+    }
   }
 
   #remove(replica: Running | undefined): boolean {
@@ -180,10 +200,11 @@ export class Service implements Outside {
     }
   }
 
-  async #open(release: number, isReplica: boolean): Promise<Running> {
+  async #open(release: number, isReplica: boolean, unconverted?: KindName): Promise<Running> {
     const process = this.site.process(`${isReplica ? 'replica' : 'client'}-${++this.#processes}`);
     const program = new Program(this, release);
     program.clock = process.clock;
+    program.unconverted = unconverted;
     program.kinds.Wallet = walletOf(program);
     program.kinds.Job = jobOf(program);
     const kinds = Object.values(program.kinds);
