@@ -43,7 +43,7 @@ const PLACES = {
   publicState: functions({ publicState: fail }),
   publicLog: functions({
     log: defineLog(),
-    handlers: { go: async ({ log }) => void log.append(1) },
+    handlers: { go: async ({ log }: any) => void log.append(1) },
     publicLog: fail,
   }),
   guard: machine({ ...done, guard: fail }),

@@ -208,7 +208,7 @@ test.each([1, 2, 3])(
     await shows(carts, 12);
     for (const snapshots of seen) {
       const counts = snapshots.map(({ context }) => context.cents).filter((n, at, all) => n !== all[at - 1]);
-      expect(counts).toEqual([...new Set([0, ...counts, 12])].sort((a, b) => a - b));
+      expect(counts).toEqual([...new Set([0, ...counts, 12])].sort((a, b) => a! - b!));
     }
     await eventually(() => expect(site.open).toBe(1));
   },
