@@ -42,7 +42,7 @@ const NATS_SERVER = {
 const CONTAINERD = {
   name: 'containerd',
   path: 'usr/bin/containerd',
-  companion: 'containerd-shim-runc-v2',
+  companions: ['containerd-shim-runc-v2', 'ctr'],
   ask: ['--version'],
   tested: ['2.1'],
   setting: 'CONTAINERD_2',
@@ -59,17 +59,17 @@ export async function ensureNewerPrograms(root) {
   return problems.filter(Boolean).join('; ') || undefined;
 }
 
-/** The variables with which every node starts containerd 2. The cache has other programs too, so it is not on PATH. */
+/** The variables with which every node starts containerd 2 and its ctr. The cache has other programs too, so it is not on PATH. */
 export function containerd2Variables(root) {
   const program = resolve(root, process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
   if (process.env.CONTAINERD_2 && !existsSync(program)) throw new SetupProblem(`${program} does not exist`);
-  const folder = join(root, 'node_modules/.cache/containerd-2');
+  const folder = join(root, 'node_modules/.cache/containerd-path');
   mkdirSync(folder, { recursive: true });
-  for (const suffix of ['', '-shim-runc-v2']) {
+  for (const name of [CONTAINERD.name, ...CONTAINERD.companions]) {
     // Another run may be using the link, so it is replaced atomically.
     const draft = join(folder, `draft-${randomUUID()}`);
-    symlinkSync(program + suffix, draft);
-    renameSync(draft, join(folder, `containerd${suffix}`));
+    symlinkSync(name === CONTAINERD.name ? program : join(program, '..', name), draft);
+    renameSync(draft, join(folder, name));
   }
   return { PATH: `${folder}:${process.env.PATH}`, TROUPE_SPEC_CONTAINERD: '2' };
 }
@@ -127,8 +127,8 @@ async function ensure(programs, suite, cache) {
 }
 
 /** Copies a program into the cache atomically, even with concurrent runs and across file systems. */
-function copyToCache(fetched, cache, { name, companion }) {
-  if (companion) copyToCache(join(fetched, '..', companion), cache, { name: companion });
+function copyToCache(fetched, cache, { name, companions = [] }) {
+  for (const companion of companions) copyToCache(join(fetched, '..', companion), cache, { name: companion });
   mkdirSync(cache, { recursive: true });
   const draft = join(cache, `${name}.${randomUUID()}`);
   writeFileSync(draft, readFileSync(fetched), { mode: 0o755 });
@@ -196,6 +196,7 @@ function codename() {
 
 async function isMissing(program, cache) {
   if (process.env[program.setting]) return false;
+  if (program.companions?.some((name) => !existsSync(join(cache, name)))) return true;
   return (await versionProblem(join(cache, program.name), program)) !== undefined;
 }
 

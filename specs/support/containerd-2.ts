@@ -4,10 +4,17 @@ import { join, resolve } from 'node:path';
 
 const CONTAINERD_2 = resolve(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
 
-/** Links containerd 2 and its shim into `folder`, and resolves to a PATH that starts with that folder. */
+/** containerd 2, and the shim and the ctr beside it. */
+const CONTAINERD_2_PROGRAMS = {
+  containerd: CONTAINERD_2,
+  'containerd-shim-runc-v2': join(CONTAINERD_2, '../containerd-shim-runc-v2'),
+  ctr: join(CONTAINERD_2, '../ctr'),
+};
+
+/** Links those programs into `folder`, and resolves to a PATH that starts with that folder. */
 export async function linkContainerd2(folder: string): Promise<string> {
-  for (const suffix of ['', '-shim-runc-v2'])
-    await symlink(CONTAINERD_2 + suffix, join(folder, `containerd${suffix}`));
+  for (const [name, program] of Object.entries(CONTAINERD_2_PROGRAMS))
+    await symlink(program, join(folder, name));
   return `${folder}:${process.env.PATH}`;
 }
 

@@ -93,7 +93,7 @@ export async function startEmulatedMachine(system = THIS_SYSTEM): Promise<Emulat
 async function installScript(): Promise<string> {
   const containerd = await realpath(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
   const nats = await realpath(process.env.NATS_SERVER || 'node_modules/.cache/nats-server');
-  return `cd /usr/local/bin; ln -sf '${containerd}'* .; ln -sf '${nats}' nats-server; rm -f troupe
+  return `cd /usr/local/bin; ln -sf '${containerd}'* "$(dirname '${containerd}')/ctr" .; ln -sf '${nats}' nats-server; rm -f troupe
     printf '#!/bin/sh\\nexec "%s" "%s" "$@"\\n' '${process.execPath}' '${MAIN}' > troupe; chmod +x troupe; sync`;
 }
 

@@ -28,7 +28,7 @@ beforeAll(async () => {
     await machine.run(`ip address add 192.0.2.${index + 1}/24 dev eth0; ip link set eth0 up
       ip route add default via 192.0.2.254; ip route add 10.0.0.0/8 via 192.0.2.253; iptables -P FORWARD DROP`);
   }
-  await first.run(`test -x '${CONTAINERD_2}'; ln -s '${CONTAINERD_2}'* .
+  await first.run(`test -x '${CONTAINERD_2}'; ln -s '${CONTAINERD_2}'* '${path.dirname(CONTAINERD_2)}/ctr' .
     mkdir /run/nri; echo untouched > /run/nri/nri.sock`);
 });
 

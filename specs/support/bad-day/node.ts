@@ -1,17 +1,16 @@
 // A real node for faults. It has its own mount namespace, so that a hung mount affects no other spec.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
-import path from 'node:path';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { runProgram } from '../../../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { linkContainerd2 } from '../containerd-2.ts';
 import { waitLimit } from '../load.ts';
 import { type RealCluster, startRealCluster, until } from '../real-cluster.ts';
 import { type FaultyRegistry, startFaultyRegistry } from './registry.ts';
 import { wrapPrograms } from './wrappers.ts';
 
-const CONTAINERD_2 = path.resolve(process.env.CONTAINERD_2 || 'node_modules/.cache/containerd');
 export const WITHIN = waitLimit(60_000);
 
 export function isReady({
@@ -55,8 +54,7 @@ export class BadDayNode {
 
   async start(containerdMajor: number): Promise<void> {
     this.scratch = await mkdtemp('/tmp/troupe-bad-day-');
-    for (const suffix of containerdMajor === 2 ? ['', '-shim-runc-v2'] : [])
-      await symlink(CONTAINERD_2 + suffix, `${this.scratch}/containerd${suffix}`);
+    if (containerdMajor === 2) await linkContainerd2(this.scratch);
     await wrapPrograms(this.scratch);
     const script = 'mount --make-rshared /; echo ready; exec cat';
     const holder = spawn('unshare', ['--mount', '--propagation', 'slave', 'sh', '-ec', script]);

@@ -1,6 +1,6 @@
 // Finds cgroups and their processes, and removes empty ones: a runtime creates a pod's parent cgroup but never removes
 // it. Supports cgroup v1 (one hierarchy per controller) and v2 (unified).
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, rmdir } from 'node:fs/promises';
 import path from 'node:path';
 import { normalizeCgroupPath } from './cgroup-path.ts';
@@ -11,6 +11,11 @@ export const UNLIMITED_BYTES = 2 ** 62;
 
 export function isCgroupV2(root = CGROUP_ROOT): boolean {
   return existsSync(path.join(root, 'cgroup.controllers'));
+}
+
+/** False on cgroup v1, and on a computer that boots without the controller, as Raspberry Pi OS does. */
+export function hasV2MemoryController(root = CGROUP_ROOT): boolean {
+  return isCgroupV2(root) && /\bmemory\b/.test(readFileSync(path.join(root, 'cgroup.controllers'), 'utf8'));
 }
 
 /** Removes the cgroup `group`, such as `/troupe/pod1`, and its descendants from every hierarchy. Idempotent. */

@@ -40,10 +40,20 @@ export async function importUnlessPresent(
 ): Promise<void> {
   const [filesystem] = await runtime.imageFsInfo();
   // ctr unpacks for overlayfs, whichever snapshotter the CRI plugin uses.
-  const flags = filesystem?.mountpoint.endsWith('.snapshotter.v1.native') ? ['--snapshotter', 'native'] : [];
+  const snapshotter = /\.snapshotter\.v1\.([\w-]+)$/.exec(filesystem?.mountpoint ?? '')?.[1];
+  const flags = snapshotter ? ['--snapshotter', snapshotter] : [];
   // If the check fails, the import reports why.
   if (await hasImages(socket, flags, runtime, request).catch(() => false)) return;
-  await runImport(socket, flags, request.archive, request.signal);
+  await runImport(socket, [...flags, ...(await localFlag())], request.archive, request.signal);
+}
+
+/**
+ * Without this flag, ctr 2 imports through containerd's transfer service, which unpacks only for overlayfs. ctr 1.6
+ * lacks both.
+ */
+async function localFlag(): Promise<string[]> {
+  const { stdout } = await runProgram('ctr', ['images', 'import', '--help'], '', CHECK_TIMEOUT_MS);
+  return /^\s*--local\b/m.test(stdout) ? ['--local'] : [];
 }
 
 const imagesCommand = (socket: string) => [

@@ -68,8 +68,8 @@ export function sandboxToWire(config: SandboxConfig): Wire {
   };
 }
 
-/** With cgroup v2, the OOM killer kills all processes of a container together, as under kubelet. */
-export function containerToWire(config: ContainerConfig, isCgroupV2 = false): Wire {
+/** With cgroup v2's memory controller, the OOM killer kills all of a container's processes, as under kubelet. */
+export function containerToWire(config: ContainerConfig, hasV2Memory = false): Wire {
   return {
     metadata: { name: config.name, attempt: config.attempt },
     image: { image: config.image },
@@ -93,7 +93,7 @@ export function containerToWire(config: ContainerConfig, isCgroupV2 = false): Wi
     linux: {
       resources: {
         ...resourcesToWire(config.resources ?? {}),
-        unified: isCgroupV2 ? { 'memory.oom.group': '1' } : {},
+        unified: hasV2Memory ? { 'memory.oom.group': '1' } : {},
       },
       securityContext: securityToWire(config.security ?? {}, config.namespaces),
     },

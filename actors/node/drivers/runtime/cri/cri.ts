@@ -15,7 +15,7 @@ import { sharedAbortController } from '../../../../../messaging/shared-abort.ts'
 import { packageFile } from '../../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Runtime } from '../../../ports/runtime.ts';
-import { isCgroupV2 } from '../cgroups/cgroups.ts';
+import { hasV2MemoryController } from '../cgroups/cgroups.ts';
 import { containerdImport } from '../containerd/containerd-import.ts';
 import type { ContentCalls } from '../containerd/containerd-progress.ts';
 import { attachToTask } from '../containerd/task-attach.ts';
@@ -184,7 +184,7 @@ function containerCalls(call: Call): Pick<Runtime, ContainerCalls> {
     async createContainer(sandboxId, config, sandbox) {
       const request = {
         podSandboxId: sandboxId,
-        config: shapes.containerToWire(config, isCgroupV2()),
+        config: shapes.containerToWire(config, hasV2MemoryController()),
         sandboxConfig: shapes.sandboxToWire(sandbox),
       };
       return (await call('CreateContainer', request)).containerId;
