@@ -161,7 +161,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'portforward',
-    'One connection to a port of a pod.',
+    "One connection to a port of a pod. With the header `Troupe-Dial: address`, it skips the pod's loopback.",
     '`{ port }`',
     'a [stream](#streams): `data` up and down',
   ),

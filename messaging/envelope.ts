@@ -32,6 +32,11 @@ export const HEADER = {
   timeout: 'Troupe-Timeout',
   /** On `exec`: the node kills the command after this many milliseconds. */
   commandTimeout: 'Troupe-Command-Timeout',
+  /**
+   * On `portforward`: `address` dials only the pod's address. An agent of 0.11 ignores it and tries the loopback first,
+   * whereas a host of 0.11 would refuse an option in the body.
+   */
+  dial: 'Troupe-Dial',
   /** Options of an API verb, a JSON object. */
   options: 'Troupe-Options',
   /** Ends a stream: `ok`, or a Status as JSON. */

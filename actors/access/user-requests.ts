@@ -31,6 +31,7 @@ const PASSED_HEADERS = [
   HEADER.session,
   HEADER.timeout,
   HEADER.commandTimeout,
+  HEADER.dial,
   HEADER.window,
   HEADER.traceparent,
   HEADER.prefer,

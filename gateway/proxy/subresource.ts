@@ -1,6 +1,9 @@
 // The `proxy` subresource of pods and Services: `…/services/[https:]name[:port]/proxy/<path>`.
 import type { Client } from '../../client/index.ts';
-import type { RemoteConnection } from '../../client/remote.ts';
+import { PodStreams } from '../../client/pod-streams.ts';
+import { RemoteConnection } from '../../client/remote.ts';
+import { kindNamed, parseObjectId } from '../../client/target.ts';
+import { DIAL_ADDRESS } from '../../messaging/stream/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Backend, backendsOf, noEndpoints } from '../../schemas/service/backends.ts';
@@ -34,16 +37,18 @@ export async function proxyUpstream(world: ProxyWorld, path: string, signal: Abo
   return { target: { to, tls }, path: rest, prefix, headers: { 'x-forwarded-uri': path } };
 }
 
-/** The runtime can report a closed port before the stream has opened, or after. Both give the same error. */
-export function connectToPod(
+/** The node can report a closed port before the stream has opened, or after. Both give the same error. */
+export async function connectToPod(
   { client }: ProxyWorld,
   key: string,
   port: number,
   signal: AbortSignal,
 ): Promise<RemoteConnection> {
-  return client
-    .portForward(key, port, { signal })
+  const id = parseObjectId(kindNamed('pods'), key);
+  const stream = await new PodStreams(client.raw.requester)
+    .open('portforward', id, { port }, signal, DIAL_ADDRESS)
     .catch((error) => Promise.reject(hasCode(error, 'INTERNAL') ? unreachable(error.message) : error));
+  return new RemoteConnection(stream);
 }
 
 export async function serviceBackend(

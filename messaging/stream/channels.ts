@@ -1,4 +1,5 @@
 // The channels of each kind of stream, by direction. The client opens a stream, and the node accepts it.
+import { HEADER } from '../envelope.ts';
 
 interface Channels {
   /** From the client. */
@@ -15,5 +16,8 @@ export const STREAM_CHANNELS = {
   portforward: { up: ['data'], down: ['data'] },
   import: { up: ['archive'], down: [] },
 } as const satisfies Record<string, Channels>;
+
+/** The headers of a proxy's or a webhook's `portforward`, which must not reach the pod's loopback. */
+export const DIAL_ADDRESS = { [HEADER.dial]: 'address' };
 
 export type StreamVerb = keyof typeof STREAM_CHANNELS;

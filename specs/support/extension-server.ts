@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000;
 
 export type ExtensionServer = Awaited<ReturnType<typeof startExtensionServer>>;
 
-export async function startExtensionServer(clientAuthority?: string) {
+export async function startExtensionServer(clientAuthority?: string, host = '127.0.0.1') {
   const authority = await newAuthority('extension', Date.now(), HOUR_MS);
   const { certificate, key } = await newServerCertificate(
     authority,
@@ -28,7 +28,7 @@ export async function startExtensionServer(clientAuthority?: string) {
     response.writeHead(route ? 200 : 404, { 'content-type': 'application/json' });
     response.end(typeof value === 'string' ? value : JSON.stringify(value));
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(server.listen(0, host), 'listening');
   const { port } = server.address() as AddressInfo;
   const caBundle = Buffer.from(authority.certificate).toString('base64');
   /** Serves a route at a new path, and returns its `clientConfig`. */

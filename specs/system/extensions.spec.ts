@@ -1,8 +1,10 @@
 // Webhooks, APIServices and proxies that reach real pods, with the real kubectl. The pod `hook` uses the host network,
 // so that this process can be its HTTPS server.
 import { once } from 'node:events';
+import { createServer } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import {
   apiService,
   type ExtensionServer,
@@ -15,13 +17,15 @@ import {
 } from '../support/extension-server.ts';
 import { openAdminSocket } from '../support/kubeconfig-socket.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
-import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+import { busybox, type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 
 jest.setTimeout(90_000);
 
 const CORE = '/api/v1/namespaces/default';
 let cluster: RealCluster;
 let server: ExtensionServer;
+/** A call that dialled the pod's loopback would reach this server, and fail. */
+const onLoopback = createServer((socket) => socket.destroy());
 const { run, output } = kubectlFor(() => cluster);
 const apply = (object: object) => output('apply -f -', JSON.stringify(object));
 const configMap = (name: string, data = {}) => ({
@@ -38,7 +42,9 @@ beforeAll(async () => {
     .resource('configmaps')
     .ref('kube-system/extension-apiserver-authentication')
     .until(() => true);
-  server = await startExtensionServer(data['requestheader-client-ca-file']);
+  const { address } = await readComputerInfo();
+  server = await startExtensionServer(data['requestheader-client-ca-file'], address);
+  await once(onLoopback.listen(server.port, '127.0.0.1'), 'listening');
   const site = 'mkdir /www && seq 200000 > /www/numbers && httpd -f -p 8080 -h /www';
   for (const [pod, port, targetPort] of [
     [busybox('hook', ['sleep', '999'], { hostNetwork: true }), 443, server.port],
@@ -57,6 +63,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   server?.close();
+  onLoopback.close();
   expect(await cluster?.remove()).toEqual([]);
 });
 
@@ -116,25 +123,6 @@ test('pods and Services are proxied', async () => {
     /ServiceUnavailable.*connection refused/,
   );
   expect((await run(`get --raw ${CORE}/services/web:81/proxy/`)).stderr).toContain('no service port 81');
-});
-
-test.each([
-  ['address', '$IP'],
-  ['loopback', '127.0.0.1'],
-])("the proxies reach a server that binds only its pod's %s", async (name, host) => {
-  const pod = busybox(name, [
-    'sh',
-    '-c',
-    `mkdir /www && echo ${name} > /www/a && httpd -f -p ${host}:80 -h /www`,
-  ]);
-  const env = [{ name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
-  const containers = (pod.spec as any).containers.map((container: object) => ({ ...container, env }));
-  await apply({ ...pod, metadata: { name, labels: { name } }, spec: { ...pod.spec, containers } });
-  await output(`expose pod ${name} --port 80`);
-  for (const target of [`pods/${name}`, `services/${name}:80`]) {
-    const page = async () => (await run(`get --raw ${CORE}/${target}/proxy/a`)).stdout || undefined;
-    expect(await until(`${target} answers`, page)).toBe(`${name}\n`);
-  }
 });
 
 test('a WebSocket passes through the proxy, and to an APIService', async () => {

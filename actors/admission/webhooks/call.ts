@@ -1,10 +1,10 @@
 // Calls a webhook or an extension API server from a host. A pod is reached through its node's agent over NATS, so a
-// host needs no route to the pod network and never dials a pod's address.
+// host needs no route to the pod network. The agent dials the pod's address.
 
 import { RemoteConnection } from '../../../client/remote.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
-import { openStream, STREAM_CHANNELS } from '../../../messaging/stream/index.ts';
+import { DIAL_ADDRESS, openStream, STREAM_CHANNELS } from '../../../messaging/stream/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import type { ConnectionPool, HttpTarget, HttpText } from '../../../messaging/system/http.ts';
 import { type ClientConfig, HTTPS_PORT } from '../../../schemas/extension/client-config.ts';
@@ -152,7 +152,7 @@ async function connect(
   const data = encode(target);
   const peer = `the node of pod "${target.name}"`;
   return new RemoteConnection(
-    await openStream({ ...world, subject, data, incoming, outgoing, peer, signal }),
+    await openStream({ ...world, subject, data, headers: DIAL_ADDRESS, incoming, outgoing, peer, signal }),
   );
 }
 

@@ -179,9 +179,9 @@ export interface Runtime {
   attach(request: AttachRequest): Promise<Process>;
   /**
    * Connects to a port on the pod's localhost, or on `podIP` if that refuses. {@link Connection.failed} reports that
-   * both have refused.
+   * both have refused. With `dial`, it connects only to `podIP`, from the node.
    */
-  portForward(sandboxId: string, port: number, podIP?: string): Promise<Connection>;
+  portForward(sandboxId: string, port: number, podIP?: string, dial?: 'address'): Promise<Connection>;
 
   containerStats(id: string): Promise<ContainerStats>;
   listContainerStats(filter?: Omit<ContainerFilter, 'state'>): Promise<ContainerStats[]>;

@@ -154,7 +154,10 @@ export class NodeStreams {
     const id = sandboxId(worker);
     const { node } = this.options;
     const { podIP } = worker.status();
-    const connection = await node.runtime.call((runtime) => runtime.portForward(id, request.port, podIP));
+    const dial = dialOf(message);
+    const connection = await node.runtime.call((runtime) =>
+      runtime.portForward(id, request.port, podIP, dial),
+    );
     const stop = this.failWhenGone(worker, stream, () => sandboxEndReason(worker, id));
     try {
       stream.accept();
@@ -191,6 +194,12 @@ export class NodeStreams {
       done.abort();
     };
   }
+}
+
+function dialOf({ headers }: Message): 'address' | undefined {
+  const text = headers[HEADER.dial];
+  if (text === undefined || text === 'address') return text;
+  throw new TroupeError('BAD_REQUEST', `${HEADER.dial}: must be "address"`);
 }
 
 function timeoutOf({ headers }: Message): number | undefined {

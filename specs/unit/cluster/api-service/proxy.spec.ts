@@ -1,7 +1,8 @@
 // The errors, redirects and rewritten links of the `proxy` subresource.
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { Client } from '../../../../client/index.ts';
+import { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
+import type { Runtime } from '../../../../actors/node/ports/runtime.ts';
 import { rewriteLinks } from '../../../../gateway/proxy/rewrite-links.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../../support/gateway.ts';
@@ -25,9 +26,20 @@ test('a closed port gives 503, whether the runtime reports it before or after th
   };
   expect(await proxy('web:81')).toMatchObject(expected);
   jest
-    .spyOn(Client.prototype, 'portForward')
+    .spyOn(SimulatedRuntime.prototype, 'portForward')
     .mockRejectedValueOnce(new TroupeError('INTERNAL', 'connection refused'));
   expect(await proxy('web:81')).toMatchObject(expected);
+});
+
+test("the proxy asks the node for the pod's address, and port forwarding does not", async () => {
+  const forward = jest.spyOn(SimulatedRuntime.prototype as Runtime, 'portForward').mockClear();
+  await proxy('web:81');
+  await api.cluster.portForward('web', 82).then(text).catch(String);
+  const { podIP } = (await api.cluster.pod('web').get()).status!;
+  expect(forward.mock.calls.map((call) => call.slice(1))).toEqual([
+    [81, podIP, 'address'],
+    [82, podIP, undefined],
+  ]);
 });
 
 test('a missing pod gives 404', async () => {

@@ -260,7 +260,8 @@ function streamCalls(
       const attach = () => openProcess('Attach', url, request);
       return request.stdin ? attachToTask(tasks, clock, request.containerId, attach) : attach();
     },
-    async portForward(sandboxId, port, podIP) {
+    async portForward(sandboxId, port, podIP, dial) {
+      if (dial === 'address') return dialAddress(podIP, port);
       const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });
       const loopback = await openConnection(url, port);
       return podIP ? withFallback(loopback, () => dialAddress(podIP, port), clock) : loopback;

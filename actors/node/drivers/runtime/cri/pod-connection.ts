@@ -1,11 +1,13 @@
-// A connection to a pod's port. The runtime dials only the pod's loopback, so if that refuses, the node dials the pod's
-// address. The loopback comes first because some servers trust only local clients.
+// A connection to a pod's port. For port forwarding, the runtime dials the pod's loopback, and if that refuses, the
+// node dials the pod's address. The loopback comes first because some servers trust only local clients. For the same
+// reason, proxies and webhooks dial only the address.
 //
 // The runtime reports a refusal, but not a success. So the input is kept until the pod has answered, and is sent again
 // after a refusal. No server has read it then, so none gets it twice.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Clock } from '../../../../../messaging/ports.ts';
+import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Connection } from '../../../ports/runtime.ts';
 
 /** More input waits for the pod's answer or a refusal, until the connection is `PAUSE_MS` old. */
@@ -16,6 +18,11 @@ const MIN_CHUNK_BYTES = 256;
 /** A refusal arrives on a separate stream, possibly just after the empty output has ended. */
 const REFUSAL_MS = 1_000;
 const CONNECT_MS = 3_000;
+/** In Kubernetes' words. */
+const DIAL_FAILURES: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connect: connection refused',
+  ABORT_ERR: 'i/o timeout',
+};
 
 /** Continues with the connection of `dial` if `first` is refused. If `dial` fails too, the error is that of `first`. */
 export function withFallback(first: Connection, dial: () => Promise<Connection>, clock: Clock): Connection {
@@ -82,13 +89,18 @@ export function withFallback(first: Connection, dial: () => Promise<Connection>,
   };
 }
 
-/** As with the runtime's connections, a reset only ends the output, and writes never reject. */
-export async function dialAddress(host: string, port: number): Promise<Connection> {
+/** As with the runtime's connections, a reset only ends the output, and writes never reject. Errors: `INTERNAL`. */
+export async function dialAddress(host: string | undefined, port: number): Promise<Connection> {
+  // Node.js would dial the computer's own loopback.
+  if (!host) throw new TroupeError('INTERNAL', 'the pod has no address');
   const socket = connect({ host, port, noDelay: true, allowHalfOpen: true }).on('error', () => {});
-  await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) }).catch((error: unknown) => {
-    socket.destroy();
-    throw error;
-  });
+  await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) }).catch(
+    (cause: NodeJS.ErrnoException) => {
+      socket.destroy();
+      const reason = DIAL_FAILURES[cause.code ?? ''] ?? cause.message;
+      throw new TroupeError('INTERNAL', `dial tcp ${host}:${port}: ${reason}`, { cause });
+    },
+  );
   async function* output(): AsyncGenerator<Uint8Array> {
     try {
       yield* socket;
