@@ -1,5 +1,6 @@
 // A cluster in Docker: one container that runs `troupe up` in the foreground, and one volume with its state. Each start
-// creates a new container, so all data belongs in the volume. Both carry a label, and only what has it is removed.
+// creates a new container, so all data belongs in the volume. They and the network carry a label, and only what has it
+// is removed.
 import { randomBytes } from 'node:crypto';
 import { contextFlag, directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings, type Progress } from '../../daemon/reporting.ts';
@@ -10,6 +11,7 @@ import { adviceForDocker } from './advice.ts';
 import { type Engine, findEngine, PROGRAMS } from './engine.ts';
 import { ensureImage } from './image.ts';
 import { VOLUME_PATH } from './locations.ts';
+import { createNetwork } from './network.ts';
 import { checkIsUnused, type DockerRecord, readRecord, removeRecord, writeRecord } from './record.ts';
 
 const LABEL = 'dev.troupe.owner';
@@ -153,6 +155,28 @@ export class DockerCluster {
     return found !== undefined;
   }
 
+  /** The network has the cluster's name. Errors: `SETUP`. */
+  async ensureNetwork(): Promise<void> {
+    if (!(await this.#hasNetwork())) await createNetwork(this.engine, this.name, `${LABEL}=${this.name}`);
+  }
+
+  /** Call after the container is removed. The engine refuses while a container of the user is on the network. */
+  async removeNetwork(): Promise<void> {
+    if (!(await this.#hasNetwork())) return;
+    await this.engine
+      .call(['network', 'rm', this.name])
+      .catch(({ message }: Error) =>
+        logWarnings(this.options.progress, [`kept the network ${this.name}: ${message}`]),
+      );
+  }
+
+  async #hasNetwork(): Promise<boolean> {
+    const found = await this.engine.inspect<Labeled & { labels?: Labeled['Labels'] }>('network', this.name);
+    // Podman prints the fields of a network in lower case.
+    if (found) this.#checkIsOwn(`network ${this.name}`, { Labels: found.Labels ?? found.labels });
+    return found !== undefined;
+  }
+
   /** Errors: `SETUP` if the cluster has run and its volume is missing, since a new one would hide the loss. */
   async ensureVolume(): Promise<void> {
     if (await this.hasVolume()) return;
@@ -210,9 +234,10 @@ export class DockerCluster {
     await this.engine.call(['rm', '--volumes', this.name]);
   }
 
-  /** Removes the container, the volume with all that it holds, and the record. The image stays. */
+  /** Removes the container, its network, the volume with all that it holds, and the record. The image stays. */
   async remove(): Promise<void> {
     await this.removeContainer();
+    await this.removeNetwork();
     if (await this.hasVolume()) await this.engine.call(['volume', 'rm', this.name]);
     await removeRecord(this.options.directory);
   }

@@ -17,7 +17,6 @@ const NETWORK_OPTION = /^--net(?:work)?=(?:name=)?([^,]*)/;
 /** `-v` can follow short options that take no value. */
 const VOLUME_OPTION = /^(?:--volume=|-[diPq]*v=?)(.*)/;
 const WITHOUT_OWN_NETWORK = /^(host|none|container:.*|ns:.*)$/;
-const DEFAULT_NETWORKS = { docker: 'bridge', podman: 'podman' } as const;
 const HOST_NAME = 'host.docker.internal';
 
 /** Joins each option with its value, so that no word can be taken for the image. Errors: a UsageError. */
@@ -74,6 +73,13 @@ export function hostNameFlags({ engine }: DockerCluster, options: readonly strin
   return isNeeded ? [`--add-host=${HOST_NAME}:host-gateway`] : [];
 }
 
+/** Creates the cluster's own network, unless the user has chosen one. Errors: `SETUP`. */
+export async function networkFlags(cluster: DockerCluster, options: readonly string[]): Promise<string[]> {
+  if (options.some((option) => NETWORK_OPTION.test(option))) return [];
+  await cluster.ensureNetwork();
+  return [`--network=${cluster.name}`];
+}
+
 /** The engine publishes ports only through a bridge that is not internal. Call before the start. Errors: `SETUP`. */
 export async function joinPublishingNetwork(
   cluster: DockerCluster,
@@ -87,9 +93,9 @@ export async function joinPublishingNetwork(
     if (!/^true | (macvlan|ipvlan)$/m.test(await engine.call(inspect).catch(() => ''))) return;
   }
   if (networks.length === 0) return;
-  const added = DEFAULT_NETWORKS[engine.program];
+  await cluster.ensureNetwork();
   cluster.options.progress.log(
-    `the container also joins the network ${added}, since no port can be published on ${networks.join(' or ')}`,
+    `the container also joins the network ${name}, since no port can be published on ${networks.join(' or ')}`,
   );
-  await engine.call(['network', 'connect', added, name]);
+  await engine.call(['network', 'connect', name, name]);
 }

@@ -81,11 +81,15 @@ export class Engine {
   }
 
   /** Resolves to undefined only if the engine responds that there is no such object. Errors: `SETUP`. */
-  async inspect<T>(type: 'container' | 'volume' | 'image', name: string): Promise<T | undefined> {
+  async inspect<T>(type: 'container' | 'volume' | 'image' | 'network', name: string): Promise<T | undefined> {
     try {
       return (JSON.parse(await this.call([type, 'inspect', name])) as T[])[0];
     } catch (error) {
-      if (/no such (container|volume|image|object)|image not known/i.test((error as Error).message))
+      if (
+        /no such (container|volume|image|object|network)|image not known|network (\S+ )?not found/i.test(
+          (error as Error).message,
+        )
+      )
         return undefined;
       throw error;
     }

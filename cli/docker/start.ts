@@ -8,7 +8,7 @@ import { FOREGROUND_HINT } from '../up/summary.ts';
 import { choosePorts, copyCredentials, INNER_PORTS, LOOPBACK, natsResponds, type Ports } from './access.ts';
 import type { DockerCluster } from './cluster.ts';
 import { eachLine } from './engine.ts';
-import { hostNameFlags, joinPublishingNetwork } from './engine-arguments.ts';
+import { hostNameFlags, joinPublishingNetwork, networkFlags } from './engine-arguments.ts';
 import { writeInto } from './files.ts';
 import { innerFlags, MOUNTED_FLAGS } from './flags.ts';
 import { mountFlag } from './mounts.ts';
@@ -91,6 +91,7 @@ export async function runContainer(cluster: DockerCluster, run: ContainerRun): P
     `--env=${IN_DOCKER_VARIABLE}=${JSON.stringify(innerSettings(run))}`,
     ...mounts.map(mountFlag),
     ...hostNameFlags(cluster, engineArguments),
+    ...(await networkFlags(cluster, engineArguments)),
     ...engineArguments,
     // An option that lacks its value would take the image for it.
     '--',

@@ -63,6 +63,7 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
     await (options.volumes || !hasVolume ? cluster.removeContainer() : removeContainerKeepingFiles(cluster));
     const hasImage = (await cluster.engine.inspect('image', record.image)) !== undefined;
     if (hasVolume && !(await (hasImage ? erase : eraseWithoutImage)(session, cluster, options.volumes))) {
+      await cluster.removeNetwork();
       await removeCredentials(directory);
       cluster.forgetSettings();
       progress.log(

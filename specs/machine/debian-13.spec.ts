@@ -57,7 +57,7 @@ beforeAll(async () => {
   await machine.run(`for chain in OUTPUT PREROUTING; do
     iptables -t nat -A $chain -d ${MIRROR} -j DNAT --to ${new URL(GUEST_MIRROR).hostname}; done`);
   // Docker's policy also drops the packets of every container of Podman.
-  await machine.run('for side in -i -o; do iptables -I DOCKER-USER $side podman0 -j ACCEPT; done');
+  await machine.run('for side in -i -o; do iptables -I DOCKER-USER $side podman+ -j ACCEPT; done');
 });
 
 afterAll(() => machine?.remove());

@@ -190,7 +190,7 @@ test('flags that name a path work below a mount, and the user can read the backu
 
 test('a container whose only network is internal is still reachable', async () => {
   const output = await user.run(`${UP} --docker-arg=--network=closed ${MIRROR_FLAGS} 2>&1`);
-  expect(output).toContain('also joins the network bridge');
+  expect(output).toContain(`also joins the network ${name}`);
   expect(output).toMatch(
     /^dropped remembered values: .*--memory=4g, --registry-mirror=localhost:5001=http:\/\/registry:5000$/m,
   );

@@ -38,6 +38,22 @@ const web = (image: string) => `
 let machine: DockerMachine;
 const objects = (engine = 'docker') =>
   machine.run(`${engine} ps --all --format '{{.Names}}'; ${engine} volume ls --quiet`);
+const networks = (engine: string) =>
+  machine.run(`${engine} network ls --quiet --filter label=dev.troupe.owner`);
+
+/** Resolves to what another container reads from the node port, on the cluster's network and on the default one. */
+async function pagesForNeighbours(engine: string): Promise<string[]> {
+  const listing = await machine.run(
+    `${engine} ps --filter label=dev.troupe.owner --format '{{.Names}} {{.Image}}'`,
+  );
+  const [name, image] = listing.split(' ');
+  const address = await machine.run(
+    `${engine} inspect --type container --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${name}`,
+  );
+  const fetch = `${image} -c 'timeout 3 busybox wget -qO- http://${address}:30080/ || echo nothing'`;
+  const from = (flags: string) => machine.run(`${engine} run --rm --entrypoint sh ${flags} ${fetch}`);
+  return [await from(`--network ${name}`), await from('')];
+}
 
 describe('with Docker', () => {
   let user: Desktop;
@@ -88,7 +104,7 @@ describe('with Docker', () => {
     expect(error).toMatch(
       /building the image localhost\/troupe:.*built the image.*\nerror: invalid .*--max-replicas/s,
     );
-    expect(await objects()).toBe('troupe-dev');
+    expect([await objects(), await networks('docker')]).toEqual(['troupe-dev', '']);
     await user.run(`test ! -e ${STATE}`);
   });
 
@@ -126,6 +142,10 @@ describe('with Docker', () => {
     page = await user.eventually(PAGE);
     expect(await user.eventually(kube('exec deploy/web -- hostname'))).toBe(page);
     expect(await user.run('troupe get pods -o name')).toBe(`pod/${page}`);
+  });
+
+  test('a container on the default network reaches no node port', async () => {
+    expect(await pagesForNeighbours('docker')).toEqual([page, 'nothing']);
   });
 
   test('the NATS context, connect() and the dashboard find the cluster', async () => {
@@ -312,7 +332,7 @@ describe("behind a company's CA", () => {
       '1',
     );
     await user(`troupe backup verify "$(ls ${folder}/dev/backups/*backup | head -n 1)"`);
-    expect(await objects()).toBe('');
+    expect([await objects(), await networks('docker')]).toEqual(['', '']);
     expect(await user('docker image ls --quiet')).toBe('');
   });
 });
@@ -331,6 +351,7 @@ describe('with Podman', () => {
     expect(output).toContain('podman: privileged container and volume troupe-Shop.1-');
     await machine.run('troupe --context-file state/context.json apply -f -', web('busybox'));
     const page = await machine.eventually(PAGE);
+    expect(await pagesForNeighbours('podman')).toEqual([page, 'nothing']);
     await machine.run(
       `troupe backup saved ${location}; troupe stop ${location}; troupe restore saved ${location}`,
     );
@@ -342,6 +363,6 @@ describe('with Podman', () => {
     await machine.run(
       `podman system prune --all --force; troupe down --yes --volumes ${location}; test ! -e state`,
     );
-    expect(await objects('podman')).toBe('');
+    expect([await objects('podman'), await networks('podman')]).toEqual(['', '']);
   });
 });
