@@ -156,15 +156,23 @@ test("a node behind a leaf node of Troupe's server runs pods and renews its cred
     await using leaf = await userNats(remote, {}, { ...process.env, ...newerServer });
     const creds = () => readFileSync(join(directory, 'node.creds'), 'utf8');
     const issued = creds();
-    const moved = await troupe([...node, 'join', '--server', leaf.url]);
+    await expect(connectNats({ ...ports, servers: leaf.url })).rejects.toThrow(/authorization/i);
+    const password = { TROUPE_PASSWORD: 'CHANGE-ME' };
+    const moved = await troupe(
+      [...node, 'join', '--server', leaf.url, '--user', 'edge1'],
+      undefined,
+      password,
+    );
     expect([moved.code, moved.stderr]).toEqual([0, expect.stringContaining('using remembered flags')]);
     await expectPodRunsOnEdge(cluster.client, 'web');
     await until('the credential is renewed', () => creds() !== issued || undefined);
 
-    // Any client of the leaf node has the node's permissions, and no others.
+    // The leaf node's user has the node's permissions, and no others.
     const { bus, close } = await connectNats({
       ...ports,
       servers: leaf.url,
+      user: 'edge1',
+      pass: 'CHANGE-ME',
       inboxPrefix: '_INBOX_node_edge1',
     });
     const read = (subject: string) =>
