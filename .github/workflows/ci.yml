@@ -35,8 +35,8 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # With this module, the traffic between pods passes the FORWARD chain.
-      - run: apt-get update && apt-get install --yes kmod && modprobe br_netfilter
+      # Nodes load kernel modules with modprobe.
+      - run: apt-get update && apt-get install --yes kmod
       # With micromamba, the specs install kubectl, Helm, Prometheus and Traefik, and .ci/run the current LTS of Node.js.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -85,7 +85,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update && apt-get install --yes kmod && modprobe br_netfilter
+      - run: apt-get update && apt-get install --yes kmod
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -8,7 +8,7 @@ import type { DockerRecord } from './record.ts';
 const REMEDY = '(?<=- fix: |"cure": "|To fix: )';
 /** A remedy that is a shell command, up to the prose after it. */
 const SHELL_REMEDY = new RegExp(`${REMEDY}(?:ip|nft|ip6?tables[w-]*|find(?= /)|kill|chmod) [^";,]*`, 'g');
-const KERNEL_COMMAND = /\bmodprobe [\w -]*?\w(?: && sysctl -w [\w.-]+=\d)?(?=$|[",;.])/g;
+const KERNEL_COMMAND = /\bmodprobe [\w -]*?\w(?=$|[",;.])/g;
 const FILE_TO_READ = new RegExp(String.raw`\bsee (${VOLUME_PATH}/[\w./-]*\w)`, 'g');
 
 /** `location` is the flag with which a command selects the cluster. */

@@ -9,7 +9,7 @@ const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
   ['Backup', /^backup-/],
   [
     'Network',
-    /^(node-ip|cluster-cidr|service-.*|load-balancer-.*|proxy-mode|ipvs-.*|disable-forward-chain|metrics-port)$/,
+    /^(node-ip|cluster-cidr|service-.*|load-balancer-.*|proxy-mode|ipvs-.*|disable-.*|metrics-port)$/,
   ],
   ['Image', /registry|image/],
   [

@@ -1,9 +1,17 @@
 // Checks the kernel's support for the pod network and for Services.
-import { type Check, type ComputerProbe, ok } from './check.ts';
+import { BRIDGE_NETFILTER_SYSCTL } from '../../actors/node/drivers/network/bridge-netfilter.ts';
+import { type Check, type ComputerProbe, ok, warning } from './check.ts';
 
-export async function bridgeFilterProblem(probe: ComputerProbe): Promise<string | undefined> {
-  const setting = await probe.read('/proc/sys/net/bridge/bridge-nf-call-iptables');
-  return setting?.trim() === '1' ? undefined : 'bridged packets bypass the packet filter';
+export async function bridgeFilterCheck(probe: ComputerProbe): Promise<Check> {
+  if ((await probe.read(BRIDGE_NETFILTER_SYSCTL)) !== undefined)
+    return ok('bridge-nf', 'br_netfilter is loaded');
+  if ((await probe.run('modprobe', ['-n', '-q', 'br_netfilter'])).exitCode === 0)
+    return ok('bridge-nf', 'br_netfilter is not loaded; troupe up loads it');
+  return warning(
+    'bridge-nf',
+    'br_netfilter is not loaded, and modprobe does not find it: pods with a NetworkPolicy cannot start',
+    "install the kernel's modules, and run modprobe br_netfilter",
+  );
 }
 
 export async function forwardingCheck(probe: ComputerProbe): Promise<Check> {

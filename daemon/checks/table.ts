@@ -10,7 +10,7 @@ import { type Check, type ComputerProbe, ok, type Verdict } from './check.ts';
 import { additionChecks, credentialChecks } from './containerd-setting-checks.ts';
 import { diskCheck, evictionProblem, overlayCheck } from './disk-checks.ts';
 import { defaultsOf, firewallChecks, ownChainOf } from './firewall-checks.ts';
-import { bridgeFilterProblem, forwardingCheck, ipvsCheck } from './kernel-checks.ts';
+import { bridgeFilterCheck, forwardingCheck, ipvsCheck } from './kernel-checks.ts';
 import { nftablesChecks } from './nftables-checks.ts';
 import { installedPackagesCheck, packageChecks, requiredPackageChecks } from './package-checks.ts';
 import { nodeCheck, privilegeCheck } from './process-checks.ts';
@@ -106,17 +106,8 @@ export const CHECKS: readonly CheckRow[] = [
     atStart: 'warn',
     check: ({ probe, directory, setup }) => overlayCheck(probe, directory, setup),
   },
-  {
-    // A node reports this itself, once it has a policy to enforce.
-    scope: 'computer',
-    check: requirement('bridge-nf', {
-      trial: ({ probe }) => bridgeFilterProblem(probe),
-      passed: 'bridged packets pass the packet filter',
-      verdict: 'warning',
-      consequence: 'NetworkPolicies do not filter direct traffic between the pods of this node',
-      remedy: 'modprobe br_netfilter && sysctl -w net.bridge.bridge-nf-call-iptables=1',
-    }),
-  },
+  // A node reports this itself, once it has a policy to enforce.
+  { scope: 'computer', check: ({ probe }) => bridgeFilterCheck(probe) },
   { scope: 'computer', check: ({ probe }) => forwardingCheck(probe) },
   {
     scope: 'computer',

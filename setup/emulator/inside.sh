@@ -15,8 +15,6 @@ mount -t 9p -o trans=virtio,version=9p2000.L,msize=512000 shared "$shared"
 mount --bind "$modules" /lib/modules
 ip link set lo up
 hostname emulated
-# The kernel loads all other modules on demand.
-modprobe -a br_netfilter ip_vs
 stty -F /dev/ttyS1 raw
 {
   xargs -0 -a "$shared/command" env

@@ -18,7 +18,7 @@ fi
 if [ ! -e /etc/emulated ]; then
   # Hides the real machine's services, and any sign that it is a container.
   rm -rf /etc/systemd/system /etc/init.d /etc/rc?.d /etc/fstab /etc/resolv.conf /etc/modules-load.d /.dockerenv
-  mkdir -p /etc/systemd/system/multi-user.target.wants /etc/modules-load.d /lib/modules
+  mkdir -p /etc/systemd/system/multi-user.target.wants /lib/modules
   cd /etc/systemd/system || exit 1
   # There is no udev, and cleaning /tmp could hide the checkout.
   for unit in getty.target timers.target ldconfig.service systemd-tmpfiles-setup.service; do ln -s /dev/null $unit; done
@@ -26,7 +26,6 @@ if [ ! -e /etc/emulated ]; then
   ln -s ../scripts.service multi-user.target.wants
   echo emulated > /etc/hostname
   echo 'nameserver 10.0.2.3' > /etc/resolv.conf
-  printf 'br_netfilter\nip_vs\n' > /etc/modules-load.d/troupe.conf
   touch /etc/emulated
 fi
 mount -t proc proc /proc

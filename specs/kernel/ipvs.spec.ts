@@ -93,7 +93,7 @@ describe('a node in IPVS proxy mode', () => {
     ];
     try {
       for (const pods of [ingress, egress]) {
-        expect(await firewall.apply({ pods, addressSets })).toBeUndefined();
+        await firewall.apply({ pods, addressSets });
         expect(await respondingPods()).toEqual(['p2']);
         expect(await world.send({ from: 'node', to: IP, port: 80 })).toMatchObject([{ responder: 'p2' }]);
         expect(await world.send({ from: 'p3', to: IP, port: 80, expectsNoResponse: true })).toEqual([

@@ -31,7 +31,7 @@ test.each([
   ['limits the rate', '429', /^nginx cannot be pulled \(.*429 Too Many Requests.*\): images are built/m],
   ['stalls', 'stall', /^nginx cannot be pulled \(.*no progress for 8s\): images are built/m],
 ])(
-  'the demo passes without br_netfilter and docker-registry if the registry %s',
+  'the demo passes with br_netfilter turned off and without docker-registry if the registry %s',
   async (_, fault, line) => {
     const output = await machine.run(`echo ${fault} > fault
     env -i PATH="$PATH" TMPDIR=$PWD SSL_CERT_FILE=$PWD/cert.pem NODE_EXTRA_CA_CERTS=$PWD/cert.pem \\

@@ -204,21 +204,14 @@ test('link-local IPv6 does not bypass a policy, and deleting the policy removes 
   expect(await hasTable('n2')).toBe(false);
 });
 
-test('a node that cannot filter bridged traffic reports a condition, and flushed rules are restored', async () => {
-  const setting = (value: number) =>
-    lab.on('n1', 'sh', '-c', `echo ${value} > /proc/sys/net/bridge/bridge-nf-call-iptables`);
-  const condition = (status: string) =>
-    until(`the condition is ${status}`, async () =>
-      (await lab.client.resource('nodes').get('n1')).status?.conditions?.find(
-        (one) => one.type === 'NetworkPolicyUnavailable' && one.status === status,
-      ),
-    );
-  await setting(0);
-  await isolate('server', 'Ingress');
-  expect((await condition('True')).message).toContain('modprobe br_netfilter');
-  await setting(1);
+test("policies hold whatever the machine's sysctls are, and the node restores its bridge's settings and its rules", async () => {
+  const turnOff = `for name in iptables ip6tables; do echo 0 > /proc/sys/net/bridge/bridge-nf-call-$name; done`;
+  await lab.on('n1', 'sh', '-ec', turnOff);
   await isolate('server', 'Ingress', { from: [named('far')] });
-  await condition('False');
+  await expectClients(['far', 'n1']);
+  const reset = `ip link set dev "$(ip -brief link show type bridge | cut -d' ' -f1)" type bridge nf_call_iptables 0`;
+  await lab.on('n1', 'sh', '-ec', reset);
+  await expectClients(['far', 'n1']);
   await lab.on('n1', 'nft', 'flush', 'ruleset', 'inet');
   await expectClients(['far', 'n1']);
 });

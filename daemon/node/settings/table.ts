@@ -226,9 +226,9 @@ export const NODE_SETTINGS: Readonly<Record<keyof NodeSettings, Setting>> = {
   },
 };
 
-export type NodeFlagName = keyof NodeSettings | 'criSocket' | 'registryMirror';
+export type NodeFlagName = keyof NodeSettings | 'criSocket' | 'disableNetworkPolicy' | 'registryMirror';
 
-/** `startCluster` lacks the first two: it always has a private containerd, and takes `registryMirrors`. */
+/** `startCluster` lacks the first three: it always has a private containerd, and takes `registryMirrors`. */
 export const NODE_FLAGS: Readonly<Record<NodeFlagName, Setting>> = {
   criSocket: {
     type: 'string',
@@ -236,6 +236,15 @@ export const NODE_FLAGS: Readonly<Record<NodeFlagName, Setting>> = {
     help: 'use an existing CRI runtime and its pod network',
     storedAs: 'criSocket',
     parse: (socket) => socket,
+  },
+  disableNetworkPolicy: {
+    type: 'boolean',
+    help: 'leave NetworkPolicies to the pod network of --cri-socket',
+    storedAs: 'disableNetworkPolicy',
+    parse: (text, { criSocket }) =>
+      text === 'true' && criSocket === undefined
+        ? fail("it needs --cri-socket, because nothing else enforces policies on Troupe's own pod network")
+        : text === 'true',
   },
   registryMirror: {
     type: 'list',

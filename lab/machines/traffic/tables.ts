@@ -1,6 +1,7 @@
 // Writes the traffic faults to the network namespaces of a lab's nodes, and reads their counters. The rules are outside
 // the pods, so they outlast a sandbox.
 import { existsSync } from 'node:fs';
+import { BRIDGE_NETFILTER_SYSCTL } from '../../../actors/node/drivers/network/bridge-netfilter.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type LabPlan, namespaceOf, SWITCH } from '../plan.ts';
@@ -18,8 +19,6 @@ import {
 } from './rules.ts';
 import { assignSenderTags } from './sender-tags.ts';
 
-const BRIDGE_NETFILTER = '/proc/sys/net/bridge/bridge-nf-call-iptables';
-
 /** Replaces the faults `before` on the connected nodes. Errors: `SETUP`. */
 export async function applyTraffic(
   plan: LabPlan,
@@ -30,10 +29,10 @@ export async function applyTraffic(
 ): Promise<void> {
   if (before.length + faults.length === 0) return;
   const hasPods = faults.some(namesPods);
-  if (hasPods && !existsSync(BRIDGE_NETFILTER))
+  if (hasPods && !existsSync(BRIDGE_NETFILTER_SYSCTL))
     throw new TroupeError(
       'SETUP',
-      'cannot filter the traffic between pods of one node: run modprobe br_netfilter',
+      'cannot filter the traffic between pods of one node: the kernel module br_netfilter cannot be loaded',
     );
   const nodes = plan.machines.flatMap(({ name, roles }) =>
     roles.includes('node') && connected.includes(name) ? name : [],

@@ -257,8 +257,8 @@ describe('advice from the container', () => {
     ],
     ['kill -KILL 7; the node restarts it', 'docker exec c kill -KILL 7; the node restarts it'],
     [
-      'modprobe br_netfilter && sysctl -w a.b-c=1',
-      'modprobe br_netfilter && sysctl -w a.b-c=1 on the machine that runs docker, and then troupe stop; troupe up --detach',
+      'modprobe br_netfilter',
+      'modprobe br_netfilter on the machine that runs docker, and then troupe stop; troupe up --detach',
     ],
     [
       'see /var/lib/troupe/up.log for errors',

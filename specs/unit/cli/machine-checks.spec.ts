@@ -15,7 +15,7 @@ const HYBRID = Object.entries({ 'cpu,cpuacct': 'cgroup', memory: 'cgroup', unifi
 
 interface Faults {
   /** By base name. */
-  readonly files?: Record<string, string>;
+  readonly files?: Record<string, string | undefined>;
   readonly absent?: RegExp;
   /** The command lines, with their input, that fail, by default as mount(8) does. */
   readonly failing?: RegExp;
@@ -29,7 +29,7 @@ interface Faults {
 
 function machine(faults: Faults, setup: NodeSetup = {}): CheckInput {
   const { absent, failing, exitCode = 32, ldd, freeGib = 50, freeInodes = 50 } = faults;
-  const files: Record<string, string> = {
+  const files: Record<string, string | undefined> = {
     status: 'CapEff:\tffffffff\n',
     mountinfo: '2 1 0:2 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n',
     'cgroup.controllers': 'cpu memory pids\n',
@@ -56,6 +56,7 @@ function machine(faults: Faults, setup: NodeSetup = {}): CheckInput {
 }
 
 const NO_CGROUP = /trial-troupe/;
+const NOT_LOADED = { 'bridge-nf-call-iptables': undefined };
 const NO_OVERLAY = /-t overlay/;
 
 test.each<[string, Faults, string, string, string]>([
@@ -83,7 +84,9 @@ test.each<[string, Faults, string, string, string]>([
   ['no mount namespace', { failing: /^unshare/ }, 'missing namespaces', 'refuses', 'simulated'],
   ['no CAP_MKNOD', { files: { status: 'CapEff:\tf7ffffff' } }, 'missing root', 'warns', 'simulated'],
   ['port 53 taken', { takenPort: 53 }, 'warning dns', 'warns', 'simulated'],
-  ['no br_netfilter', { files: { 'bridge-nf-call-iptables': '0' } }, 'warning bridge-nf', '', 'real'],
+  ['br_netfilter turned off', { files: { 'bridge-nf-call-iptables': '0' } }, '', '', 'real'],
+  ['br_netfilter not loaded', { files: NOT_LOADED }, '', '', 'real'],
+  ['no br_netfilter', { files: NOT_LOADED, failing: /br_netfilter/ }, 'warning bridge-nf', '', 'real'],
   ['no NFT_FIB_INET', { failing: /table inet(?:(?!table ip ).)* fib /s }, '', '', 'real'],
   ['no NFT_MASQ', { failing: /masquerade/ }, 'missing nftables', 'warns', 'simulated'],
   ['no NF_TABLES_INET', { failing: /table inet/ }, 'warning nftables', 'warns', 'real'],

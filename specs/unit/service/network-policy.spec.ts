@@ -16,7 +16,7 @@ class RecordingFirewall implements Firewall {
   rules: FirewallRules | undefined;
   isBroken = false;
 
-  async apply(rules: FirewallRules): Promise<undefined> {
+  async apply(rules: FirewallRules): Promise<void> {
     if (this.isBroken) throw new Error('no memory');
     this.rules = rules;
   }
@@ -32,11 +32,12 @@ async function isolatedPod(firewall: Firewall, spec: object = {}, maxPayloadByte
   const options = { world: world.of('n1'), cluster: world.cluster, node: 'n1', shards: 64 };
   const drivers = simulatedDrivers(options);
   const reasons: string[] = [];
-  const start = (): Promise<Agent> =>
+  const start = (changed: object = {}): Promise<Agent> =>
     startAgent({
       ...drivers,
       ...options,
       firewall,
+      ...changed,
       recordEvent: (_about, { reason }) => reasons.push(reason),
     });
   const agent = await start();
@@ -51,7 +52,9 @@ async function isolatedPod(firewall: Firewall, spec: object = {}, maxPayloadByte
     const { phase } = (await until(client.resource('pods').get('web'))).status!;
     return [phase, conditions?.find(({ type }) => type === 'NetworkPolicyUnavailable')?.status];
   };
-  return { clock: world.clock, host, agent, start, state, reasons, runtime: drivers.runtime };
+  const waiting = async () =>
+    (await until(client.resource('pods').get('web'))).status?.containerStatuses?.[0]?.state?.waiting?.message;
+  return { clock: world.clock, host, agent, start, state, waiting, reasons, runtime: drivers.runtime };
 }
 
 test('no container starts while the firewall rules of its pod cannot be written', async () => {
@@ -71,10 +74,20 @@ test('a node reports NetworkPolicyUnavailable when its rules exceed the message 
   expect(await state()).toEqual(['Pending', 'True']);
 });
 
-test('on an unmanaged network, the pod runs and both node and pod report that policies are not enforced', async () => {
-  const { state, reasons } = await isolatedPod(UNMANAGED_FIREWALL);
-  expect(await state()).toEqual(['Running', 'True']);
+test('on an unmanaged network, the pod waits, and its status names the flag that lets it start', async () => {
+  const { state, reasons, waiting } = await isolatedPod(UNMANAGED_FIREWALL);
+  expect(await state()).toEqual(['Pending', 'True']);
+  expect(reasons).not.toContain('Created');
+  expect(await waiting()).toContain('--disable-network-policy');
   expect(reasons).toContain('NetworkPolicyNotEnforced');
+});
+
+test('a node that leaves policies to its network starts the waiting pod, and drops its condition', async () => {
+  const { clock, agent, start, state } = await isolatedPod(UNMANAGED_FIREWALL);
+  await clock.until(agent.stop({ leavePods: true }));
+  await start({ firewall: undefined });
+  await clock.advance(15_000);
+  expect(await state()).toEqual(['Running', undefined]);
 });
 
 test('after a reboot without any host, selectors follow a pod to its new address, and ipBlocks do not', async () => {

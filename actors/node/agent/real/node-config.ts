@@ -12,6 +12,8 @@ import type { ReservedResources } from '../resources/reserved.ts';
 export interface NodeConfig {
   /** The socket of an existing CRI runtime. Default: a private containerd. */
   readonly criSocket?: string;
+  /** If true, the pod network of `criSocket` enforces NetworkPolicies, and the node ignores them. */
+  readonly disableNetworkPolicy?: boolean;
   /** The node's InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
   readonly nodeLabels?: Readonly<Record<string, string>>;

@@ -186,7 +186,7 @@ async function startComponents(shutdown: AbortController, options: SettledOption
     reserved: options.reserved,
     ...describeComputer(computerInfo, options, networking?.proxyName),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
-    ...(networking?.parts ?? { podRoutes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
+    ...(networking?.parts ?? unmanagedNetworkDrivers(options)),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
       natsRelay.setPodCidr(podCIDR);
@@ -341,6 +341,10 @@ async function openNetworkDrivers(
     health: realHealthServers,
   };
   return { parts, proxyName };
+}
+
+function unmanagedNetworkDrivers({ disableNetworkPolicy }: NodeConfig) {
+  return { podRoutes: NO_ROUTES, firewall: disableNetworkPolicy ? undefined : UNMANAGED_FIREWALL };
 }
 
 /** The drivers that send probes and requests to containers. */

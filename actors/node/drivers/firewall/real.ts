@@ -1,64 +1,63 @@
 // The Firewall port on nft(8). The node's tables exist only while one of its pods is isolated.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Firewall, FirewallRules } from '../../ports/firewall.ts';
+import { ensureBridgeDevice } from '../network/bridge.ts';
+import { hasBridgeNetfilterSettings, loadBridgeNetfilter } from '../network/bridge-netfilter.ts';
 import { nftErrorMessage } from '../network/nftables/real-rules.ts';
 import { removeTable } from '../network/nftables/remove-table.ts';
 import type { Run } from '../network/real-routes.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { policyScript, policyTables } from './table.ts';
 
-const BRIDGE_SETTINGS = ['bridge-nf-call-iptables', 'bridge-nf-call-ip6tables'];
-const BRIDGE_UNFILTERED =
-  'traffic between pods on this node bypasses nftables: run modprobe br_netfilter && sysctl -w ' +
-  BRIDGE_SETTINGS.map((name) => `net.bridge.${name}=1`).join(' ');
+const NO_MODULE =
+  'the kernel module br_netfilter, which filters the traffic between the pods of a node, cannot be loaded: ' +
+  'run "modprobe br_netfilter" as root on the machine, outside any container';
 
 export class RealFirewall implements Firewall {
   private readonly bridge: string;
   private readonly run: Run;
-  /** The computer's state after the last write; undefined without a table. */
-  private written: { readonly listing: string; readonly filtersBridge: boolean } | undefined;
+  /** The listing of the tables after the last write; undefined without a table. */
+  private written: string | undefined;
 
   constructor(bridge: string, run: Run = runProgram) {
     this.bridge = bridge;
     this.run = run;
   }
 
-  async apply(rules: FirewallRules): Promise<string | undefined> {
+  async apply(rules: FirewallRules): Promise<void> {
     if (rules.pods.length === 0) {
       await removePolicyTables(this.bridge, this.run);
       this.written = undefined;
-      return undefined;
+      return;
     }
     const text = policyScript(this.bridge, rules);
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0)
       throw new TroupeError('SETUP', `nftables rejected the rules: ${nftErrorMessage(stderr, exitCode)}`);
-    this.written = await this.inspect();
-    return this.written.filtersBridge ? undefined : BRIDGE_UNFILTERED;
+    this.written = await this.listing();
+    // The rules come first, because without the module they still filter the routed traffic of pods that already run.
+    if (!(await loadBridgeNetfilter(this.run))) throw new TroupeError('SETUP', NO_MODULE);
+    await ensureBridgeDevice(this.bridge, this.run);
   }
 
   async isIntact(): Promise<boolean> {
-    const { written } = this;
-    if (!written) return true;
-    const { listing, filtersBridge } = await this.inspect();
-    return listing !== '' && listing === written.listing && filtersBridge === written.filtersBridge;
+    const { written, bridge, run } = this;
+    if (written === undefined) return true;
+    const [listing, hasModule, hasSettings] = await Promise.all([
+      this.listing(),
+      loadBridgeNetfilter(run),
+      hasBridgeNetfilterSettings(bridge, run),
+    ]);
+    return listing !== '' && listing === written && hasModule && hasSettings;
   }
 
-  private async inspect(): Promise<{ listing: string; filtersBridge: boolean }> {
-    const [settings, ...tables] = await Promise.all([
-      this.run(
-        'cat',
-        BRIDGE_SETTINGS.map((name) => `/proc/sys/net/bridge/${name}`),
-      ),
-      ...policyTables(this.bridge).map(({ family, name }) =>
-        this.run('nft', ['list', 'table', family, name]),
-      ),
-    ]);
+  /** Empty if a table is missing. */
+  private async listing(): Promise<string> {
+    const tables = await Promise.all(
+      policyTables(this.bridge).map(({ family, name }) => this.run('nft', ['list', 'table', family, name])),
+    );
     const listings = tables.map(({ stdout }) => stdout);
-    return {
-      listing: listings.includes('') ? '' : listings.join(''),
-      filtersBridge: settings.stdout === '1\n1\n',
-    };
+    return listings.includes('') ? '' : listings.join('');
   }
 }
 

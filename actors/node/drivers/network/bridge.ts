@@ -4,6 +4,7 @@
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { networkOf } from '../../../../schemas/ipv4-range.ts';
 import { runProgram } from '../runtime/programs.ts';
+import { BRIDGE_NETFILTER_SETTINGS } from './bridge-netfilter.ts';
 import { gatewayOf } from './gateway.ts';
 import type { Run } from './real-routes.ts';
 
@@ -12,17 +13,8 @@ export async function ensureBridge(
   { bridge, podCIDR }: { bridge: string; podCIDR: string },
   run: Run = runProgram,
 ): Promise<void> {
-  const ip = async (...args: string[]) => {
-    const { exitCode, stdout, stderr } = await run('ip', args);
-    if (exitCode !== 0) throw new TroupeError('SETUP', `ip ${args.join(' ')}: ${stderr.trim()}`);
-    return stdout;
-  };
-  const exists = async () => (await run('ip', ['link', 'show', 'dev', bridge])).exitCode === 0;
-  if (!(await exists())) {
-    await ip('link', 'add', 'name', bridge, 'type', 'bridge').catch(async (error: unknown) => {
-      if (!(await exists())) throw error;
-    });
-  }
+  const ip = (...args: string[]) => runIp(args, run);
+  await ensureBridgeDevice(bridge, run);
   const gateway = gatewayOf(podCIDR);
   await ip('address', 'replace', gateway, 'dev', bridge);
   // Remove addresses of a former pod CIDR. It may belong to another node now, whose pods would be unreachable.
@@ -32,6 +24,23 @@ export async function ensureBridge(
   // Pin the MAC address. Otherwise it changes as pods attach and detach, and the remaining pods keep stale ARP entries.
   const [link] = JSON.parse(await ip('-j', 'link', 'show', 'dev', bridge)) as { address: string }[];
   await ip('link', 'set', 'dev', bridge, ...(link ? ['address', link.address] : []), 'up');
+}
+
+/** Creates the bridge without an address, and lets it pass its packets to nftables. Idempotent. Errors: `SETUP`. */
+export async function ensureBridgeDevice(bridge: string, run: Run): Promise<void> {
+  const exists = async () => (await run('ip', ['link', 'show', 'dev', bridge])).exitCode === 0;
+  if (!(await exists())) {
+    await runIp(['link', 'add', 'name', bridge, 'type', 'bridge'], run).catch(async (error: unknown) => {
+      if (!(await exists())) throw error;
+    });
+  }
+  await runIp(['link', 'set', 'dev', bridge, 'type', 'bridge', ...BRIDGE_NETFILTER_SETTINGS], run);
+}
+
+async function runIp(args: readonly string[], run: Run): Promise<string> {
+  const { exitCode, stdout, stderr } = await run('ip', args);
+  if (exitCode !== 0) throw new TroupeError('SETUP', `ip ${args.join(' ')}: ${stderr.trim()}`);
+  return stdout;
 }
 
 /** Resolves to undefined if there is no such bridge. */

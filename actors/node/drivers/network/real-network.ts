@@ -5,6 +5,7 @@
 import { removePolicyTables } from '../firewall/real.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
+import { loadBridgeNetfilter } from './bridge-netfilter.ts';
 import { removeCni, writeCni } from './cni.ts';
 import { type ForwardChain, removeForwardChain } from './forward-chain.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
@@ -56,6 +57,8 @@ export class RealPodNetwork implements PodRoutes {
     if (podCIDR !== this.podCIDR) this.mtu = 0;
     this.podCIDR = podCIDR;
     await this.configure(await this.routes.list());
+    // Without the module, only the pods that a NetworkPolicy selects cannot start.
+    await loadBridgeNetfilter(runProgram);
     await ensureBridge({ bridge, podCIDR });
     await this.masquerade.apply(podCIDR);
     if (!this.options.forwardChain) await removeForwardChain(bridge);

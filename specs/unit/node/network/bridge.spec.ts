@@ -29,7 +29,11 @@ function fakeMachine(cniWinsRace: boolean, refusal: string) {
 test('uses a bridge that the CNI plugin created concurrently', async () => {
   const { run, done } = fakeMachine(true, 'RTNETLINK answers: File exists');
   await ensureBridge(BRIDGE, run);
-  expect(done).toEqual(['address replace 10.244.1.1/24 dev troupe0', 'link set dev troupe0 up']);
+  expect(done).toEqual([
+    'link set dev troupe0 type bridge nf_call_iptables 1 nf_call_ip6tables 1',
+    'address replace 10.244.1.1/24 dev troupe0',
+    'link set dev troupe0 up',
+  ]);
 });
 
 test('reports an error if the bridge cannot be created', async () => {

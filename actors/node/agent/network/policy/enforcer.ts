@@ -170,7 +170,8 @@ export class PolicyEnforcer {
     const workers = isolated.map(([, worker]) => worker);
     this.applied = undefined;
     try {
-      this.report(await firewall.apply(rules), workers);
+      await firewall.apply(rules);
+      this.report(undefined, workers);
       this.applied = rules;
     } catch (error) {
       this.report((error as Error).message, workers);

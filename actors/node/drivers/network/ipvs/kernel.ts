@@ -2,6 +2,7 @@
 // nft(8). The caller decides what to write.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
+import { loadBridgeNetfilter } from '../bridge-netfilter.ts';
 import { serviceTableName } from '../nftables/base-table.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript } from './change.ts';
@@ -17,7 +18,6 @@ import { hasVirtualServices, type IpvsListing, parseIpvsListing } from './listin
 import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './prerequisites.ts';
 import { applyIpvsSettings, hasIpvsSettings, type IpvsSetting, REQUIRED_SETTINGS } from './settings.ts';
 
-const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 const USED_BY_ANOTHER_NODE: IpvsProblem = {
   reason: 'another node on this machine proxies Services with ip_vs, whose table is shared',
   fix: 'use --proxy-mode nftables for one of them',
@@ -67,7 +67,7 @@ export class IpvsKernel {
   async prepare(): Promise<boolean> {
     const problem = await this.acquire({ isShared: true });
     if (problem) throw ipvsProblemError(problem);
-    return (await this.run('cat', [BRIDGE_NETFILTER_SYSCTL])).stdout.trim() === '1';
+    return loadBridgeNetfilter(this.run);
   }
 
   /**

@@ -6,6 +6,7 @@ import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { PacketRules, PortRoutes } from '../../../ports/proxy.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
+import { loadBridgeNetfilter } from '../bridge-netfilter.ts';
 import type { Run } from '../real-routes.ts';
 import { type BaseTableOptions, baseTableScript, serviceTableName } from './base-table.ts';
 import { nftChangeScript } from './change.ts';
@@ -20,8 +21,6 @@ import { UdpFlowCleaner } from './flow-cleaner.ts';
 import { type KernelTable, parseKernelTable } from './kernel-table.ts';
 import { removeTable } from './remove-table.ts';
 
-/** This sysctl is 1 if the kernel passes bridged packets to nftables. */
-const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 /** The largest script that is written to a pipe atomically. */
 const PIPE_BYTES = 32_768;
 /** After this many consecutive rejected writes, the table is recreated. */
@@ -81,11 +80,11 @@ export class RealPacketRules implements PacketRules {
 
   private async baseOptionsFor(ownCIDR: string): Promise<BaseTableOptions> {
     if (this.base?.ownCIDR === ownCIDR) return this.base;
-    const { stdout } = await this.run('cat', [BRIDGE_NETFILTER_SYSCTL]);
+    const hasBridgeNetfilter = await loadBridgeNetfilter(this.run);
     const { bridge } = this.options;
     this.cidrs = { ...this.cidrs, ownCIDR };
     this.applied = undefined;
-    this.base = { table: this.table, bridge, ownCIDR, hasBridgeNetfilter: stdout.trim() === '1' };
+    this.base = { table: this.table, bridge, ownCIDR, hasBridgeNetfilter };
     return this.base;
   }
 
