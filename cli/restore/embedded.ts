@@ -1,20 +1,14 @@
 // Opens the store of an embedded cluster for a restore, with the locks and the nats-server that its program would use.
-import { existsSync } from 'node:fs';
 import { openEmbeddedStore } from '../../daemon/embedded-store.ts';
 import type { NatsServer } from '../../daemon/nats-server/index.ts';
-import { isSameFile } from '../../daemon/state/former-path.ts';
 import { checkLocation } from '../../daemon/state/relocation.ts';
 import { createStateDirectory, readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
 import { checkNamesAreFree, namesIn } from '../../daemon/state/state-files.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
-import { isProvisioned } from '../../daemon/store/restored-volumes.ts';
-import { savedObjects } from '../../daemon/store/saved-objects.ts';
 import { serverPaths } from '../../messaging/nats-server/configuration.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
 import { isLocalStore } from '../../messaging/nats-server/local-directory.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { type EmbeddedCluster, embeddedClusterIn } from '../embedded-cluster.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -43,7 +37,6 @@ export async function openEmbeddedTarget(
   if (found.runtime === 'containerd') {
     const plan = readPlan(paths);
     checkLocation(paths, plan);
-    checkVolumes(paths, backup);
     if (!plan) checkNamesAreFree(paths.directory, {});
     createStateDirectory(paths.directory);
   }
@@ -61,16 +54,4 @@ function newCluster(paths: StateDirectory, backup: Backup): EmbeddedCluster | un
   if (!runtime || namesIn(paths.nats).length > 0) return undefined;
   const natsDirectory = runtime === 'containerd' ? paths.nats : paths.directory;
   return { runtime, natsDirectory, cluster: plan?.cluster ?? backup.cluster };
-}
-
-function checkVolumes({ directory }: StateDirectory, backup: Backup): void {
-  for (const volume of savedObjects<PersistentVolume>(backup, 'persistentvolumes').filter(isProvisioned)) {
-    const path = String(volume.spec?.local?.path);
-    const origin = /^(.+)\/node\/persistent\//.exec(path)?.[1];
-    if (origin && existsSync(path) && !isSameFile(origin, directory))
-      throw new TroupeError(
-        'SETUP',
-        `the restored cluster would use the volumes in ${origin}: restore it there, or on another machine`,
-      );
-  }
 }

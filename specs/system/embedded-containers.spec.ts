@@ -135,7 +135,6 @@ test('keepContainers keeps pods, DNS and logs, and a copy or move of the directo
   expect(await count('ran')).toBe(1);
   const backup = `${directory}.backup`;
   expect(await troupe(['backup', backup, '--directory', directory])).toMatchObject({ code: 0 });
-  expect((await troupe(['restore', backup, '--directory', copy])).stderr).toContain('would use the volumes');
   await second.close();
 
   await rename(directory, copy);

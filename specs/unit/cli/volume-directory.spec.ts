@@ -2,7 +2,7 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { openStorage } from '../../../actors/node/drivers/storage/real.ts';
-import { dataFolder } from '../../../actors/node/drivers/storage/real-locations.ts';
+import { checkIsOwn, dataFolder } from '../../../actors/node/drivers/storage/real-locations.ts';
 import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
 import { VolumeProblem } from '../../../actors/node/ports/volumes.ts';
 import { parseNodeFlags } from '../../../cli/up/node-flags.ts';
@@ -139,4 +139,15 @@ test.each([
   expect(() => parse({ volumeDirectory: at(path) })).toThrow(reason);
   expect(parse({ volumeDirectory: at('state2/new') })).toBe(at('state2/new'));
   expect(() => parse({ volumeDirectory: at('disk'), runtime: 'simulated' })).toThrow('in memory');
+});
+
+test.each([undefined, 'disk'])('another state directory does not use a volume in %s', async (flag) => {
+  const path = await request('provision', 'pvc-a', flag);
+  const trial = at('trial/node/persistent');
+  await expect(checkIsOwn(at('state/node/persistent'), path)).resolves.toBeUndefined();
+  await expect(checkIsOwn(trial, at('disk/local-path/mine'))).resolves.toBeUndefined();
+  await expect(checkIsOwn(trial, path)).rejects.toThrow(`${path} is a volume of another state directory`);
+  fs.mkdirSync(join(trial, 'local-path'), { recursive: true });
+  fs.symlinkSync(path, join(trial, 'local-path/pvc-a'));
+  await expect(checkIsOwn(trial, path)).resolves.toBeUndefined();
 });

@@ -48,11 +48,37 @@ export function dataOf(entry: string): string {
   return isOwn && folderAndName(target) === folderAndName(entry) ? target : entry;
 }
 
+/**
+ * True for the data of a volume that was provisioned for another state directory. A cluster that is restored beside its
+ * original has such volumes, and must not write to them.
+ */
+export async function isForeignVolume(directory: string, path: string): Promise<boolean> {
+  const parent = basename(dirname(dirname(path)));
+  const isProvisioned =
+    basename(path).startsWith('pvc-') &&
+    FOLDERS.includes(basename(dirname(path))) &&
+    (parent === basename(directory) || parent.startsWith(OWN_PREFIX));
+  if (!isProvisioned || lstatSync(join(directory, folderAndName(path)), { throwIfNoEntry: false }))
+    return false;
+  return isPresent(path);
+}
+
+/** Errors: a VolumeProblem for a {@link isForeignVolume foreign volume}. */
+export async function checkIsOwn(directory: string, path: string): Promise<void> {
+  if (!(await isForeignVolume(directory, path))) return;
+  const folder = join(directory, basename(dirname(path)));
+  throw new VolumeProblem(
+    `${path} is a volume of another state directory: restore its claim from a snapshot. ` +
+      `If that directory's cluster is gone, take the volume over with a symbolic link to it in ${folder}`,
+  );
+}
+
 /** Resolves to the path at which to create the volume: in `folder`, unless it already has a place. */
 export async function placeVolume(entry: string, folder: string | undefined): Promise<string> {
   const isNew = !lstatSync(entry, { throwIfNoEntry: false });
   const path = isNew && folder !== undefined ? join(folder, folderAndName(entry)) : dataOf(entry);
   if (path === entry) return path;
+  await checkIsOwn(dirname(dirname(entry)), path);
   await createFolder(dirname(path));
   // The link comes before the data, so that a crash leaves no data without an entry.
   if (isNew) await symlink(path, entry);

@@ -51,10 +51,12 @@ import { applyFsGroup, supportsFsGroup } from './real-group.ts';
 import { createDiskImage, growImage, releaseImage } from './real-images.ts';
 import { isSupported, nfsKind, pathKind, removeIfEmpty, type VolumeKind } from './real-kinds.ts';
 import {
+  checkIsOwn,
   checkReachable,
   dataOf,
   entryOf,
   FOLDERS,
+  isForeignVolume,
   PRIVATE_MODE,
   placeVolume,
   removeWorkFolders,
@@ -250,7 +252,7 @@ class RealStorage implements InternalStorage {
   }
 
   async isMissingAsync(path: string): Promise<boolean> {
-    return !(await userPaths.isPresent(path));
+    return !(await userPaths.isPresent(path)) || isForeignVolume(this.directory, path);
   }
 
   nameFor({ source, driverSettings }: NodeVolume): string | undefined {
@@ -269,6 +271,7 @@ class RealStorage implements InternalStorage {
 
   async stage(volume: NodeVolume): Promise<void> {
     const path = volume.source.local?.path;
+    if (typeof path === 'string') await checkIsOwn(this.directory, path);
     const isOwnImage =
       typeof path === 'string' && path === dataOf(join(this.directory, 'loop', basename(path)));
     if (isOwnImage && (await userPaths.isPresent(path))) await reallocateDiskSpace(path);
