@@ -97,7 +97,7 @@ export type Account = 'Application' | 'Cluster';
 /** A request of the JetStream API about a stream or, with `consumer`, about one of its consumers. */
 export interface ManageRequest {
   readonly account: Account;
-  /** The tokens after `STREAM` or `CONSUMER` in the subject, such as `INFO` or `DURABLE.CREATE`. */
+  /** The tokens after `STREAM` or `CONSUMER` in the subject, such as `INFO`. `LIST` lists a stream's consumers. */
   readonly verb: string;
   readonly stream: string;
   readonly consumer?: string;

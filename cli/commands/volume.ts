@@ -47,6 +47,10 @@ export const command: CommandDefinition<VolumeFlags> = {
       .option('--from-cluster <cluster>', 'with --at, use the snapshots of this cluster (default: this one)')
       .option('--volume <name>', 'give the claim this replaced PersistentVolume back')
       .option('--node <name>', 'only the claims of this node (default: those of all lost nodes)')
+      .option(
+        '--keep-consumers',
+        "do not set the namespace's NatsConsumers back, so they skip what the data lacks",
+      )
       .option('--dry-run', 'only show the claims and their snapshots')
       .option('-y, --yes', 'do not ask for confirmation')
       .addHelpText('after', EXAMPLES),
@@ -68,8 +72,18 @@ function claimName(argument: string): string {
   throw usage(`"${argument}" is not the name of a claim; pass its namespace with --namespace`);
 }
 
-function checkNoFlags({ snapshot, at, fromCluster, volume, node, dryRun, yes }: VolumeFlags): void {
-  const flags = { snapshot, at, 'from-cluster': fromCluster, volume, node, 'dry-run': dryRun, yes };
+function checkNoFlags(given: VolumeFlags): void {
+  const { snapshot, at, fromCluster, volume, node, keepConsumers, dryRun, yes } = given;
+  const flags = {
+    snapshot,
+    at,
+    'from-cluster': fromCluster,
+    volume,
+    node,
+    'keep-consumers': keepConsumers,
+    'dry-run': dryRun,
+    yes,
+  };
   const [name] = Object.entries(flags).find(([, value]) => value !== undefined) ?? [];
   if (name) throw usage(`--${name} applies only to restore`);
 }

@@ -1,5 +1,6 @@
 // Finds the data for a claim of a backup: its retained volume, or else its last snapshot. A claim that has neither gets
 // a data source that does not exist. It then stays `Pending`, so no controller can create an empty claim in its place.
+import type { Moment } from '../../schemas/jetstream/positions.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -9,7 +10,7 @@ import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts
 import { SNAPSHOT_GROUP, type VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
 import type { Session } from '../session.ts';
-import { type CatalogEntry, objectNameOf, readCatalog, shortId } from '../volumes/catalog.ts';
+import { type CatalogEntry, momentOf, objectNameOf, readCatalog, shortId } from '../volumes/catalog.ts';
 import { successorWarning } from '../volumes/choice.ts';
 import { importSnapshot } from '../volumes/import-snapshot.ts';
 import { CONTENTS, find, isVolumeOf, VOLUMES } from '../volumes/objects.ts';
@@ -25,6 +26,8 @@ export interface ClaimData {
   readonly note: string;
   readonly isMissing?: true;
   readonly warning?: string;
+  /** Set if the data can lack what was written to the claim. */
+  readonly moment?: Moment;
   /** A merge patch for the claim's manifest. */
   readonly patch: object;
   /** Makes the data available to the claim. Idempotent. */
@@ -81,6 +84,7 @@ export async function findClaimData(
   return {
     note: `from ${source}`,
     warning: backup.isOlderThan(snapshot) ? newerDataWarning(claim, source) : undefined,
+    moment: momentOf(snapshot),
     patch: from(name, claim),
     prepare: () => importSnapshot(session, { namespace, name }, snapshot),
   };

@@ -2,7 +2,6 @@
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
-import { streamList } from '../../daemon/store/saved-stream.ts';
 import { isStandalone } from '../../daemon/store/snapshot.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { labelErrors } from '../../schemas/names.ts';
@@ -35,7 +34,7 @@ export async function restoreNamespace(
     throw new UsageError(`--namespace: "${namespace}" is not the name of a namespace`, 'restore');
   if (flags.replaceStreams)
     throw new UsageError(
-      '--replace-streams cannot be used with --namespace, which restores no stream that is in use: see --streams',
+      '--replace-streams cannot be used with --namespace, which restores no stream that is in use',
       'restore',
     );
   const { client } = await session.connection(flags.directory).catch((error: unknown) => {
@@ -50,23 +49,17 @@ export async function restoreNamespace(
   const kinds = await client.kinds.refresh();
   if (!dryRun) await removeOldLookups(session);
   const outcome = await new NamespaceRestore(session, client, kinds, backup, dryRun).run(async () => {
-    if (!flags.streams || streams.length === 0) return;
+    if (flags.streams === false || streams.length === 0) return;
     const context = await session.context(flags.directory);
     await restoreStreams(session, streams, { context, signer: readPlan(paths)?.natsSigner, dryRun });
   });
   session.print('Left out:');
   for (const { plural, count, reason } of backup.omissions)
     session.print(`  ${plural.replaceAll('_', '.')} (${count}): ${reason}`);
-  if (!flags.streams) session.print('  the messages of streams and buckets');
+  if (flags.streams === false) session.print('  the messages of streams and buckets');
   session.print('  objects without a namespace, such as ClusterRoles and CustomResourceDefinitions');
   const created = `${outcome.created} ${dryRun ? 'to create' : 'created'}`;
   session.print(`Objects of namespace "${namespace}": ${created}, ${outcome.existing} existing`);
-  if (flags.streams === undefined && streams.length > 0)
-    session.warn(
-      `Warning: the backup has the streams ${streamList(streams)} of this namespace. ` +
-        'Those that are missing start empty: to restore their messages and consumers, ' +
-        'run the command with --streams before they get a new message',
-    );
   checkComplete(namespace, outcome);
 }
 

@@ -7,6 +7,7 @@ import type { Client } from '../../client/index.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { isCustomPlural } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { NatsConsumer } from '../../schemas/jetstream/kinds.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { groupOf, type Kind, resourceOf } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kind-table.ts';
@@ -19,6 +20,14 @@ import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 import type { Session } from '../session.ts';
+import {
+  CONSUMERS,
+  consumersAhead,
+  describeAhead,
+  type RestoredData,
+  rewindConsumers,
+  warnOfUndeclared,
+} from '../volumes/consumers.ts';
 import { CLAIMS, find, ignoring } from '../volumes/objects.ts';
 import { awaitedSnapshot, findClaimData } from './claim-data.ts';
 import { isFinishedJob, manifestOf, withoutRefusedAddress } from './manifests.ts';
@@ -144,11 +153,28 @@ export class NamespaceRestore {
 
   async #fill({ object }: SavedObject, awaited?: string): Promise<{ patch: object; note: string }> {
     const data = await findClaimData(this.#session, this.#backup, object as VolumeClaim, awaited);
+    if (data.moment) await this.#setConsumersBack({ claim: object as VolumeClaim, moment: data.moment });
     if (!this.#isDryRun) await data.prepare?.();
     if (data.warning) this.#session.warn(`Warning: ${data.warning}`);
     if (!data.isMissing) return data;
     this.#outcome.waiting.push(object.metadata.name);
     return { patch: data.patch, note: `stays Pending, because ${data.note}` };
+  }
+
+  /** This precedes the claim's data, because a repeated run changes nothing for a claim that has it. */
+  async #setConsumersBack(data: RestoredData): Promise<void> {
+    const { object: failed } = [...this.#outcome.failed].find(({ plural }) => plural === CONSUMERS) ?? {};
+    if (failed)
+      throw new TroupeError('SETUP', `${labelOf(failed, failed.metadata.name)} must go back with it`);
+    const saved = this.#backup.objects.flatMap(({ plural, object }) => (plural === CONSUMERS ? object : []));
+    const ahead = await consumersAhead(
+      this.#session,
+      [data],
+      this.#isDryRun ? (saved as NatsConsumer[]) : [],
+    );
+    for (const one of ahead) for (const line of describeAhead(one)) this.#session.warn(line);
+    await warnOfUndeclared(this.#session, data);
+    if (!this.#isDryRun) await rewindConsumers(this.#session, ahead);
   }
 
   async #create(saved: SavedObject, manifest: KubeObject): Promise<void> {

@@ -14,6 +14,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { ROOT_CA } from '../../schemas/service-account.ts';
 import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
 import type { CatalogEntry } from '../volumes/catalog.ts';
+import { CONSUMERS, STREAMS } from '../volumes/consumers.ts';
 import { CLAIMS, CONTENTS, refusal } from '../volumes/objects.ts';
 
 /** The kinds that run pods, and their revisions. Each precedes its controller, which would otherwise replace it. */
@@ -23,12 +24,13 @@ export const WORKLOADS: readonly string[] = [
 ];
 
 /**
- * Secrets precede claims, since one may open the snapshots' repository. An operator finds its Secrets, claims and
- * workloads before it sees its custom resource. All that limits a pod precedes the workloads. Quotas are the last of
- * these, since a namespace can exceed one that was lowered.
+ * Secrets precede claims, since one may open the snapshots' repository. So do consumers, which go back with a claim's
+ * data. An operator finds its Secrets, claims and workloads before it sees its custom resource. All that limits a pod
+ * precedes the workloads. Quotas are the last of these, since a namespace can exceed one that was lowered.
  */
 const ORDER = [
-  ...['namespaces', 'serviceaccounts', 'secrets', 'configmaps', CLAIMS, 'other', 'resourcequotas'],
+  ...['namespaces', 'serviceaccounts', 'secrets', 'configmaps', STREAMS, CONSUMERS, CLAIMS],
+  ...['other', 'resourcequotas'],
   ...WORKLOADS,
   'custom',
 ];

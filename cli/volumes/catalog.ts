@@ -1,6 +1,7 @@
 // Lists the snapshots in the cluster's repositories, each with its objects. The objects alone are not enough: they go
 // with their namespace, and those of a restored cluster lack the later snapshots and name some that no longer exist.
 import { hasCode } from '../../schemas/errors.ts';
+import type { Moment } from '../../schemas/jetstream/positions.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { LOCAL_PATH } from '../../schemas/volume/local-path.ts';
 import { CONTENT_SECRET, parseHandle, resticParameters } from '../../schemas/volume/restic.ts';
@@ -45,6 +46,11 @@ export const shortId = (id: string): string => id.slice(0, 8);
 /** The name of its VolumeSnapshot, or of the one that a restore creates. */
 export const objectNameOf = ({ objects, id }: CatalogEntry): string =>
   objects[0] ?? `restic-${id.slice(0, 16)}`;
+
+/** The positions in another cluster's snapshot are those of its own streams. */
+export function momentOf({ takenAt, positions, isOwn }: CatalogEntry): Moment {
+  return { at: takenAt, positions: isOwn ? positions : undefined };
+}
 
 /** Clusters often have the same name, so the start of the UID follows it. */
 export function clusterOf({ cluster }: ListedSnapshot): string {

@@ -1,6 +1,7 @@
 // Decides what each claim is restored from, and refuses a restore that could not finish. It changes no claim.
 import { volumeMismatch } from '../../actors/volume/fit.ts';
 import { inParallel } from '../../messaging/parallel.ts';
+import { LAST_MOMENT, type Moment, parseMoment } from '../../schemas/jetstream/positions.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { FORMER_CLAIM, homeOf, LOCAL_PATH } from '../../schemas/volume/local-path.ts';
@@ -8,8 +9,9 @@ import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts
 import { decodeManifest } from '../../schemas/volume/snapshot-tags.ts';
 import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { Session } from '../session.ts';
-import { type CatalogEntry, objectNameOf, readCatalog } from './catalog.ts';
+import { type CatalogEntry, momentOf, objectNameOf, readCatalog } from './catalog.ts';
 import { type Choice, chooseByName, chooseByTime, chooseLast, successorWarning } from './choice.ts';
+import type { RestoredData } from './consumers.ts';
 import { CLAIMS_AT_ONCE, findLostClaims, INTERRUPTED, type LostClaim, missingData } from './lost-claims.ts';
 import { CLAIMS, find, isVolumeOf, pathOf, refusal, VOLUMES } from './objects.ts';
 
@@ -20,6 +22,8 @@ interface Source {
   /** The name of a VolumeSnapshot, or without `snapshot`, of a PersistentVolume. */
   readonly name: string;
   readonly snapshot?: CatalogEntry;
+  /** When its data was last written. */
+  readonly moment: Moment;
 }
 
 export interface PlannedClaim {
@@ -44,6 +48,9 @@ export type Wanted =
 
 export const referenceTo = ({ name, snapshot }: Source): string =>
   snapshot ? `snapshot/${snapshot.id}` : `volume/${name}`;
+
+export const restoredData = (restores: readonly ClaimRestore[]): RestoredData[] =>
+  restores.map(({ claim, source }) => ({ claim, moment: source.moment }));
 
 export async function planLostClaims(session: Session, node: string | undefined): Promise<PlannedClaim[]> {
   const claims = await findLostClaims(session, node);
@@ -105,8 +112,8 @@ type Resolved = Pick<PlannedClaim, 'source' | 'doubt'>;
 
 async function resolve(session: Session, claim: VolumeClaim, wanted: Wanted): Promise<Resolved> {
   if ('volume' in wanted) {
-    await checkVolume(session, claim, wanted.volume);
-    return { source: { name: wanted.volume } };
+    const volume = await checkVolume(session, claim, wanted.volume);
+    return { source: { name: wanted.volume, moment: await lastMomentOf(session, volume) } };
   }
   const catalog = await readCatalog(session, claim);
   if ('snapshot' in wanted) return sourceOf(chooseByName(catalog, claim, wanted.snapshot));
@@ -121,7 +128,10 @@ async function resolveLast(session: Session, lost: LostClaim): Promise<Resolved>
 }
 
 function sourceOf({ snapshot, doubt }: Choice): Resolved {
-  return { source: snapshot && { name: objectNameOf(snapshot), snapshot }, doubt };
+  return {
+    source: snapshot && { name: objectNameOf(snapshot), snapshot, moment: momentOf(snapshot) },
+    doubt,
+  };
 }
 
 async function locate(session: Session, name: string | undefined) {
@@ -139,7 +149,23 @@ async function formerClaim(session: Session, claim: VolumeClaim, volume: string)
   return decodeManifest(metadata?.annotations?.[FORMER_CLAIM] ?? '', id) ?? { ...claim, spec: fitting };
 }
 
-async function checkVolume(session: Session, claim: VolumeClaim, name: string): Promise<void> {
+/** A volume that does not record the moment was in use until its claim got the next one. */
+async function lastMomentOf(session: Session, volume: PersistentVolume): Promise<Moment> {
+  const recorded = parseMoment(volume.metadata.annotations?.[LAST_MOMENT]);
+  if (recorded) return recorded;
+  const createdAt = ({ metadata }: PersistentVolume) => Date.parse(metadata.creationTimestamp ?? '');
+  const claim = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: '', ...volume.spec?.claimRef },
+  };
+  const later = ((await (await session.client()).list(VOLUMES)).items as PersistentVolume[])
+    .filter((one) => isVolumeOf(one, claim) && createdAt(one) > createdAt(volume))
+    .map(createdAt);
+  return { at: later.length > 0 ? Math.min(...later) : session.clock.now() };
+}
+
+async function checkVolume(session: Session, claim: VolumeClaim, name: string): Promise<PersistentVolume> {
   const { volume, home } = await locate(session, name);
   if (!volume || !isVolumeOf(volume, claim))
     throw refusal(`"${name}" is not a volume that claim ${pathOf(claim)} has had: see "troupe get pv"`);
@@ -151,6 +177,19 @@ async function checkVolume(session: Session, claim: VolumeClaim, name: string): 
   if (loss) throw refusal(`volume ${name} is on node ${home.name}, which ${loss}`);
   const mismatch = volumeMismatch(volume.spec!, claim.spec!);
   if (mismatch) throw refusal(`volume ${name} does not fit claim ${pathOf(claim)}: ${mismatch}`);
+  return volume;
+}
+
+/** A namespace without its labels would admit the pods that Pod Security has refused. */
+export async function checkNamespaces(session: Session, restores: readonly ClaimRestore[]): Promise<void> {
+  for (const { claim, source } of restores) {
+    const { uid, namespace = '' } = claim.metadata;
+    if (!uid && !source.snapshot?.namespaceLabels && !(await find(session, 'namespaces', namespace)))
+      throw refusal(
+        `namespace "${namespace}" does not exist, and ${source.name} does not record its labels: ` +
+          'create it first, with its labels for Pod Security',
+      );
+  }
 }
 
 /** Refuses a claim that could not be provisioned from its snapshot. */

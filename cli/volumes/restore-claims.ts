@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { isConditionTrue } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { LAST_MOMENT } from '../../schemas/jetstream/positions.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -19,22 +20,37 @@ import {
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { SNAPSHOT_GROUP } from '../../schemas/volume/snapshot.ts';
 import type { Session } from '../session.ts';
+import { consumersAhead, currentMoment, describeOutcome, rewindConsumers } from './consumers.ts';
 import { importSnapshot } from './import-snapshot.ts';
 import { scheduledPodsOf } from './lost-claims.ts';
 import { CLAIMS, find, ignoring, isVolumeOf, pathOf, VOLUMES, waitFor } from './objects.ts';
-import { CHOSEN_SOURCE, type ClaimRestore, referenceTo } from './plan.ts';
+import { CHOSEN_SOURCE, type ClaimRestore, referenceTo, restoredData } from './plan.ts';
 
 /** The field manager that creates a deleted claim again. */
 const CREATOR = 'troupe-volume-restore';
 const RELEASED = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
 
 /** Resolves when each claim waits for its new volume. Each step covers all claims, since a pod can use several. */
-export async function restoreClaims(session: Session, restores: readonly ClaimRestore[]): Promise<void> {
+export async function restoreClaims(
+  session: Session,
+  restores: readonly ClaimRestore[],
+  { keepConsumers = false },
+): Promise<void> {
+  // Workers go on until their claim's pods have stopped, so the consumers are compared again here.
+  const setConsumersBack = async (some: readonly ClaimRestore[]) => {
+    if (keepConsumers) return;
+    const ahead = await consumersAhead(session, restoredData(some));
+    await rewindConsumers(session, ahead);
+    for (const one of ahead) for (const line of describeOutcome(one)) session.print(line);
+  };
   for (const restore of restores) await prepareSource(session, restore);
+  // The pods of such a claim can start as soon as it has its source.
+  await setConsumersBack(restores.filter(({ claim }) => !claim.spec?.volumeName));
   const withVolume: ClaimRestore[] = [];
   for (const restore of restores) if (!(await restoreUnbound(session, restore))) withVolume.push(restore);
   for (const restore of withVolume) await releaseVolume(session, restore);
   await deletePods(session, withVolume);
+  await setConsumersBack(withVolume);
   for (const restore of withVolume) await restoreLost(session, restore);
   for (const { claim, source } of restores)
     session.print(`claim ${pathOf(claim)} is being restored from ${source.name}`);
@@ -45,7 +61,8 @@ async function prepareSource(session: Session, { claim, source }: ClaimRestore):
   const client = await session.client();
   const { uid, namespace = '' } = claim.metadata;
   if (!uid && !(await find(session, 'namespaces', namespace))) {
-    await client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
+    const metadata = { name: namespace, labels: source.snapshot?.namespaceLabels };
+    await client.create({ apiVersion: 'v1', kind: 'Namespace', metadata });
     session.print(`namespace ${namespace} created`);
   }
   if (source.snapshot) await importSnapshot(session, { namespace, name: source.name }, source.snapshot);
@@ -114,7 +131,12 @@ async function releaseVolume(session: Session, { claim, source }: ClaimRestore):
   const volume = await find<PersistentVolume>(session, VOLUMES, spec!.volumeName!);
   if (volume && isVolumeOf(volume, claim)) {
     const { name } = volume.metadata;
-    const annotations = { [CHOSEN_SOURCE]: referenceTo(source) };
+    // After an interruption, the consumers may have gone back already.
+    const isReleased = volume.spec?.claimRef?.uid === RELEASED_FOR_RESTORE;
+    const annotations = {
+      [CHOSEN_SOURCE]: referenceTo(source),
+      ...(!isReleased && { [LAST_MOMENT]: JSON.stringify(await currentMoment(session, claim)) }),
+    };
     await client.patch(VOLUMES, name, { metadata: { annotations }, spec: RELEASED });
     if (name !== source.name) session.print(`volume ${name} retained`);
   }

@@ -2,18 +2,20 @@
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { LOCAL_PATH } from '../../schemas/volume/local-path.ts';
-import { confirm, isInteractive } from '../confirm.ts';
-import { UsageError } from '../errors.ts';
+import { requireConsent } from '../confirm.ts';
 import { alignRows } from '../print/table.ts';
 import type { Session } from '../session.ts';
+import { consumersAhead, describeAhead, warnOfDeleted, warnOfUndeclared } from './consumers.ts';
 import { findLostClaims, scheduledPodsOf } from './lost-claims.ts';
 import { pathOf, refusal } from './objects.ts';
 import {
   type ClaimRestore,
   checkClasses,
+  checkNamespaces,
   type PlannedClaim,
   planClaim,
   planLostClaims,
+  restoredData,
   type Wanted,
 } from './plan.ts';
 import { restoreClaims } from './restore-claims.ts';
@@ -22,6 +24,7 @@ export interface RestoreFlags {
   readonly node?: string;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
+  readonly keepConsumers?: boolean;
 }
 
 export async function restoreLostClaims(session: Session, flags: RestoreFlags): Promise<void> {
@@ -33,7 +36,7 @@ export async function restoreLostClaims(session: Session, flags: RestoreFlags): 
   const restores = await approve(session, plan, flags);
   if (restores.length > 0) {
     await checkStillLost(session, restores, node);
-    await restoreClaims(session, restores);
+    await restoreClaims(session, restores, flags);
   }
   const left = plan.filter(({ source }) => !source).map(({ claim }) => pathOf(claim));
   if (left.length > 0)
@@ -58,14 +61,14 @@ export async function restoreNamedClaims(
     plan.push(planned);
   }
   const restores = await approve(session, plan, flags);
-  if (restores.length > 0) await restoreClaims(session, restores);
+  if (restores.length > 0) await restoreClaims(session, restores, flags);
 }
 
 /** Resolves to the restores to carry out. Only a user who is asked can accept a snapshot that may not be the best. */
 async function approve(
   session: Session,
   plan: readonly PlannedClaim[],
-  { yes, dryRun }: RestoreFlags,
+  { yes, dryRun, keepConsumers }: RestoreFlags,
 ): Promise<ClaimRestore[]> {
   await printPlan(session, plan);
   const risk = plan.flatMap(({ doubt }) => doubt ?? []).join('; ');
@@ -82,8 +85,21 @@ async function approve(
           'If a password in its data has changed since that backup, update the Secret',
       );
   await checkClasses(session, restores);
-  if (dryRun) return [];
-  if (!yes && restores.length > 0) await confirmRestore(session, restores);
+  await checkNamespaces(session, restores);
+  const ahead = await consumersAhead(session, restoredData(restores)).catch((error: unknown) => {
+    // The flag is also the way past a JetStream that cannot be read.
+    if (!keepConsumers || session.io.signal.aborted) throw error;
+    return [];
+  });
+  for (const one of ahead) for (const line of describeAhead(one, keepConsumers)) session.warn(line);
+  for (const data of keepConsumers ? [] : restoredData(restores)) {
+    await warnOfDeleted(session, data);
+    await warnOfUndeclared(session, data);
+  }
+  if (dryRun || restores.length === 0) return [];
+  const rewinds = !keepConsumers && ahead.some(({ gap }) => gap.canRewind);
+  const effect = effectOf(restores, rewinds);
+  await requireConsent(session.io, { command: 'volume', yes, effect, declined: 'nothing was restored' });
   return restores;
 }
 
@@ -104,13 +120,11 @@ async function printPlan(session: Session, plan: readonly PlannedClaim[]): Promi
 
 const isWayBack = (plan: readonly PlannedClaim[]) => plan.every(({ source }) => source && !source.snapshot);
 
-async function confirmRestore({ io }: Session, restores: readonly ClaimRestore[]): Promise<void> {
+function effectOf(restores: readonly ClaimRestore[], rewinds: boolean): string {
   const sources = isWayBack(restores) ? 'earlier volumes' : 'snapshots';
-  const effect = `these claims go back to their ${sources}, and their pods are deleted`;
-  if (!isInteractive(io)) throw new UsageError(`${effect}: pass --yes`, 'volume');
-  const condition = restores.some(({ isLost }) => isLost) ? ' The lost machines must be off.' : '';
-  if (!(await confirm(io, `Warning: ${effect}.${condition} Continue?`)))
-    throw new TroupeError('SETUP', 'nothing was restored');
+  const consumers = rewinds ? ' with those consumers' : '';
+  const condition = restores.some(({ isLost }) => isLost) ? '. The lost machines must be off' : '';
+  return `these claims go back to their ${sources}${consumers}, and their pods are deleted${condition}`;
 }
 
 /** A node can return while the repositories are read, or while the question is open. */

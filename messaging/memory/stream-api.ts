@@ -1,7 +1,8 @@
 // The JetStream API of a memory network: creating, reading, changing and deleting streams and consumers. It stores
-// every setting, but only subjects, filters and `ack_wait` take effect.
+// every setting, but only subjects, filters, `ack_wait` and `opt_start_seq` take effect.
 import { TroupeError } from '../../schemas/errors.ts';
 import { subjectsOverlap } from '../../schemas/subject-overlap.ts';
+import { timestamp } from '../../schemas/time.ts';
 import { ACK_WAIT_MS, type ManageRequest, missingConsumer, missingStream } from '../jetstream.ts';
 import type { MemoryNetwork } from './network.ts';
 import { ConsumerState, type Settings, StreamState } from './stream-state.ts';
@@ -21,6 +22,9 @@ export function manage(network: MemoryNetwork, request: ManageRequest): object {
   const state = byName.get(stream);
   if (!state) throw missingStream(stream);
   if (consumer) return manageConsumer(state, request, network.clock.now());
+  if (verb === 'LIST')
+    return { consumers: [...state.consumers.values()].map(({ info }) => info), total: state.consumers.size };
+  if (verb === 'MSG.GET') return messageInfo(state, body as { seq: number; next_by_subj: string });
   if (verb === 'DELETE') {
     byName.delete(stream);
     state.close();
@@ -33,6 +37,18 @@ export function manage(network: MemoryNetwork, request: ManageRequest): object {
     config: { ...state.settings, name: stream, subjects: state.subjects },
     state: state.usage,
   });
+}
+
+/** It has neither headers nor data. */
+function messageInfo(
+  state: StreamState,
+  { seq, next_by_subj }: { seq: number; next_by_subj: string },
+): object {
+  const found = state.read(next_by_subj, seq);
+  if (!found) return {};
+  return {
+    message: { subject: found.subject, seq: found.sequence, time: timestamp(found.timeMicros / 1_000) },
+  };
 }
 
 export function addStream(network: MemoryNetwork, stream: string, subjects: readonly string[]): StreamState {
@@ -70,7 +86,7 @@ function manageConsumer(
   if (verb === 'DURABLE.CREATE') {
     const { config } = body as { config: Settings };
     if (found) checkUnchanged(stream, FIXED_IN_CONSUMER, found.settings, config);
-    found ??= new ConsumerState(consumer, state, '>', ACK_WAIT_MS, now);
+    found ??= new ConsumerState(consumer, state, '>', ACK_WAIT_MS, now, Number(config.opt_start_seq) || 1);
     found.settings = config;
     state.consumers.set(consumer, found);
   }

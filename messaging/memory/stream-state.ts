@@ -101,10 +101,18 @@ export class ConsumerState {
   readonly #createdAt: number;
   /** When to redeliver each unacknowledged message, by ascending sequence. */
   readonly #unacknowledged = new Map<number, number>();
-  #delivered = 0;
+  #delivered: number;
   #deliveries = 0;
 
-  constructor(name: string, stream: StreamState, filter: string, ackWaitMs: number, createdAt: number) {
+  constructor(
+    name: string,
+    stream: StreamState,
+    filter: string,
+    ackWaitMs: number,
+    createdAt: number,
+    start = 1,
+  ) {
+    this.#delivered = start - 1;
     this.#createdAt = createdAt;
     this.#name = name;
     this.#stream = stream;
@@ -114,7 +122,14 @@ export class ConsumerState {
   /** In the form of the JetStream API. */
   get info(): object {
     const [config, num_ack_pending] = [structuredClone(this.settings), this.#unacknowledged.size];
-    return { config, num_pending: this.position.pending - num_ack_pending, num_ack_pending };
+    const { pending, delivered, ackFloor } = this.position;
+    return {
+      config,
+      delivered: { stream_seq: delivered },
+      ack_floor: { stream_seq: ackFloor },
+      num_pending: pending - num_ack_pending,
+      num_ack_pending,
+    };
   }
 
   get position(): ConsumerPosition {

@@ -135,7 +135,8 @@ export class NatsJetStream implements JetStream {
 
   async manage({ account, verb, body, ...about }: ManageRequest): Promise<object> {
     const { stream, consumer } = about;
-    const path = consumer ? `CONSUMER.${verb}.${stream}.${consumer}` : `STREAM.${verb}.${stream}`;
+    const ofStream = `${verb === 'LIST' ? 'CONSUMER' : 'STREAM'}.${verb}.${stream}`;
+    const path = consumer ? `CONSUMER.${verb}.${stream}.${consumer}` : ofStream;
     const call = () =>
       this.#call<object>(path, about, body, account === 'Application' ? APPLICATION_API : undefined);
     try {

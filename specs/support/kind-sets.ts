@@ -37,4 +37,5 @@ export const STORAGE_KINDS: readonly string[] = [
   ...['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumeattachments'],
   ...['csidrivers', 'csinodes', 'csistoragecapacities', 'volumeattributesclasses'],
   ...['volumesnapshots', 'volumesnapshotcontents', 'volumesnapshotclasses'],
+  ...['natsstreams', 'natsconsumers'],
 ];

@@ -107,7 +107,12 @@ export class SnapshotWorld extends StorageWorld {
       env,
       signal: new AbortController().signal,
     } as unknown as Io;
-    const connect = async () => ({ client: this.api, bus: this.network.bus('cli'), close: async () => {} });
+    const connect = async () => ({
+      client: this.api,
+      bus: this.network.bus('cli'),
+      store: this.of('cli').store,
+      close: async () => {},
+    });
     const code = await this.clock.until(
       run(line.split(' '), { io, clock: this.clock, version: '0', connect }),
     );

@@ -1,4 +1,4 @@
-// `troupe restore -n --streams` on a real nats-server, and the dry run of a whole restore.
+// `troupe restore -n` on a real nats-server, and the dry run of a whole restore.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
@@ -85,19 +85,19 @@ afterAll(async () => {
   expect(await cluster?.remove().finally(() => fs.rmSync(root, { recursive: true }))).toEqual([]);
 });
 
-test("--streams restores the streams and buckets of one namespace, with their consumers' positions", async () => {
+test("restores the streams and buckets of one namespace, with their consumers' positions", async () => {
   await deleteShop();
-  const { stdout } = await must(`restore ${file} -n shop --streams --dry-run`);
+  const { stdout } = await must(`restore ${file} -n shop --dry-run`);
   expect(stdout).toContain('"ORDERS" of the Application account restored (dry run): with 3 messages');
   expect(await contents()).toEqual({});
-  await must(`restore ${file} -n shop --streams`);
+  await must(`restore ${file} -n shop`);
   await untilReady();
   expect(await contents()).toEqual(SAVED);
 });
 
-test('a restore without it names the option, which then replaces only the streams that have had no message', async () => {
+test('after --no-streams, a restore replaces only the streams that have had no message', async () => {
   await deleteShop();
-  expect((await must(`restore ${file} -n shop`)).stderr).toContain('run the command with --streams');
+  expect((await must(`restore ${file} -n shop --no-streams`)).stdout).toContain('the messages of streams');
   await untilReady();
   await withStreams(({ js }) => js.publish('orders', 'new'));
   const { stdout } = await must(`restore ${file} -n shop --streams`);

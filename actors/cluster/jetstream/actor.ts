@@ -2,6 +2,7 @@
 // spec changes.
 import { DATA_LOST } from '../../../schemas/jetstream/conditions.ts';
 import { natsBucketKind, natsConsumerKind, natsStreamKind } from '../../../schemas/jetstream/kinds.ts';
+import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { defineKind } from '../../resources/index.ts';
 import { jetStreamAdmission } from './admission.ts';
@@ -18,7 +19,9 @@ export const JETSTREAM_DEFINITIONS = [natsStreamKind, natsConsumerKind, natsBuck
     machine: jetStreamMachine,
     events: JetStreamEvent,
     observe({ context: { object, report, reportedAt, transitionAt }, nowMs, requeueIn }) {
-      const periodMs = report?.reason !== READY && nowMs - transitionAt < PERIOD_MS ? RETRY_MS : PERIOD_MS;
+      const hasJustFailed = report?.reason !== READY && nowMs - transitionAt < PERIOD_MS;
+      const mustRewind = report?.reason === READY && object.metadata.annotations?.[REWIND_TO] !== undefined;
+      const periodMs = hasJustFailed || (mustRewind && object.kind === 'NatsConsumer') ? RETRY_MS : PERIOD_MS;
       // The last report is in the future if the clock was set back.
       const leftMs = periodMs - Math.abs(nowMs - reportedAt);
       const isDue = leftMs <= 0 || report?.generation !== object.metadata.generation;

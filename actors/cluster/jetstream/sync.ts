@@ -1,5 +1,6 @@
 // The effects of the JetStream kinds: making a stream or consumer match its object, and deleting it.
 
+import { describeLoss, gapAfter } from '../../../messaging/consumer-positions.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type Account, type JetStream, jetStreamOf, withMostReplicas } from '../../../messaging/jetstream.ts';
 import {
@@ -15,16 +16,18 @@ import { CONSUMER_PAUSED, MAX_DELIVERIES } from '../../../schemas/jetstream/cond
 import type { Config } from '../../../schemas/jetstream/config.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
 import { ownerIn, withOwner, withoutOwner } from '../../../schemas/jetstream/ownership.ts';
+import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { checkReach, type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import { type ConsumerReading, deliveredAndStored, exhaustedCount, exhaustedMessage } from './halts.ts';
 import { lossSince, positionOf, type Reading } from './loss.ts';
 import { type JetStreamEvent, READY, type Report } from './machine.ts';
+import { canReset, keptStart, startAfter } from './rewind.ts';
 import { describeTarget, differences, merged, type Target, targetOf } from './targets.ts';
 
 const MAX_UPSTREAMS = 128;
 
-type Scope = Pick<EffectScope, 'world' | 'cluster' | 'self' | 'view' | 'recordEvent'> & {
+type Scope = Pick<EffectScope, 'world' | 'cluster' | 'self' | 'view' | 'recordEvent' | 'ask'> & {
   readonly object: JetStreamObject;
 };
 type Name = Pick<Target, 'stream' | 'consumer'>;
@@ -117,9 +120,11 @@ class Session {
     let info = await this.describe(this.target);
     this.checkForLoss(info);
     if (info) this.checkOwner(info);
+    if (info && this.target.consumer) info = await this.rewindIfAsked(info);
     const description = object.spec!.description ?? this.keptDescription(info);
     const marked = withOwner(description, { cluster, key: this.key });
-    const wanted = { ...this.target.config, description: marked };
+    const start = info && this.isOwn(info) ? keptStart(info.config) : undefined;
+    const wanted = { ...this.target.config, ...start, description: marked };
     const config = merged({ ...this.target, config: wanted }, info?.config, this.applied?.fields);
     await this.checkReach(config);
     this.state = info && stateOf(info);
@@ -147,7 +152,10 @@ class Session {
     const failing = [info.mirror, ...(info.sources ?? [])].find((one) => one?.error);
     if (failing)
       throw new NotReady('SourceFailed', `source "${failing.name}": ${failing.error!.description}`);
-    return this.report(READY, `${what} matches the spec${shortfall}`);
+    const hasOtherStart =
+      start && differences(this.target.config, info.config).some((field) => field in start);
+    const remark = hasOtherStart ? `, but keeps its start at sequence ${start.opt_start_seq}` : shortfall;
+    return this.report(READY, `${what} matches the spec${remark}`);
   }
 
   /** Deletes the stream or consumer only if this object manages it. */
@@ -180,6 +188,43 @@ class Session {
     if (loss && !isKnown)
       this.loss = { message: `${describeTarget(this.target)} ${loss}`, at: this.scope.world.clock.now() };
     this.position = positionOf(info ?? {});
+  }
+
+  /** Resolves to the consumer as it is afterwards. Going back twice only repeats messages. */
+  private async rewindIfAsked(live: Info): Promise<Info> {
+    const { object, self, recordEvent } = this.scope;
+    const { stream } = this.target;
+    const asked = object.metadata.annotations?.[REWIND_TO];
+    if (asked === undefined) return live;
+    if (!/^\d{1,15}$/.test(asked)) throw new NotReady('Refused', `${REWIND_TO} must be a stream sequence`);
+    const gap = await gapAfter(this.jetStream, { account: this.account!, stream }, live, Number(asked));
+    let info = live;
+    if (gap?.canRewind) {
+      info = await this.moveTo(gap.position, live.config);
+      this.position = positionOf(info);
+      this.exhausted = 0;
+      const message = `${describeTarget(this.target)} continues after sequence ${gap.position}`;
+      recordEvent({ type: 'Normal', reason: 'Rewound', message });
+    }
+    if (gap?.lost)
+      recordEvent({
+        type: 'Warning',
+        reason: 'MessagesLost',
+        message: `stream "${stream}" ${describeLoss(gap)}`,
+      });
+    const path = `/metadata/annotations/${REWIND_TO.replace('/', '~1')}`;
+    const patch = [
+      { op: 'test', path, value: asked },
+      { op: 'remove', path },
+    ];
+    await this.scope.ask(self, { type: 'object.patch', patch }, { options: { patchType: 'json' } });
+    return info;
+  }
+
+  private async moveTo(position: number, config: Config): Promise<Info> {
+    if (canReset(config)) return this.request('RESET', this.target, { seq: position + 1 });
+    await this.request('DELETE', this.target);
+    return this.save({ ...config, ...startAfter(position) }, undefined);
   }
 
   private async checkForHalts(consumer: Info): Promise<void> {

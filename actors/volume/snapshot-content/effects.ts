@@ -4,6 +4,7 @@
 // Results: `content.refused` is a final failure, and `content.stuck` an unknown outcome or a failed deletion.
 // `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not.
 
+import { readPositions } from '../../../messaging/consumer-positions.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -64,17 +65,27 @@ function clusterUidOf({ view, cluster }: EffectScope<SnapshotContent>): string {
   return view.get(keyOf(clusterId(cluster)))?.record.object.metadata.uid ?? '';
 }
 
-/** The fields that only a request for a new snapshot of a local-path volume has. */
-function localPathFields(scope: EffectScope<SnapshotContent>): Partial<TakeSnapshot> {
+/**
+ * The fields that only a request for a new snapshot of a local-path volume has. The node keeps the tags of the request
+ * that begins its copy, so the volume has all that was acknowledged up to their positions.
+ */
+async function localPathFields(scope: EffectScope<SnapshotContent>): Promise<Partial<TakeSnapshot>> {
   const { driver, source, volumeSnapshotRef } = contentSpecOf(scope.object);
   if (driver !== LOCAL_PATH || !source.volumeHandle) return {};
   const table = storageTableOf(scope.view);
   const claim = claimOf(scope);
+  const { namespace = '' } = volumeSnapshotRef;
+  const consumers = [...scope.view.all('natsconsumers')]
+    .map(({ record }) => record.object)
+    .filter(({ metadata }) => metadata.namespace === namespace);
+  const home = scope.view.get(keyOf({ plural: 'namespaces', namespace: '', name: namespace }))?.record.object;
   const tags = originTags({
     name: volumeSnapshotRef.name,
     volume: source.volumeHandle,
     cluster: { name: scope.cluster, uid: clusterUidOf(scope) },
     manifest: claim && table.claim(claimKey(claim.namespace, claim.name))?.object,
+    positions: await readPositions(scope.world.store.jetStream, consumers),
+    namespaceLabels: home && (home.metadata.labels ?? {}),
   });
   return { ...(claim && { claim }), tags, verifies: damageOf(scope.object, table) !== undefined };
 }
@@ -144,7 +155,7 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
       driver,
       source,
       parameters: snapshotParametersOf(object),
-      ...localPathFields(scope),
+      ...(await localPathFields(scope)),
       ...secrets,
     };
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;

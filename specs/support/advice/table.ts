@@ -103,6 +103,7 @@ export const ONLY_PARSED: Readonly<Record<string, readonly string[]>> = {
     'cli/volumes/choice.ts',
     'cli/volumes/plan.ts',
   ],
+  '`specs/unit/volume/restored-consumers.long.spec.ts` runs it.': ['cli/volumes/consumers.ts'],
   '`specs/unit/volume/namespace-restore.long.spec.ts` runs it.': ['cli/namespace-restore/'],
   'It needs a container engine, as in `specs/system/docker-up.spec.ts`.': [
     'cli/docker/',

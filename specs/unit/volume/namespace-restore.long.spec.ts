@@ -48,7 +48,7 @@ test('a dry run shows the plan and what is left out, and creates nothing', async
   };
   const outcome = await shop.command('restore nightly --dry-run');
   expect(outcome).toEqual(ended(0, `${CLAIM} created (dry run): from snapshot`));
-  expect(outcome.text).toMatch(/Left out:.*carts.example.dev \(1\): only a restore of the whole.*streams/s);
+  expect(outcome.text).toMatch(/Left out:.*carts.example.dev \(1\): only a restore of the whole/s);
   expect(await shop.read('namespaces', 'shop')).toBeUndefined();
 });
 

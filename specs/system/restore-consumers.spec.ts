@@ -1,0 +1,102 @@
+// The consumers of a real nats-server go back with a volume, or the restore says what their stream has lost.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type AccountClient, accountClient } from '../support/application-client.ts';
+import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+import { claim, snapshot, snapshotClass } from '../support/storage-world.ts';
+
+jest.setTimeout(300_000);
+let cluster: RealCluster;
+let apps: AccountClient;
+
+const STREAMS = { plain: {}, fresh: {}, purged: {}, queue: { retention: 'workqueue' }, idle: {} };
+const CONSUMERS: Record<string, object> = {
+  plain: { deliver_policy: 'all' },
+  fresh: { deliver_policy: 'new' },
+};
+const ACTIVE = ['plain', 'fresh', 'purged', 'queue'];
+
+const statusOf = async (plural: string, name: string): Promise<any> =>
+  (await cluster.client.get(plural, name)).status;
+const untilStatus = (plural: string, name: string, isDone: (status: any) => unknown) =>
+  until(`${plural}/${name}`, async () => isDone((await statusOf(plural, name)) ?? {}) || undefined, 90_000);
+
+async function take(name: string, count: number): Promise<string> {
+  let texts = '';
+  while (texts.length < count) texts += (await apps.take(name, name)) ?? '-';
+  return texts;
+}
+
+beforeAll(async () => {
+  cluster = await startRealCluster({ runtime: 'simulated' });
+  const { server } = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
+  apps = await accountClient(join(cluster.directory, 'nats'), [server]);
+  const create = (kind: string, name: string, spec: object) =>
+    cluster.client.create({ apiVersion: 'jetstream.troupe.dev/v1', kind, metadata: { name }, spec });
+  for (const [name, spec] of Object.entries(STREAMS)) {
+    await create('NatsStream', name, { subjects: [`${name}.>`], ...spec });
+    await create('NatsConsumer', name, { stream_name: name, ...CONSUMERS[name] });
+  }
+  for (const name of Object.keys(STREAMS))
+    await untilStatus('natsconsumers', name, ({ conditions }) => conditions?.[0].status === 'True');
+  await cluster.troupe('create', 'secret', 'generic', 'restic', '--from-literal=RESTIC_PASSWORD=p');
+  const driver = 'troupe.dev/local-path';
+  const parameters = { repository: '/backups', secret: 'default/restic' };
+  await cluster.client.create(snapshotClass('offsite', { driver, parameters }, true));
+  const metadata = { name: 'now' };
+  await cluster.client.create({
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata,
+    provisioner: driver,
+  });
+  await cluster.client.create(claim('data', '1Mi', { storageClassName: 'now' }));
+  await untilStatus('persistentvolumeclaims', 'data', ({ phase }) => phase === 'Bound');
+});
+
+afterAll(async () => {
+  await apps?.[Symbol.asyncDispose]();
+  expect(await cluster?.remove()).toEqual([]);
+});
+
+test('a rollback delivers the later messages again, and counts those that are gone', async () => {
+  for (const name of ACTIVE) {
+    await apps.publish(name, 'abc');
+    await take(name, 2);
+  }
+  await cluster.client.create(snapshot('early', 'data'));
+  await untilStatus('volumesnapshots', 'early', ({ readyToUse }) => readyToUse);
+  for (const name of ACTIVE) {
+    await apps.publish(name, 'def');
+    await take(name, 4);
+  }
+  await apps.consumers.add('plain', { durable_name: 'own', ack_policy: 'explicit' });
+  for (const _text of 'abcd') await apps.take('plain', 'own');
+  await apps.streams.purge('purged', { seq: 4 });
+  await apps.streams.deleteMessage('purged', 5);
+  // The object must have seen the deliveries, or it could not mistake going back for a loss.
+  await untilStatus('natsstreams', 'plain', ({ last_seq }) => last_seq === 6);
+
+  const { code, stdout, stderr } = await cluster.troupe(
+    'volume',
+    'restore',
+    'data',
+    '--snapshot',
+    'early',
+    '--yes',
+  );
+  expect([code, stderr]).toEqual([0, expect.not.stringContaining('idle')]);
+  expect(stderr).toContain('consumer plain/own may be ahead');
+  expect(stdout).toContain('stream "purged" has lost 2 messages after sequence 2');
+  expect(stdout).toContain('stream "queue" has lost 4 messages after sequence 2');
+  for (const name of ['plain', 'fresh']) {
+    await cluster.client.patch('natsconsumers', name, { spec: { max_deliver: 9 } });
+    await untilStatus('natsconsumers', name, ({ observedGeneration }) => observedGeneration === 2);
+    expect((await statusOf('natsconsumers', name)).conditions).toMatchObject([
+      { type: 'Ready', status: 'True' },
+    ]);
+    expect(await take(name, 4)).toBe('cdef');
+  }
+  expect(await take('purged', 2)).toBe('df');
+  expect((await cluster.troupe('get', 'events')).stdout).not.toContain('DataLost');
+});
