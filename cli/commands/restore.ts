@@ -58,17 +58,15 @@ interface RestoreFlags {
   readonly streams?: boolean;
   readonly replaceStreams?: boolean;
   readonly yes?: boolean;
-  /** Set by `--docker`, whose copy of the key is temporary. */
   readonly unencryptedStore?: boolean;
+  /** Set by `--docker`, whose copy of the key does not stay. */
+  readonly temporaryKey?: boolean;
 }
 
 const EXAMPLES = `
 Examples:
-  # Create the missing objects of one namespace in the running cluster
+  # Create the missing objects, streams and buckets of one namespace in the running cluster
   troupe restore dev.backup -n shop
-
-  # Also restore its missing streams and buckets, with their messages and consumers
-  troupe restore dev.backup -n shop --streams
 
   # Replace the objects of all namespaces: here, -n has no default
   troupe restore dev.backup`;
@@ -83,13 +81,14 @@ export const command: CommandDefinition<RestoreFlags> = {
         'the state directory of the cluster, if it is not the default, or a local store',
       )
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
+      .option('--unencrypted-store', 'use the key only to read the backup, and not to encrypt a new store')
       .option('--docker', 'restore a new cluster that runs in Docker or Podman')
-      .option('--streams', "with -n, also restore the namespace's missing streams and buckets")
+      .option('--streams', 'restore the missing streams and buckets, with their consumers (default)')
       .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
       .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file, and show what would be lost or, with -n, created')
       .option('-y, --yes', 'do not ask: replace the store, and keep the old Nodes on a new machine')
-      .addOption(on.createOption('--unencrypted-store').hideHelp())
+      .addOption(on.createOption('--temporary-key').hideHelp())
       .addHelpText('after', EXAMPLES),
   run: async (session, [wanted], flags) => {
     if (session.globals.namespace !== undefined) return restoreNamespace(session, wanted!, flags);
@@ -200,13 +199,16 @@ async function restorePrivate(
   const mark = join(paths.directory, FIRST_RESTORE);
   const isNew = namesIn(paths.nats).length === 0 || (!plan && existsSync(mark));
   if (isNew) {
+    const encrypts = encryptionKeyFile !== undefined && !flags.unencryptedStore;
+    if (encrypts && flags.temporaryKey)
+      throw new TroupeError(
+        'SETUP',
+        'nothing was restored, because a new store in Docker would not be encrypted. Start the cluster with its ' +
+          '--encryption-key-file below a --mount, stop it, and restore again. Or pass --unencrypted-store',
+      );
     await mkdir(paths.nats, { recursive: true, mode: 0o700 });
     await writeFile(mark, '', { mode: 0o600, flush: true });
-    if (encryptionKeyFile !== undefined && flags.unencryptedStore)
-      session.warn(
-        'WARNING: the key only decrypts the backup: the store of a cluster in Docker is not encrypted',
-      );
-    else if (encryptionKeyFile !== undefined && !storeKey(paths.nats, encryptionKeyFile))
+    if (encrypts && !storeKey(paths.nats, encryptionKeyFile))
       await prepareStore(store, { encryptionKeyFile });
   }
   const canRevoke = isNew || !existsSync(serverPaths(paths.nats).creds('admin'));

@@ -76,7 +76,7 @@ export function restore(session: Session, line: DockerInvocation): Promise<numbe
     await using task = await Task.open(cluster, mounts, image);
     task.show('and restore again', 'and restore again with --docker');
     const path = isInside ? file : await task.upload(file);
-    const options = { ...line.options, namespace, requestTimeout, unencryptedStore: true };
+    const options = { ...line.options, namespace, requestTimeout, temporaryKey: true };
     const words = await innerWords(task, { ...line, options }, mounts, [path]);
     const code = await task.run('restore', words, { ...io, isInteractive: isInteractive(io) });
     if (code !== 0) throw new AlreadyReportedError();

@@ -1,6 +1,7 @@
 // Describes what a whole restore does to the objects and volumes of a store.
 import { shellWord } from '../../daemon/printed-command.ts';
 import { recordOf } from '../../daemon/store/publications.ts';
+import type { AffectedConsumer } from '../../daemon/store/restored-consumers.ts';
 import { isProvisioned, type VolumeChanges } from '../../daemon/store/restored-volumes.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { isConditionTrue } from '../../schemas/conditions.ts';
@@ -85,6 +86,17 @@ export function volumeLosses({ claims, newer }: VolumeChanges): string[] {
       return `Volume ${metadata.name}${owner} is newer than the backup, and ${OUTCOMES[outcome]}.`;
     }),
   ];
+}
+
+export function consumerChanges(affected: readonly AffectedConsumer[]): string[] {
+  return affected.map(({ consumer, claim, position }) => {
+    const name = nameOf(consumer.metadata);
+    const volume = `the earlier volume of claim ${nameOf(claim.metadata)}`;
+    return position === undefined
+      ? `WARNING: consumer ${name} may be ahead of ${volume}, and skips the messages that only the later one has`
+      : `Consumer ${name} goes back with ${volume} to sequence ${position}. ` +
+          'Its Events count the messages that its stream has lost.';
+  });
 }
 
 /** `location` has the flags with which a client reaches the cluster. */

@@ -4,10 +4,16 @@ import { resolve } from 'node:path';
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import type { Backup } from '../../daemon/store/backup-file.ts';
+import { withRevocationsOf } from '../../daemon/store/kept-revocations.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
 import { type ReplacedStore, ReplacedStores } from '../../daemon/store/replaced-stores.ts';
 import type { RestoreOptions } from '../../daemon/store/restore-streams.ts';
+import {
+  type AffectedConsumer,
+  affectedConsumers,
+  withRewinds,
+} from '../../daemon/store/restored-consumers.ts';
 import {
   hasReadOnlyRepositories,
   withReadOnlyRepositories,
@@ -18,11 +24,10 @@ import { type StreamName, streamList, type Transfer } from '../../daemon/store/s
 import { type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { takeBackup } from '../../daemon/store/take-backup.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { confirm, isInteractive } from '../confirm.ts';
+import { requireConsent } from '../confirm.ts';
 import { snapshotWarnings } from '../doctor/recovery-checks.ts';
-import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { objectLosses, ownVolumeAdvice, volumeAdvice, volumeLosses } from './losses.ts';
+import { consumerChanges, objectLosses, ownVolumeAdvice, volumeAdvice, volumeLosses } from './losses.ts';
 import { missingImageAdvice } from './missing-images.ts';
 import type { RestoreTarget } from './target.ts';
 
@@ -43,9 +48,10 @@ export class Replacement {
   readonly #key: EncryptionKey | undefined;
   #backup: Backup;
   /** True if the user has agreed on the premise that the store is saved. */
-  #mustSave = false;
+  #isSavePromised = false;
   #saved: ReplacedStore | undefined;
   #volumes: VolumeChanges = { claims: [], newer: [] };
+  #consumers: readonly AffectedConsumer[] = [];
 
   constructor(session: Session, target: RestoreTarget, backup: Backup, options: ReplacementOptions) {
     this.#session = session;
@@ -58,18 +64,16 @@ export class Replacement {
 
   /** Resolves to true if it has asked, which uses up the standard input. Errors: `SETUP` for a no; a UsageError. */
   async confirm(): Promise<boolean> {
-    const { io } = this.#session;
-    const { isRunning } = this.#target;
-    if (this.#options.yes) return false;
+    const { yes, replaceStreams } = this.#options;
+    if ((yes && !replaceStreams) || (await this.#target.isEmpty())) return false;
     const effect = `this replaces ${this.#replaced()}`;
-    if (!isInteractive(io)) {
-      if (isRunning) throw new UsageError(`${effect}: pass --yes`, 'restore');
-      return false;
-    }
-    if (await this.#target.isEmpty()) return false;
-    for (const line of await this.#losses()) this.#session.warn(line);
-    if (await confirm(io, `Warning: ${effect}. Continue?`)) return true;
-    throw new TroupeError('SETUP', 'nothing was restored');
+    for (const line of yes ? [`Warning: ${effect}`] : await this.#losses()) this.#session.warn(line);
+    return requireConsent(this.#session.io, {
+      command: 'restore',
+      yes,
+      effect,
+      declined: 'nothing was restored',
+    });
   }
 
   /** Prints what {@link confirm} would. Call only if the target is not empty. */
@@ -105,21 +109,31 @@ export class Replacement {
     } catch (cause) {
       if (transfer.signal?.aborted) throw this.#session.interrupted();
       const problem = `the current store could not be saved: ${(cause as Error).message}`;
-      if (this.#mustSave)
-        throw new TroupeError(
-          'SETUP',
-          `nothing was restored, because ${problem}. To restore anyway, pass --yes`,
-        );
+      if (this.#isSavePromised || isComplete(await this.#read().catch(() => undefined)))
+        throw new TroupeError('SETUP', `nothing was restored, because ${problem}`);
       transfer.warn(`this restore cannot be undone, because ${problem}`);
       await this.#files.begin(undefined).catch(() => {});
     }
     const current = this.#saved?.backup ?? (await this.#read().catch(() => undefined));
-    if (!current) return backup;
+    if (!current) {
+      transfer.warn(
+        'the current store cannot be read: repeat the revocations that you have made since the backup',
+      );
+      return backup;
+    }
     this.#volumes = volumeChanges(current, backup);
     // A trial stays a trial, whichever backup of its original it gets.
     const guarded = hasReadOnlyRepositories(current) ? withReadOnlyRepositories(backup) : backup;
     this.#backup = withTwoWritersOf(current, guarded, this.#session.clock.now());
-    return withNewerVolumes(this.#backup, current);
+    this.#consumers = affectedConsumers(current, backup, this.#volumes);
+    // On members, a pod runs on the later volume until its agent is back, and would take the messages again.
+    if (this.#target.isRunning)
+      this.#consumers = this.#consumers.map((one) => ({ ...one, position: undefined }));
+    const restored = withRewinds(
+      withNewerVolumes(this.#backup, current, this.#session.clock.now()),
+      this.#consumers,
+    );
+    return withRevocationsOf(current, restored);
   }
 
   /** Call when the restore has succeeded. */
@@ -128,6 +142,7 @@ export class Replacement {
     const lines = [
       ...this.#wayBack(),
       ...volumeLosses(this.#volumes),
+      ...consumerChanges(this.#consumers),
       ...volumeAdvice(this.#volumes, clientFlags),
       ...(await this.#saveOwnVolumes()),
       ...snapshotWarnings(this.#backup, clientFlags).map(({ found, cure }) => `WARNING: ${found}; ${cure}`),
@@ -158,11 +173,11 @@ export class Replacement {
   async #losses(): Promise<string[]> {
     const current = await this.#read().catch((error: Error) => error);
     if (current instanceof Error) return [`The current store cannot be read or saved: ${current.message}.`];
-    this.#mustSave = current.records.some(({ key }) => key === clusterKey(current.cluster));
+    this.#isSavePromised = isComplete(current);
     return [
       ...objectLosses(current, this.#backup),
       ...volumeLosses(volumeChanges(current, this.#backup)),
-      this.#mustSave
+      this.#isSavePromised
         ? `The current store is first saved in ${this.#files.folder}.`
         : 'The current store is incomplete, and cannot be saved.',
     ];
@@ -188,8 +203,11 @@ export class Replacement {
     };
     const saved = await this.#target.open((servers) => takeBackup(path, { ...options, servers }));
     const lacking = live.filter((one) => !includes(saved.streams, one));
-    if (this.#mustSave && lacking.length > 0)
-      throw new TroupeError('SETUP', `${path} lacks the streams ${streamList(lacking)}`);
+    if (lacking.length > 0 && isComplete(saved.backup))
+      throw new TroupeError(
+        'SETUP',
+        `${path} lacks the streams ${streamList(lacking)}: delete them to restore anyway`,
+      );
     return { path, backup: saved.backup, hasStreams: saved.streams.length > 0 };
   }
 
@@ -208,6 +226,10 @@ export class Replacement {
     ];
   }
 }
+
+/** False if the store is damaged or an interrupted restore has left it, so that it need not be saved. */
+const isComplete = (store: Snapshot | undefined): boolean =>
+  store?.records.some(({ key }) => key === clusterKey(store.cluster)) ?? false;
 
 const includes = (streams: readonly StreamName[], { account, name }: StreamName): boolean =>
   streams.some((one) => one.account === account && one.name === name);

@@ -2,6 +2,7 @@
 // through its PersistentVolume, so the restore keeps those that are newer than the backup. Pure.
 import { encodeRecord } from '../../actors/runtime/index.ts';
 import { volumeNameFor } from '../../actors/volume/claim/object.ts';
+import { LAST_MOMENT } from '../../schemas/jetstream/positions.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { FORMER_CLAIM, PROVISIONED_BY, RELEASED_FOR_RESTORE } from '../../schemas/volume/local-path.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
@@ -96,13 +97,22 @@ function newerVolume(
 }
 
 /** Each volume keeps its attachments, because its node detaches it only when the pod has stopped. */
-export function withNewerVolumes(backup: Backup, current: Snapshot): Backup {
+export function withNewerVolumes(backup: Backup, current: Snapshot, nowMs: number): Backup {
   const kept = volumeChanges(current, backup).newer.filter(({ outcome }) => outcome !== 'removed');
   const volumes = new Map(kept.map(({ volume }) => [volume.metadata.name, volume]));
   const records = current.records.flatMap((stored) => {
     const record = stored.key.startsWith('persistentvolumes.') ? recordOf(stored) : undefined;
     const object = record && volumes.get(record.object.metadata.name);
-    return object ? [{ ...stored, value: encodeRecord({ ...record, object }) }] : [];
+    if (!object) return [];
+    const isReleasedNow =
+      (record.object as PersistentVolume).spec?.claimRef?.uid !== RELEASED_FOR_RESTORE &&
+      object.spec?.claimRef?.uid === RELEASED_FOR_RESTORE;
+    const annotations = {
+      ...object.metadata.annotations,
+      ...(isReleasedNow && { [LAST_MOMENT]: JSON.stringify({ at: nowMs }) }),
+    };
+    const metadata = { ...object.metadata, annotations };
+    return [{ ...stored, value: encodeRecord({ ...record, object: { ...object, metadata } }) }];
   });
   return { ...backup, records: [...backup.records, ...records] };
 }

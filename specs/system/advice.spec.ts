@@ -169,7 +169,7 @@ test(
     await stops(m1, 'cli/commands/restore.ts: stop', await printed(`restore ${root}/backup ${on(m1)}`));
     await follow(
       'cli/commands/restore.ts: up',
-      await succeeds(`restore ${root}/backup ${on(m1)}`),
+      await succeeds(`restore ${root}/backup --yes ${on(m1)}`),
       `--detach ${wait}`,
     );
     expect(await servesName(m1)).toBe(true);

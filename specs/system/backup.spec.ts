@@ -69,7 +69,8 @@ test('a restore brings deleted objects back, keeps live streams, expires watches
     expect(await secrets(cluster)).toBe('secret/later\n');
 
     await succeeds(run('down', '--keep-data'));
-    await succeeds(run('restore', file));
+    await fails(run('restore', file), 'pass --yes');
+    await succeeds(run('restore', file, '--yes'));
     await succeeds(cluster.up());
     expect(await secrets(cluster)).toBe('secret/kept\n');
     expect(await withStreams((apps) => apps.read('ORDERS'))).toBe('ab');
@@ -189,7 +190,7 @@ test("backup and restore work on the user's replicated NATS", async () => {
     await succeeds(remote('delete', 'secret', 'kept'));
     await fails(remote('restore', file), 'a host of cluster "spec" is running');
     await succeeds(run('down', '--keep-data'));
-    const said = await succeeds(remote('restore', file));
+    const said = await succeeds(remote('restore', file, '--yes'));
     await succeeds(run(...UP));
     expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).toBe('secret/kept\n');
     await succeeds(run('down', '--keep-data'));

@@ -233,13 +233,13 @@ describe('with Docker', () => {
       / to my \$& backup$/m,
     );
     await user.run("mv 'my $& backup' dev.backup; troupe create configmap later");
-    const restore = 'troupe restore dev.backup --encryption-key-file key';
+    const restore = 'troupe restore dev.backup --encryption-key-file key --yes';
     expect(await failure(restore)).toContain('run "troupe stop" first');
     expect(await user.run(`docker exec ${name} find /run /var/tmp -name '*.file'`)).toBe('');
     const restored = await user.run(`troupe stop --grace-period 0; ${restore} 2>&1`);
     expect(await user.run(`troupe ${UP} >&2; troupe get configmaps`)).not.toContain('later');
     await user.run(
-      `troupe stop; ${/^ +(troupe restore .*)/m.exec(restored)![1]}; troupe ${UP}; troupe get configmap later`,
+      `troupe stop; ${/^ +(troupe restore .*)/m.exec(restored)![1]} --yes; troupe ${UP}; troupe get configmap later`,
     );
   });
 
@@ -268,9 +268,9 @@ describe('with Docker', () => {
   });
 
   test('the backup restores into a new volume with its keys and streams, and Ctrl-C stops a foreground start', async () => {
-    expect(await user.run('troupe restore dev.backup --docker --encryption-key-file key')).toContain(
-      'restored the keys',
-    );
+    const restore = 'troupe restore dev.backup --docker --encryption-key-file key';
+    expect(await failure(restore)).toContain('would not be encrypted');
+    expect(await user.run(`${restore} --unencrypted-store`)).toContain('restored the keys');
     const pid = await user.run('troupe up --wait 5m >up.log 2>&1 & echo $!');
     await user.eventually('cat up.log; grep Ctrl-C up.log');
     expect(await user.run('troupe get nodes,deployments -o name')).toBe(
@@ -353,7 +353,7 @@ describe('with Podman', () => {
     const page = await machine.eventually(PAGE);
     expect(await pagesForNeighbours('podman')).toEqual([page, 'nothing']);
     await machine.run(
-      `troupe backup saved ${location}; troupe stop ${location}; troupe restore saved ${location}`,
+      `troupe backup saved ${location}; troupe stop ${location}; troupe restore saved --yes ${location}`,
     );
     await machine.run(`troupe ${UP} ${location}`);
     expect(await machine.eventually(PAGE)).toBe(page);

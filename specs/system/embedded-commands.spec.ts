@@ -39,7 +39,7 @@ test('commands reach the cluster, and its backup restores in place and into a ne
   expect((await command('a', 'restore', `${home}/saved`)).stderr).toContain('is in use');
   await cluster.close({ keepContainers: true });
   for (const name of ['a', 'new']) {
-    expect(await command(name, 'restore', `${home}/saved`)).toEqual(
+    expect(await command(name, 'restore', `${home}/saved`, '--yes')).toEqual(
       expect.objectContaining({ code: 0, stdout: expect.stringContaining('start your program') }),
     );
     await using restored = await start(name);

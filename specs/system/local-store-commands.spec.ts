@@ -85,12 +85,12 @@ describe('a local store', () => {
     await shell(backup);
     expect(await shell(toServers!.replaceAll('nats://127.0.0.1:4222', server.url))).toMatch(/\n5\n$/);
     expect(await shell(`troupe doctor --server ${server.url} || true`)).toContain(`reached at ${server.url}`);
-    expect(await shell(`${second}troupe restore actors.backup --directory data; ${second}`)).toMatch(
+    expect(await shell(`${second}troupe restore actors.backup --directory data --yes; ${second}`)).toMatch(
       /^5\n.*\n5\n$/s,
     );
-    const said = await shell('troupe restore actors.backup --directory data 2>&1');
-    expect(await shell(`${/^ {2}troupe restore .*/m.exec(said)![0]}; ${second}`)).toMatch(/\n6\n$/);
-    await shell(`troupe restore actors.backup --directory data; ${second}`);
+    const said = await shell('troupe restore actors.backup --directory data --yes 2>&1');
+    expect(await shell(`${/^ {2}troupe restore .*/m.exec(said)![0]} --yes; ${second}`)).toMatch(/\n6\n$/);
+    await shell(`troupe restore actors.backup --directory data --yes; ${second}`);
   });
 
   test('moves to a cluster, which accepts the manifest of init', async () => {

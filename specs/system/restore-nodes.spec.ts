@@ -77,7 +77,10 @@ beforeAll(async () => {
   copyFileSync(join(directory, 'nats/node-old.creds'), oldCreds);
   await must('stop', '--directory', directory);
   // This machine has run the cluster, so its Nodes are no less alive than before.
-  expect((await troupe(['restore', file, '--directory', directory])).stderr).not.toContain('Nodes');
+  expect(await troupe(['restore', file, '--yes', '--directory', directory])).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining('Nodes'),
+  });
 });
 
 test('without a terminal the Nodes stay, and the printed commands remove them', async () => {

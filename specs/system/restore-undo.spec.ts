@@ -132,6 +132,8 @@ test('a restore names its losses and asks, and each newer volume comes back with
   const newer = `Volume ${await volumeOf('later')} of claim default/later is newer than the backup`;
   await here('stop');
 
+  const scripted = await troupe(['restore', file, '--directory', cluster.directory]);
+  expect(scripted).toMatchObject({ code: 1, stderr: expect.stringMatching(/default\/later.*pass --yes/s) });
   const refused = await restoreInTerminal('n');
   for (const part of ['StatefulSet: default/later', change, newer])
     expect(refused.text.split('[y/N]')[0]).toContain(part);
@@ -153,13 +155,13 @@ test('a restore names its losses and asks, and each newer volume comes back with
 test('the way back of a killed and repeated restore has the objects, volumes and streams', async () => {
   await withStreams((apps) => apps.publish('ORDERS', 'b'));
   await here('stop');
-  const line = `restore ${file} --replace-streams --directory ${cluster.directory}`;
+  const line = `restore ${file} --replace-streams --yes --directory ${cluster.directory}`;
   const kill = { NODE_OPTIONS: '--require ./specs/support/kill-at-step.cjs', KILL_AT: 'checkpoint.json' };
   expect((await troupe(line.split(' '), undefined, kill)).stderr).toContain('killed before');
   const { stdout, stderr } = await must(line);
   expect(stdout).toMatch(/^restored \d+ records .*\nrestored 1 stream with 1 message .*\n$/);
   expect(stderr).not.toContain('WARNING');
-  await must(advised(stderr, 'restore'));
+  await must(`${advised(stderr, 'restore')} --yes`);
   await here('up --detach');
   expect(await withStreams((apps) => apps.read('ORDERS'))).toBe('ab');
   await untilRows('ledger', 'good');
@@ -172,7 +174,7 @@ test('enabling encryption also encrypts the saved stores', async () => {
   await here('stop');
   await here(`up --detach --encryption-key-file ${key}`);
   await here('stop');
-  await here(`restore ${file}`);
+  await here(`restore ${file} --yes`);
   const folder = join(cluster.directory, 'replaced-stores');
   expect(fs.readdirSync(folder)).toHaveLength(4);
   for (const name of fs.readdirSync(folder)) {
@@ -186,7 +188,7 @@ test('a damaged store is saved as far as it can be read, and blocks no restore',
   const checkpoint: any = await readCheckpoint(store.directory, 'spec');
   checkpoint.keys.push(['secrets.default.lost', checkpoint.revision - 1]);
   await writeCheckpoint(store.directory, checkpoint);
-  const { stderr } = await here(`restore ${file}`);
+  const { stderr } = await here(`restore ${file} --yes`);
   expect(stderr).toContain('may lack records');
   await here(`backup verify ${savedFile(stderr)}`);
   fs.rmSync((await streamFolder(store))!, { recursive: true });
@@ -196,12 +198,17 @@ test('a damaged store is saved as far as it can be read, and blocks no restore',
   });
 });
 
-test('if an intact store cannot be saved, only a restore that promised it stops', async () => {
+test('if an intact store cannot be saved, nothing is restored', async () => {
   const folder = join(cluster.directory, 'replaced-stores');
   fs.rmSync(folder, { recursive: true });
   fs.writeFileSync(folder, '');
-  expect(await restoreInTerminal('y')).toEqual({ code: 1, text: expect.stringContaining('pass --yes') });
-  expect((await here(`restore ${file} --yes`)).stderr).toContain('cannot be undone');
+  const refusal = expect.stringContaining(
+    'nothing was restored, because the current store could not be saved',
+  );
+  expect(await restoreInTerminal('y')).toEqual({ code: 1, text: refusal });
+  const scripted = await troupe(['restore', file, '--yes', '--directory', cluster.directory]);
+  expect(scripted).toMatchObject({ code: 1, stderr: refusal });
+  fs.rmSync(folder);
 });
 
 test('on a new machine, restore and doctor name the images and the failing snapshots', async () => {

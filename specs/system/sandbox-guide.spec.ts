@@ -192,7 +192,7 @@ test('containers and files outlast a deploy, a SIGKILL, a backup and its restore
   await Promise.all([addAndCheckFiles('3-kill'), shell(block('troupe backup'))]);
 
   expect(await stop('SIGTERM')).toBe(0);
-  await shell(block('troupe backup').replace('backup', 'restore'));
+  await shell(block('troupe backup').replace('backup', 'restore --yes'));
   await start();
   await addAndCheckFiles('4-restore');
   expect(await containers()).toEqual(first);

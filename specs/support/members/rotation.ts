@@ -87,7 +87,7 @@ export async function restoreWithKeys(machines: readonly Machine[], folder: stri
   assert.equal((await https(copies.api, MARKER, { metadata: { name: 'marker' } })).status, 201);
   await machine.must(['backup', file, '--keys']);
   await Promise.all(machines.map((one) => one.must(['down', '--yes'])));
-  await machine.must(['restore', file, ...key]);
+  await machine.must(['restore', file, '--yes', ...key]);
   const own = ['--node', machine.name, '--runtime', 'simulated', '--listen', machine.address];
   await machine.must(['up', '--detach', ...own, ...machine.apiListen, ...WAIT]);
   await check([machine], copies, 'accepted');

@@ -55,7 +55,7 @@ test.each(names.flatMap((then, at) => names.slice(at).map((now) => [then, now]))
     const current = storeOf(MOMENTS[now]!);
     const changes = volumeChanges(current, storeOf(saved));
     const text = [...volumeLosses(changes), ...volumeAdvice(changes, '')].join('\n');
-    const volumes = savedObjects<any>(withNewerVolumes(storeOf(saved), current), 'persistentvolumes');
+    const volumes = savedObjects<any>(withNewerVolumes(storeOf(saved), current, 0), 'persistentvolumes');
     const kept = volumes.filter(({ metadata }) => metadata.name === bound);
     const isChanged = bound !== undefined && bound !== (saved.bound ?? `pvc-${saved.uid}`);
     expect(kept).toHaveLength(bound ? 1 : 0);
