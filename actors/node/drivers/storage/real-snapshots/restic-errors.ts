@@ -1,4 +1,4 @@
-// Reads the error output of restic 0.14 to 0.18. Pure.
+// Reads the error output of restic 0.14 and later. Pure.
 
 /** The two lines of a frame of a Go stack trace. */
 const FRAME = /^.*\n\t\S+:\d+.*$/gm;
@@ -6,6 +6,7 @@ const FATAL = /^Fatal: |repository is already locked/;
 const RETRY = /returned error, retrying after [^:]+:/;
 const UNREADABLE =
   /(?:could not|failed to) load snapshot ([\da-f]{8})|Ignoring "([\da-f]{8})\w*", could not load/;
+const NO_SUCH_ID = /no matching ID found/;
 const ABSENT = /does not exist|no such file/;
 
 /** One line with the first error, which is the most specific, and the fatal one. */
@@ -34,10 +35,15 @@ export function withoutJson(stderr: string): string {
   });
 }
 
-/** `restic snapshots` only warns of a file that it cannot read. It also warns of one that has been deleted. */
+/** True if `restic snapshots` has failed at one snapshot, where 0.18 and earlier only warn. */
+export function isAboutOneSnapshot(stderr: string): boolean {
+  return UNREADABLE.test(stderr) || NO_SUCH_ID.test(stderr);
+}
+
+/** `restic snapshots` reports a file that it cannot read. It also reports one that has been deleted. */
 export function unreadableIn(stderr: string): string[] {
   return stderr.split('\n').flatMap((line) => {
-    const [, id, requestedId] = UNREADABLE.exec(line) ?? [];
-    return ABSENT.test(line) ? [] : (id ?? requestedId ?? []);
+    const match = UNREADABLE.exec(line);
+    return !match || ABSENT.test(line.slice(match.index)) ? [] : (match[1] ?? match[2]!);
   });
 }

@@ -12,7 +12,7 @@ import type { Catalogue, StoredSnapshot } from '../../../../../schemas/volume/sn
 import { checkRepositorySecret, SECRET_FILES } from '../../../ports/snapshot-rules.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import type { ProgramResult } from '../../runtime/programs.ts';
-import { plainCause, unreadableIn, withoutJson } from './restic-errors.ts';
+import { isAboutOneSnapshot, plainCause, unreadableIn, withoutJson } from './restic-errors.ts';
 import { causeOf, outputOf, runTool, type ToolOptions } from './tool.ts';
 
 const LIST_TIMEOUT_MS = 120_000;
@@ -30,6 +30,8 @@ const ADVICE = [
     'check the location; a new repository needs "restic init"',
   ],
 ] as const;
+/** For one command line. */
+const MAX_IDS = 1_000;
 const INCOMPLETE = 3;
 const NOT_FOUND = 127;
 const INHERITED = /^((https?|no)_proxy|SSL_CERT_(FILE|DIR)|TMPDIR)$/i;
@@ -65,15 +67,43 @@ export class Restic {
   }
 
   /** Lists all snapshots, or the one with this ID. */
-  async list(id?: string): Promise<Catalogue> {
-    const args = ['snapshots', '--no-lock', '--json', ...(id ? [id] : [])];
-    const result = await this.run(args, { timeoutMs: LIST_TIMEOUT_MS });
+  list(id?: string): Promise<Catalogue> {
+    return this.listSome(id ? [id] : []);
+  }
+
+  /** Without IDs, lists all. */
+  private async listSome(ids: readonly string[]): Promise<Catalogue> {
+    const result = await this.run(['snapshots', '--no-lock', '--json', ...ids], {
+      timeoutMs: LIST_TIMEOUT_MS,
+    });
+    if (result.exitCode === 1 && isAboutOneSnapshot(result.stderr))
+      return ids.length === 1
+        ? { snapshots: [], unreadable: unreadableIn(result.stderr) }
+        : this.listInHalves(ids.length > 0 ? ids : await this.snapshotIds());
     // restic 0.14 only warns if the listing itself fails.
     const exitCode = result.stderr.includes('could not load snapshots') ? 1 : result.exitCode;
     const text = outputOf(`reading the repository ${this.options.repository}`, { ...result, exitCode });
     const listed: { id: string; time: string; tags?: string[] }[] = JSON.parse(text) ?? [];
     const snapshots = listed.map(({ id, time, tags = [] }) => ({ id, tags, takenAt: Date.parse(time) }));
     return { snapshots, unreadable: unreadableIn(result.stderr) };
+  }
+
+  /** Isolates the snapshots at which restic stops, with a few runs for each. */
+  private async listInHalves(ids: readonly string[]): Promise<Catalogue> {
+    const size = Math.min(Math.ceil(ids.length / 2), MAX_IDS);
+    const parts: Catalogue[] = [];
+    for (let at = 0; at < ids.length; at += size) parts.push(await this.listSome(ids.slice(at, at + size)));
+    return {
+      snapshots: parts.flatMap(({ snapshots }) => snapshots),
+      unreadable: parts.flatMap(({ unreadable }) => unreadable),
+    };
+  }
+
+  private async snapshotIds(): Promise<string[]> {
+    const result = await this.run(['list', 'snapshots', '--no-lock'], { timeoutMs: LIST_TIMEOUT_MS });
+    return (
+      outputOf(`reading the repository ${this.options.repository}`, result).match(/^[\da-f]{64}$/gm) ?? []
+    );
   }
 
   /** Stores the folder `name` of `cwd` as `/name`. */
@@ -111,6 +141,8 @@ export class Restic {
   /** Deletes the snapshot, but not its data. */
   async forget(id: string, inTurn?: SerialQueue): Promise<void> {
     const result = await this.runWithLock(['forget', id], {}, inTurn);
+    // Another node has deleted it.
+    if (isAboutOneSnapshot(result.stderr) && unreadableIn(result.stderr).length === 0) return;
     // restic 0.18 only warns if the server refuses.
     outputOf(
       'restic forget',
