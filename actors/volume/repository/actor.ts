@@ -8,7 +8,7 @@ import { LOCAL_PATH } from '../../../schemas/volume/local-path.ts';
 import { PRUNE_FAILED, READ_ONLY, resticParameters } from '../../../schemas/volume/restic.ts';
 import { type SnapshotClass, snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
 import type { EffectScope, PerformEffect } from '../../machines/index.ts';
-import { defineKind } from '../../resources/index.ts';
+import { type Admission, defineKind, forbidden } from '../../resources/index.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner } from '../provisioners.ts';
 import { storageTableOf } from '../table.ts';
@@ -81,10 +81,21 @@ const check: PerformEffect<SnapshotClass> = async ({ revision }: { revision: num
   return undefined;
 };
 
+/** Without the class, a trial of a restore would delete snapshots from the repository of its original. */
+const protectReadOnly: Admission = {
+  operations: ['DELETE'],
+  validate({ id, object }) {
+    if (object.metadata.annotations?.[READ_ONLY] === undefined) return;
+    const fix = `unless the original of this restored cluster still runs, remove the annotation ${READ_ONLY}`;
+    throw forbidden(id, `it keeps its repository read-only: ${fix}`);
+  },
+};
+
 export const VolumeSnapshotClass = defineKind({
   schema: snapshotClassKind,
   machine: snapshotClassMachine,
   events: CheckDue,
+  admission: protectReadOnly,
   effects: { check },
   needsReconcile: ({ record }) => (record.object as SnapshotClass).driver === LOCAL_PATH,
   observe({ context, nowMs, revision, requeueIn }) {

@@ -289,6 +289,9 @@ describe('[long] troupe volume restore', () => {
     await world.advanceSeconds(70);
     expect([takes.mock.calls, removals.mock.calls]).toEqual([[], []]);
     expect((await world.troupe('why volumesnapshot/trial')).text).toContain('read-only');
+    expect((await world.troupe('delete volumesnapshotclasses --all')).text).toContain(
+      'keeps its repository read-only',
+    );
 
     expect((await world.troupe(summary.at(-1)!.replace('  troupe ', ''))).code).toBe(0);
     await world.advanceSeconds(130);
