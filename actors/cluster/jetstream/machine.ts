@@ -67,7 +67,7 @@ export const jetStreamMachine = setup({
           const { reason, message, loss, halts = [] } = report;
           const isTransition = !last || (last.reason === READY) !== (reason === READY);
           enqueue.assign({ report, reportedAt: at, transitionAt: isTransition ? at : transitionAt });
-          if (reason !== READY && message !== last?.message)
+          if (reason !== READY && reason !== DATA_LOST && message !== last?.message)
             enqueue({ type: 'note', params: { type: 'Warning', reason, message } });
           if (loss && loss.at !== last?.loss?.at)
             enqueue({ type: 'note', params: { type: 'Warning', reason: DATA_LOST, message: loss.message } });

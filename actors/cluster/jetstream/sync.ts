@@ -12,7 +12,7 @@ import {
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
-import { CONSUMER_PAUSED, MAX_DELIVERIES } from '../../../schemas/jetstream/conditions.ts';
+import { CONSUMER_PAUSED, DATA_LOST, MAX_DELIVERIES } from '../../../schemas/jetstream/conditions.ts';
 import type { Config } from '../../../schemas/jetstream/config.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
 import { ownerIn, withOwner, withoutOwner } from '../../../schemas/jetstream/ownership.ts';
@@ -152,6 +152,9 @@ class Session {
     const failing = [info.mirror, ...(info.sources ?? [])].find((one) => one?.error);
     if (failing)
       throw new NotReady('SourceFailed', `source "${failing.name}": ${failing.error!.description}`);
+    // What is kept in memory is meant to be lost with its server.
+    if (this.loss && info.config.storage !== 'memory' && !info.config.mem_storage)
+      throw new NotReady(DATA_LOST, `${this.loss.message}: change the spec to acknowledge that`);
     const hasOtherStart =
       start && differences(this.target.config, info.config).some((field) => field in start);
     const remark = hasOtherStart ? `, but keeps its start at sequence ${start.opt_start_seq}` : shortfall;

@@ -65,24 +65,31 @@ test('a stream that is deleted in JetStream is created again, with a warning', a
   ]);
 });
 
-test('a stream that has lost its messages has the condition DataLost until its spec changes', async () => {
-  const { cluster } = spec;
-  const conditionsAfter = async (time: string) =>
-    (await after(time, 'natsstream', 'orders')).status.conditions.map(
-      (one: any) => `${one.type}=${one.status}`,
-    );
-  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
-  await cluster.advance('1s');
-  for (const id of [1, 2, 3]) await cluster.streams.publish(`orders.${id}`, '');
-  expect(await conditionsAfter('11s')).toEqual(['Ready=True']);
-  await cluster.streams.delete('orders');
-  expect(await conditionsAfter('60s')).toEqual(['Ready=True', 'DataLost=True']);
-  expect(await eventMessages(cluster, 'DataLost')).toEqual([
-    'stream "orders" has lost its messages, which had reached sequence 3',
-  ]);
-  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'], description: 'refilled' }));
-  expect(await conditionsAfter('1s')).toEqual(['Ready=True']);
-});
+test.each([
+  ['Stream', { subjects: ['orders.>'] }, 'orders', 'orders', 'False'],
+  ['Bucket', {}, 'KV_orders', '$KV.orders', 'False'],
+  ['Stream', { subjects: ['orders.>'], storage: 'memory' }, 'orders', 'orders', 'True'],
+] as const)(
+  'a Nats%s with %j reports lost messages until its spec changes',
+  async (kind, settings, stream, prefix, ready) => {
+    const { cluster } = spec;
+    const conditionsAfter = async (time: string) =>
+      (await after(time, `nats${kind.toLowerCase()}`, 'orders')).status.conditions.map(
+        (one: any) => `${one.type}=${one.status}`,
+      );
+    await cluster.apply(natsObject(kind, 'orders', settings));
+    await cluster.advance('1s');
+    for (const id of [1, 2, 3]) await cluster.streams.publish(`${prefix}.${id}`, '');
+    expect(await conditionsAfter('11s')).toEqual(['Ready=True']);
+    await cluster.streams.delete(stream);
+    expect(await conditionsAfter('60s')).toEqual([`Ready=${ready}`, 'DataLost=True']);
+    expect(await eventMessages(cluster, 'DataLost')).toEqual([
+      `stream "${stream}" has lost its messages, which had reached sequence 3`,
+    ]);
+    await cluster.apply(natsObject(kind, 'orders', { ...settings, description: 'refilled' }));
+    expect(await conditionsAfter('1s')).toEqual(['Ready=True']);
+  },
+);
 
 test.each([
   ['new messages', { messages: 9, first_seq: 1, first_ts: '2026-01-01T00:00:00Z', last_seq: 9 }, undefined],
