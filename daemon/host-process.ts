@@ -150,11 +150,11 @@ function hostStoreOptions({
     : { isStoreExternal: true };
 }
 
-/** Undefined unless this computer has a backup schedule. Its code loads at the first scrape. */
+/** Undefined unless this computer can have a backup schedule. Its code loads at the first scrape. */
 function backupFamilies({ directory, clock }: HostProcessOptions): (() => Promise<Family[]>) | undefined {
   const paths = directory === undefined ? undefined : statePaths(directory);
   const plan = paths && readPlan(paths);
-  if (!paths || !plan?.backups) return undefined;
+  if (!paths || !(plan?.backups || plan?.privateServer)) return undefined;
   const startedAt = clock.now();
   let collect: (() => Promise<Family[]>) | undefined;
   return async () => {

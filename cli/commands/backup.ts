@@ -5,6 +5,7 @@ import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts'
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { readBackupKeys } from '../../daemon/store/backup-keys.ts';
+import { INCOMPLETE } from '../../daemon/store/backup-schedule.ts';
 import { shortId } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import { BackupRepository } from '../../daemon/store/repository/repository.ts';
@@ -12,10 +13,12 @@ import { uploadScheduled } from '../../daemon/store/repository/scheduled-uploads
 import { checkIsPrivate, clusterLabels } from '../../daemon/store/repository/transfers.ts';
 import { streamSummary } from '../../daemon/store/saved-stream.ts';
 import { takeBackup } from '../../daemon/store/take-backup.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
+import { unsavedClaims } from '../doctor/recovery-checks.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { openBackup } from '../up/backup-source.ts';
+import { describeBackup, openBackup } from '../up/backup-source.ts';
 import { withTransfer } from '../up/transfer.ts';
 
 interface BackupFlags {
@@ -23,6 +26,7 @@ interface BackupFlags {
   readonly encryptionKeyFile?: string;
   readonly keys?: boolean;
   readonly streams?: boolean;
+  readonly allowIncomplete?: boolean;
   readonly repositoryConfig?: string;
   /** Set by the supervisor: the file is a scheduled backup, which is only uploaded. */
   readonly uploadScheduled?: boolean;
@@ -42,6 +46,10 @@ export const command: CommandDefinition<BackupFlags> = {
       .option('--keys', "include the cluster's keys, so that kubeconfigs and nodes work after a restore")
       .addOption(on.createOption('--streams').hideHelp())
       .option('--no-streams', 'save only the objects: no streams, buckets, consumers or stored facts')
+      .option(
+        '--allow-incomplete',
+        'save the rest if a stream or consumer cannot be saved, instead of failing',
+      )
       .option(
         '--encryption-key-file <path>',
         "the key that encrypts the file (default: the store's key, if it has one)",
@@ -84,6 +92,8 @@ export const command: CommandDefinition<BackupFlags> = {
       expiry: flags.expiry === undefined ? undefined : JSON.parse(flags.expiry),
       keys,
       encryptionKey: key,
+      // A schedule keeps its last complete backup, and has no user who could try again.
+      onGap: flags.allowIncomplete || flags.expiry !== undefined ? () => {} : refuseGaps(file!),
       onReplaced: () => {
         isReplaced = true;
       },
@@ -91,6 +101,9 @@ export const command: CommandDefinition<BackupFlags> = {
     const { backup, streams } = await withTransfer(session, 'listing the streams', (transfer) =>
       takeBackup(file!, { ...options, ...transfer }),
     );
+    for (const gap of backup.gaps ?? []) session.warn(INCOMPLETE + gap);
+    const claims = unsavedClaims(backup);
+    if (claims) session.warn(claims);
     if (isReplaced) session.warn(`replaced the earlier backup in ${file}`);
     const { records, revision } = backup;
     session.print(
@@ -107,17 +120,31 @@ export const command: CommandDefinition<BackupFlags> = {
       const repository = new BackupRepository(config, transfer);
       // Unlike an upload, this has a short time limit.
       await repository.list();
-      return repository.upload(file!, { ...clusterLabels(backup), takenAt });
+      return repository.upload(file!, {
+        ...clusterLabels(backup),
+        takenAt,
+        isIncomplete: Boolean(backup.gaps?.length),
+      });
     });
     session.print(`uploaded it to ${config.repository} as backup ${shortId(stored)}`);
   },
 };
+
+function refuseGaps(file: string): (gap: string) => never {
+  const fix =
+    'To save the rest to another file, pass --allow-incomplete, or --no-streams for only the objects.';
+  return (gap) => {
+    throw new TroupeError('SETUP', `${file} was not written: ${gap}\n${fix}`);
+  };
+}
 
 /** Reads the whole file as a restore would. It needs no cluster. */
 async function verify(session: Session, file: string, flags: BackupFlags): Promise<void> {
   const { globals, io } = session;
   const { directory, encryptionKeyFile, repositoryConfig } = flags;
   if (flags.keys) throw new UsageError('--keys does not apply to "troupe backup verify"', 'backup');
+  if (flags.allowIncomplete)
+    throw new UsageError('--allow-incomplete does not apply to "troupe backup verify"', 'backup');
   if (flags.streams !== undefined)
     throw new UsageError(
       `--${flags.streams ? '' : 'no-'}streams does not apply to "troupe backup verify"`,
@@ -127,8 +154,8 @@ async function verify(session: Session, file: string, flags: BackupFlags): Promi
   const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
   const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
   await using source = await openBackup(session, file, { repositoryConfig, key, paths });
-  const { cluster, records, revision, keys, streams } = source.backup;
-  const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
-  session.print(`${source.name} is valid: ${contents}${keys ? ', and its keys' : ''}`);
-  if (streams?.length) session.print(`It holds ${streamSummary(streams)}.`);
+  for (const line of describeBackup(source)) session.print(line);
+  for (const omission of source.backup.omissions ?? []) session.warn(omission);
+  if (source.isIncomplete)
+    throw new TroupeError('SETUP', `${source.name} can be restored, but is incomplete`);
 }

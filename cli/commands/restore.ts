@@ -46,7 +46,7 @@ import { previewRestore } from '../restore/preview.ts';
 import { Replacement } from '../restore/replacement.ts';
 import { restoreTarget } from '../restore/target.ts';
 import type { Session } from '../session.ts';
-import { openBackup } from '../up/backup-source.ts';
+import { describeBackup, openBackup } from '../up/backup-source.ts';
 import { type LostNodes, offerToRemoveNodes } from '../up/lost-nodes.ts';
 import { withTransfer } from '../up/transfer.ts';
 
@@ -108,8 +108,8 @@ export const command: CommandDefinition<RestoreFlags> = {
     const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
     const options = { ...flags, key, source: wanted! };
     if (dryRun) {
-      session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
-      if (streams.length > 0) session.print(`It holds ${streamSummary(streams)}.`);
+      for (const line of describeBackup({ ...source, backup: { ...source.backup, streams } }))
+        session.print(line);
       return previewRestore(session, paths, snapshot, options);
     }
     const report = (next: string) => {

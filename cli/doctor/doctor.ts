@@ -9,7 +9,7 @@ import { nodeCheck } from '../../daemon/checks/process-checks.ts';
 import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { printableLine } from '../print/printable.ts';
 import { alignTabs } from '../print/tabs.ts';
-import { backupChecks } from './backup-check.ts';
+import { backupChecks, unsavedStreamChecks } from './backup-check.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { mountChecks } from './mount-checks.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
@@ -46,11 +46,15 @@ export async function runDoctorChecks(
         ];
   // natsChecks() reports nats-server, and also finds one that no package has installed.
   const local = [...computer.filter(({ name }) => name !== 'nats-server'), await socketCheck(directory)];
+  const nats = await natsChecks(probe, input);
+  const isReached =
+    !input.explicitContext && allChecksPass(nats) && nats.some(({ name }) => name === 'server');
   const checks = [
     ...local,
     ...(await mountChecks(probe, directory)),
-    ...(await natsChecks(probe, input)),
+    ...nats,
     ...(await backupChecks(directory, clock.now())),
+    ...(isReached ? await unsavedStreamChecks(directory, clock) : []),
     ...(await leftoverChecks(probe, [dirname(directory), tmpdir()], isRoot)),
   ];
   // The flags of another server ask about that server, and nats-server is then not looked for.

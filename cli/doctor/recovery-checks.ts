@@ -3,10 +3,12 @@ import { DAMAGE, damageMessage } from '../../actors/volume/repository/health.ts'
 import { type Check, warning } from '../../daemon/checks/check.ts';
 import { shellWord } from '../../daemon/printed-command.ts';
 import { savedObjects } from '../../daemon/store/saved-objects.ts';
+import { nameList } from '../../daemon/store/saved-stream.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import { READ_ONLY, TWO_WRITERS } from '../../schemas/volume/restic.ts';
 import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
 import { pathOf } from '../volumes/objects.ts';
@@ -18,7 +20,31 @@ type Records = Pick<Snapshot, 'records'>;
 
 /** `location` has the flags with which a client reaches the cluster. */
 export function recoveryChecks(stored: Records, location: string): Check[] {
-  return [...snapshotWarnings(stored, location), ...imageWarnings(stored, location)];
+  const claims = unsavedClaims(stored);
+  const fix = 'give each a VolumeSnapshot, or a schedule with the annotation troupe.dev/snapshot-schedule';
+  return [
+    ...(claims ? [warning('claim backups', claims, fix)] : []),
+    ...snapshotWarnings(stored, location),
+    ...imageWarnings(stored, location),
+  ];
+}
+
+const createdAt = ({ metadata }: KubeObject): number => Date.parse(metadata.creationTimestamp ?? '');
+
+/** A sentence that names the bound claims without a usable snapshot, if any. An ephemeral volume needs none. */
+export function unsavedClaims(stored: Records): string | undefined {
+  const ready = savedObjects<VolumeSnapshot>(stored, 'volumesnapshots').filter(
+    (one) => one.status?.readyToUse,
+  );
+  const snapshots = groupBy(ready, claimOf);
+  const names = savedObjects<VolumeClaim>(stored, 'persistentvolumeclaims')
+    .filter(({ status }) => status?.phase === 'Bound')
+    .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === 'Pod'))
+    // An older snapshot is that of a former claim with this name.
+    .filter((claim) => !snapshots.get(pathOf(claim))?.some((one) => createdAt(one) >= createdAt(claim)))
+    .map(pathOf);
+  if (names.length === 0) return undefined;
+  return `the data of these claims is in no backup, because they have no volume snapshot: ${nameList(names.sort())}`;
 }
 
 export function snapshotWarnings(stored: Records, location: string): Check[] {
@@ -61,7 +87,6 @@ const claimOf = ({ metadata, spec }: VolumeSnapshot): string =>
 /** For each claim that exists, its newest snapshot with an outcome, if that is an error. */
 function failedSnapshots(stored: Records): VolumeSnapshot[] {
   const claims = new Set(savedObjects(stored, 'persistentvolumeclaims').map(pathOf));
-  const createdAt = ({ metadata }: VolumeSnapshot) => Date.parse(metadata.creationTimestamp ?? '');
   const finished = savedObjects<VolumeSnapshot>(stored, 'volumesnapshots')
     .filter((one) => claims.has(claimOf(one)) && (one.status?.readyToUse || one.status?.error))
     .sort((left, right) => createdAt(left) - createdAt(right));

@@ -1,12 +1,11 @@
 // The flags that schedule backups.
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import type { BackupSchedule } from '../../daemon/store/backup-schedule.ts';
+import { type BackupSchedule, DEFAULT_RETENTION } from '../../daemon/store/backup-schedule.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 
-const DEFAULT_RETENTION = '7';
 /** File names have a resolution of one second. */
 const MIN_INTERVAL_MS = 1_000;
 
@@ -22,7 +21,10 @@ export interface BackupFlags extends ForgetFlags {
 export function declareBackups(on: Command): Command {
   return (
     on
-      .option('--backup-interval <duration>', 'take a backup this often, such as 6h; 0 turns it off')
+      .option(
+        '--backup-interval <duration>',
+        'take a backup this often, such as 6h; 0 for none (default: 12h, of the objects of a private store)',
+      )
       .option('--backup-retention <count>', `scheduled backups to keep (default: ${DEFAULT_RETENTION})`)
       // The flag is remembered, and the next start can have another working directory.
       .option(
@@ -40,7 +42,7 @@ export function declareBackups(on: Command): Command {
   );
 }
 
-/** Undefined if no backups are scheduled. A `previous` schedule keeps its contents. Errors: a UsageError. */
+/** Undefined unless the user has chosen a schedule. A `previous` schedule keeps its contents. Errors: a UsageError. */
 export function parseBackupFlags(
   flags: BackupFlags,
   command: string,
@@ -64,7 +66,7 @@ export function parseBackupFlags(
       command,
     );
   }
-  if (!/^[1-9]\d{0,5}$/.test(count ?? DEFAULT_RETENTION))
+  if (!/^[1-9]\d{0,5}$/.test(String(count ?? DEFAULT_RETENTION)))
     throw invalid('--backup-retention', count, 'a number from 1 to 999999');
   const intervalMs = parseDuration(interval) ?? -1;
   if (intervalMs === 0) return undefined;

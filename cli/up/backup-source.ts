@@ -3,10 +3,12 @@ import { existsSync } from 'node:fs';
 import type { EncryptionKey } from '../../daemon/nats-server/encryption.ts';
 import { readPlan, type StateDirectory } from '../../daemon/state/state-directory.ts';
 import { type Backup, readBackup } from '../../daemon/store/backup-file.ts';
+import { INCOMPLETE, omissionsPath } from '../../daemon/store/backup-schedule.ts';
 import { describeEpoch, shortId } from '../../daemon/store/repository/catalogue.ts';
 import { readRepositoryConfig } from '../../daemon/store/repository/config.ts';
 import { BackupRepository } from '../../daemon/store/repository/repository.ts';
 import { downloadBackup } from '../../daemon/store/repository/transfers.ts';
+import { streamSummary } from '../../daemon/store/saved-stream.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -19,6 +21,17 @@ export interface OpenBackup extends AsyncDisposable {
   /** What messages call it. */
   readonly name: string;
   readonly backup: Backup;
+  /** True if it lacks streams, consumers or messages that it should hold. */
+  readonly isIncomplete: boolean;
+}
+
+export function describeBackup({ name, backup, isIncomplete }: OpenBackup): string[] {
+  const { cluster, records, revision, keys, streams = [] } = backup;
+  const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
+  return [
+    `${name} is ${isIncomplete ? 'incomplete' : 'valid'}: ${contents}${keys ? ', and its keys' : ''}`,
+    ...(streams.length > 0 ? [`It holds ${streamSummary(streams)}.`] : []),
+  ];
 }
 
 export interface SourceOptions {
@@ -36,14 +49,21 @@ export async function openBackup(
   source: string,
   { repositoryConfig, key, paths, liveRevision }: SourceOptions,
 ): Promise<OpenBackup> {
-  const read = (path: string, name: string) =>
-    withTransfer(session, `reading ${name}`, () => readBackup(path, key, `cannot restore ${name}`));
+  // COMPAT(0.11.0): its files do not record their gaps, but its schedules mark them.
+  const read = async (path: string, name: string, isMarked = existsSync(omissionsPath(path))) => {
+    const backup = await withTransfer(session, `reading ${name}`, () =>
+      readBackup(path, key, `cannot restore ${name}`),
+    );
+    const gaps = backup.gaps ?? (isMarked ? ['the backup lacks streams or consumers'] : []);
+    for (const gap of gaps) session.warn(INCOMPLETE + gap);
+    return { name, backup, isIncomplete: gaps.length > 0 };
+  };
   if (repositoryConfig === undefined && SELECTOR.test(source) && !existsSync(source))
     throw new UsageError(
       `there is no file "${source}": for a backup in a repository, pass --repository-config`,
     );
   if (repositoryConfig === undefined)
-    return { name: source, backup: await read(source, source), [Symbol.asyncDispose]: async () => {} };
+    return { ...(await read(source, source)), [Symbol.asyncDispose]: async () => {} };
   if (!SELECTOR.test(source))
     throw new UsageError(`with --repository-config, pass "latest" or a snapshot ID instead of "${source}"`);
   const config = readRepositoryConfig(repositoryConfig);
@@ -70,9 +90,9 @@ export async function openBackup(
     );
   }
   if (stored.isIncomplete)
-    session.warn(`WARNING: ${name} lacks streams or consumers: "restic snapshots" lists the other backups`);
+    session.warn(`WARNING: ${name} is incomplete: "restic snapshots" lists the others`);
   try {
-    return { name, backup: await read(path, name), [Symbol.asyncDispose]: dispose };
+    return { ...(await read(path, name, stored.isIncomplete)), [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
     throw error;

@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises';
 import { TroupeError } from '../../schemas/errors.ts';
 import { previousStoreKey, recordStoreKey, storeKey } from '../nats-server/encryption.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
+import { encryptDefaultBackups } from '../store/backup-schedule.ts';
 import { convertedKeyFiles } from '../store/conversion.ts';
 import { checkedPath, externalKey, journalPath } from '../store/private-store.ts';
 import { ReplacedStores } from '../store/replaced-stores.ts';
@@ -41,6 +42,7 @@ export async function rotateStoreKey(
   await convertedKeyFiles(nats, previous ?? current, next);
   await waitForReplicas(connection);
   await new ReplacedStores(paths.directory).encrypt(next, previous ?? current);
+  await encryptDefaultBackups(paths.directory, next, previous ?? current);
   await rm(checkedPath(nats), { force: true });
   await recordStoreKey(nats, next, previous ?? current);
   connection.log('restarting the NATS server');

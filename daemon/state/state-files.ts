@@ -38,6 +38,8 @@ const PLAN_DRAFT = /^up\.json\.\d+\.new$/;
 export const FIRST_RESTORE = 'nats/first-restore';
 /** The folder in which a restore saves the store that it replaces. */
 export const REPLACED_STORES = 'replaced-stores';
+/** The folder of the backups that the user has not scheduled. Unlike those in `backups`, they go with the store. */
+export const DEFAULT_BACKUPS = 'default-backups';
 
 const SUPERVISOR = fileNames(
   PLAN,
@@ -55,6 +57,7 @@ const UNPLANNED = fileNames(REPLACED_STORES, ID_FILE);
 const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
 const STORE = fileNames(
   FIRST_RESTORE,
+  DEFAULT_BACKUPS,
   inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
   inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
   inside('nats', 'members.json route.key request.json previous discarded'),

@@ -5,13 +5,14 @@ import { APPLICATION_API } from '../../messaging/application-account.ts';
 import type { Account } from '../../messaging/jetstream.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { ELECTION_MS, isFailoverError } from '../../messaging/nats/failover.ts';
+import { isJetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
 import type { NatsOptions } from '../../messaging/nats/options.ts';
 import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { applicationJwt, newUser } from '../../messaging/nats/trust.ts';
 import { retry } from '../../messaging/retry.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { ownerIn } from '../../schemas/jetstream/ownership.ts';
 import { listStream } from '../members/list-store.ts';
 import { type NatsServer, readSeeds } from '../nats-server/index.ts';
@@ -31,13 +32,22 @@ export interface ListedStream extends StreamName {
 
 export interface Listing {
   readonly streams: readonly ListedStream[];
-  /** The streams that are left out, each with a clause that says why. */
-  readonly excluded: readonly { readonly name: string; readonly because: string }[];
+  readonly excluded: readonly ExcludedStream[];
+}
+
+export interface ExcludedStream {
+  readonly name: string;
+  /** A clause that says why it is left out. */
+  readonly because: string;
+  /** True if it is, or may be, a stream of the cluster. */
+  readonly isGap?: boolean;
 }
 
 type Servers = Pick<NatsServer, 'url' | 'credentials'>;
 
 export class BackupAccounts implements AsyncDisposable {
+  /** The listed streams that this NATS user may not read. On shared servers, those of others are among them. */
+  readonly denied = new Set<string>();
   readonly #store: Pick<PrivateStore, 'cluster' | 'clock'>;
   readonly #servers: Servers;
   readonly #signer: ClusterPlan['natsSigner'];
@@ -98,7 +108,7 @@ export class BackupAccounts implements AsyncDisposable {
   async #listUsed(): Promise<Listing> {
     const { cluster, clock } = this.#store;
     const streams: ListedStream[] = [];
-    const excluded: { name: string; because: string }[] = [];
+    const excluded: ExcludedStream[] = [];
     // Streams that elect a leader share one wait, so that many offline streams cannot delay a backup for long.
     let untilMs: number | undefined;
     const retryIf = (error: unknown) => {
@@ -110,18 +120,26 @@ export class BackupAccounts implements AsyncDisposable {
     for (const account of this.#signer ? ACCOUNTS : (['Cluster'] as const)) {
       const admin = await this.admin(account);
       for (const name of await this.#names(account)) {
+        let config: StreamConfig | undefined;
         try {
-          const { config } = await read(() => admin.info(name));
-          if (await read(() => isUsedBy(cluster, admin, config))) streams.push({ account, name, config });
+          config = (await read(() => admin.info(name))).config;
+          if (await read(() => isUsedBy(cluster, admin, config!))) streams.push({ account, name, config });
           else excluded.push({ name, because: 'they are not declared, and feed no actors' });
-        } catch {
-          excluded.push({ name, because: 'they could not be read' });
+        } catch (error) {
+          if (isJetStreamError(error, JS_ERROR.streamNotFound)) continue;
+          if (!config && hasCode(error, 'FORBIDDEN')) {
+            this.denied.add(name);
+            excluded.push({ name, because: 'this NATS user may not read them' });
+          } else excluded.push({ name, because: 'they could not be read', isGap: true });
         }
       }
     }
     // JetStream has just answered, so a failure now means that there is no import.
     const unsigned = this.#signer ? [] : await this.#importedNames();
-    return { streams, excluded: [...unsigned.map((name) => ({ name, because: NO_KEY })), ...excluded] };
+    return {
+      streams,
+      excluded: [...unsigned.map((name) => ({ name, because: NO_KEY, isGap: true })), ...excluded],
+    };
   }
 
   async #names(account: Account): Promise<string[]> {

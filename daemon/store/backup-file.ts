@@ -40,6 +40,10 @@ export interface Backup extends Snapshot {
   readonly images?: readonly string[];
   /** The runtime of an embedded cluster, which decides where a new directory gets its store. */
   readonly embedded?: 'containerd' | 'simulated';
+  /** Sentences about the streams that it was not meant to hold, such as those in memory. */
+  readonly omissions?: readonly string[];
+  /** Sentences about the streams, consumers and messages that it should hold, and lacks. */
+  readonly gaps?: readonly string[];
   /** Set to write a scheduled backup. {@link readExpiry} reads it. */
   readonly expiry?: BackupExpiry;
 }
@@ -191,7 +195,7 @@ const jsonLine = (value: object): Buffer => Buffer.from(`${JSON.stringify(value)
 const checksumOf = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
 
 function encodeBackup(
-  { cluster, revision, records, keys, images, embedded, expiry }: Backup,
+  { cluster, revision, records, keys, images, embedded, omissions, gaps, expiry }: Backup,
   key: EncryptionKey | undefined,
 ): Buffer {
   checkComplete(cluster, records);
@@ -205,7 +209,7 @@ function encodeBackup(
       revision: record.revision,
       value: Buffer.from(record.value).toString('base64'),
       // The header is not encrypted, and earlier releases ignore a further field, but not a further line.
-      ...(at === 0 && { images, embedded }),
+      ...(at === 0 && { images, embedded, omissions, gaps }),
     }),
   );
   let body = gzipSync(Buffer.concat(keys ? [jsonLine(keys), ...lines] : lines));
@@ -242,13 +246,17 @@ function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Backup {
   if (records.length !== count || !Number.isSafeInteger(revision))
     throw new Error('its header does not match its contents');
   checkComplete(cluster, records);
-  const { images, embedded } = JSON.parse(lines.toString('utf8', keysEnd, lines.indexOf('\n', keysEnd)));
+  const { images, embedded, omissions, gaps } = JSON.parse(
+    lines.toString('utf8', keysEnd, lines.indexOf('\n', keysEnd)),
+  );
   return {
     cluster,
     revision,
     records,
     keys,
     ...(Array.isArray(images) && { images: images.map(String) }),
+    ...(omissions?.length > 0 && { omissions: omissions.map(String) }),
+    ...(gaps?.length > 0 && { gaps: gaps.map(String) }),
     ...(['containerd', 'simulated'].includes(embedded) && { embedded }),
   };
 }

@@ -1,9 +1,16 @@
-// Keeps the streams of a backup from filling the disk of the running store, where scheduled backups are by default.
+// Keeps a backup from filling the disk of the running store, where scheduled backups are by default.
 import { statSync } from 'node:fs';
 import { diskSpace, reserveBytes } from '../../messaging/nats-server/disk-space.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Append } from './backup-file.ts';
 import type { Chunks } from './backup-frames.ts';
+
+/** Errors: `SETUP` if the disk has no more than the store's reserve. */
+export function checkHasReserve(directory: string): void {
+  const space = diskSpace(directory);
+  if (space.freeBytes < reserveBytes(space, 0))
+    throw new TroupeError('SETUP', "the store's disk is almost full");
+}
 
 /** If `directory` is on the disk of `store`, the result fails with `SETUP` instead of using the store's reserve. */
 export function leavingRoom(

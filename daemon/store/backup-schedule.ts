@@ -1,5 +1,5 @@
 // Takes a backup at an interval and deletes the expired ones. What is due follows from the files, so the
-// schedule continues across restarts.
+// schedule continues across restarts. A private store has a default schedule until the user chooses one, or none.
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { lchown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
@@ -12,9 +12,12 @@ import {
   isWrittenBy,
   type ScheduledBackup,
 } from '../../schemas/backup-expiry.ts';
+import type { EncryptionKey } from '../nats-server/encryption.ts';
 import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
+import { DEFAULT_BACKUPS, namesIn } from '../state/state-files.ts';
 import { programPath } from '../supervision/roles.ts';
-import { isBackup, readExpiry } from './backup-file.ts';
+import { isBackup, readBackup, readExpiry, writeBackup } from './backup-file.ts';
+import { checkHasReserve } from './backup-room.ts';
 import { machineName } from './machine-name.ts';
 import { readRepositoryConfig } from './repository/config.ts';
 
@@ -25,10 +28,18 @@ const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
 const PROGRESS_LINE = /^.* … \d+ s\n/gm;
 /** The part of a name after its prefix: the time in UTC, and the suffix of a file that is still being written. */
 const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.\d+\.new)?$/;
-/** Matches the warnings about streams that a backup should hold, unlike those in memory or of other accounts. */
-const OMISSION = /the backup lacks (?!these streams, because (?!they could not be read))/;
+/** Starts the lines in which `troupe backup` reports a gap that it has accepted. */
+export const INCOMPLETE = 'incomplete: ';
+export const DEFAULT_RETENTION = 7;
+/** Streams can be as large as the disk, and keys give control of the cluster, so it has neither. */
+const DEFAULT_SCHEDULE = {
+  intervalMs: 12 * 3_600_000,
+  retention: DEFAULT_RETENTION,
+  keys: false,
+  streams: false,
+};
 
-/** The file beside a backup that has its warnings about omitted streams, if there were any. */
+/** The file beside a backup that lists its gaps, if it has any. */
 export const omissionsPath = (backup: string): string => `${backup}.omitted`;
 
 export interface BackupSchedule {
@@ -68,14 +79,20 @@ export interface BackupSeries extends BackupSchedule {
   readonly writer: () => string;
   /** The file with the outcome of its last upload, if the backups are not in its state directory. */
   readonly lastUploadFile?: string;
+  /** True if the user has not chosen it. */
+  readonly isDefault?: boolean;
 }
 
-export function backupSeries(
-  paths: StateDirectory,
-  { backups, cluster, node }: ClusterPlan,
-): BackupSeries | undefined {
-  if (!backups) return undefined;
+export function backupSeries(paths: StateDirectory, plan: ClusterPlan): BackupSeries | undefined {
+  const { backups, cluster, node } = plan;
   const prefix = `${encodeURIComponent(cluster)}@${encodeURIComponent(node)}-`;
+  if (!backups) {
+    // An interval without a schedule is 0.
+    if (!plan.privateServer || plan.embedded || plan.flags?.backupInterval !== undefined) return undefined;
+    // No other machine writes to this folder, so a new host name must not leave the earlier files behind.
+    const location = { directory: join(paths.directory, DEFAULT_BACKUPS), prefix, writer: () => 'default' };
+    return { ...DEFAULT_SCHEDULE, ...location, inUse: new Set(), isDefault: true };
+  }
   const directory = backups.directory ?? paths.backups;
   const lastUploadFile = directory === paths.backups ? undefined : join(paths.directory, 'last-upload.json');
   return { ...backups, directory, prefix, inUse: new Set(), writer: machineName, lastUploadFile };
@@ -153,6 +170,7 @@ export async function runBackupSchedule(
     series.inUse.add(file);
     try {
       await createDirectory(series.directory);
+      if (series.isDefault) checkHasReserve(series.directory);
       const warnings = await withClaim(file, () => backUp(file, expiry));
       for (const warning of warnings) log(warning);
       await recordOmissions(file, warnings);
@@ -200,7 +218,7 @@ async function giveToFolderOwner(path: string): Promise<void> {
 }
 
 async function recordOmissions(file: string, warnings: readonly string[]): Promise<void> {
-  const omissions = warnings.filter((warning) => OMISSION.test(warning));
+  const omissions = warnings.filter((warning) => warning.startsWith(INCOMPLETE));
   if (omissions.length === 0) return;
   try {
     await writeFile(omissionsPath(file), `${omissions.join('\n')}\n`, { mode: 0o600, flush: true });
@@ -230,6 +248,26 @@ async function prune(series: BackupSeries, added: BackupFile & BackupExpiry): Pr
     ({ isDraft, takenAt }) => isDraft && takenAt <= abandonedAt,
   );
   for (const { path } of [...expired, ...abandoned]) if (!series.inUse.has(path)) await remove(path);
+}
+
+/** The default backups follow their store to a new key. Leaves those that `previous` cannot read. */
+export async function encryptDefaultBackups(
+  stateDirectory: string,
+  key: EncryptionKey,
+  previous?: EncryptionKey,
+): Promise<void> {
+  const folder = join(stateDirectory, DEFAULT_BACKUPS);
+  for (const name of namesIn(folder)) {
+    const path = join(folder, name);
+    // During a rotation, a draft is encrypted, and the schedule may still be writing it.
+    if (name.endsWith('.new') && !previous) await rm(path, { force: true });
+    if (!name.endsWith('.backup')) continue;
+    const backup = await readBackup(path, previous).catch(() => undefined);
+    if (!backup) continue;
+    const { writer, expiresAt } = await readExpiry(path);
+    const expiry = writer === undefined ? undefined : { writer, expiresAt: expiresAt! };
+    await writeBackup(path, { ...backup, expiry }, key);
+  }
 }
 
 export function contentFlags({ keys, streams }: BackupSchedule): string[] {

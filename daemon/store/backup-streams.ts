@@ -10,12 +10,12 @@ import { resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
-import type { BackupAccounts, ListedStream } from './backup-accounts.ts';
+import type { BackupAccounts, ExcludedStream, ListedStream } from './backup-accounts.ts';
 import { type BackupCommits, originsOf } from './backup-commits.ts';
 import type { Append, Backup, FramedContents, IndexedStream } from './backup-file.ts';
 import { pauseActors, queuesOfActors } from './backup-queues.ts';
 import { describeStream, isDurable } from './inventory.ts';
-import { isNatsError, streamList, type Transfer, withProgress } from './saved-stream.ts';
+import { isNatsError, nameList, streamList, type Transfer, withProgress } from './saved-stream.ts';
 
 const TIMEOUT_MS = 30_000;
 const ATTEMPTS = 4;
@@ -23,27 +23,37 @@ const PARALLEL_REQUESTS = 16;
 const PAUSE_MS = 1_000;
 /** Before nats-server 2.15, a stream allows one snapshot at a time, and other members take their own backups. */
 const BUSY_ATTEMPTS = 300;
+/** Clients name temporary consumers with a NUID. They stay listed, by name only, while their server is down. */
+const GENERATED_NAME = /(^|_)[A-Za-z\d]{22}(_\d+)?$/;
 
-/** Warns of the streams that a backup cannot hold. */
-export async function streamsToSave(accounts: BackupAccounts, { warn }: Transfer): Promise<ListedStream[]> {
-  try {
-    const { streams, excluded } = await accounts.list();
-    const inMemory = streams.filter(({ config }) => config?.storage === 'memory');
-    const omitted = [
-      ...excluded,
-      ...inMemory.map(({ name }) => ({ name, because: 'they are stored in memory' })),
-    ];
-    for (const [because, group] of groupBy(omitted, (one) => one.because))
-      warn(`the backup lacks these streams, because ${because}: ${streamList(group)}`);
-    return streams.filter((stream) => !inMemory.includes(stream));
-  } catch (error) {
-    if (!isNatsError(error)) throw error;
-    warn(`the backup lacks all streams, because they could not be listed: ${error.message}`);
-    return [];
-  }
+export interface BackupReport extends Transfer {
+  /** Gets a sentence about each thing that the backup should hold, and cannot. It may throw. Default: `warn`. */
+  readonly onGap?: (gap: string) => void;
 }
 
-export interface StreamBackup extends Transfer {
+/** Reports the streams that a backup cannot hold. */
+export async function streamsToSave(
+  accounts: BackupAccounts,
+  { warn, onGap = warn }: BackupReport,
+): Promise<ListedStream[]> {
+  const listing = await accounts.list().catch((error: unknown) => {
+    if (!isNatsError(error)) throw error;
+    onGap(`the backup lacks all streams, because they could not be listed: ${error.message}`);
+    return { streams: [], excluded: [] };
+  });
+  const inMemory = listing.streams.filter(({ config }) => config?.storage === 'memory');
+  const omitted: ExcludedStream[] = [
+    ...listing.excluded,
+    ...inMemory.map(({ name }) => ({ name, because: 'they are stored in memory' })),
+  ];
+  for (const [because, group] of groupBy(omitted, (one) => one.because)) {
+    const report = group[0]!.isGap ? onGap : warn;
+    report(`the backup lacks these streams, because ${because}: ${streamList(group)}`);
+  }
+  return listing.streams.filter((stream) => !inMemory.includes(stream));
+}
+
+export interface StreamBackup extends BackupReport {
   readonly cluster: string;
   readonly accounts: BackupAccounts;
   readonly append: Append;
@@ -53,7 +63,7 @@ export interface StreamBackup extends Transfer {
 
 type Saved = Map<ListedStream, IndexedStream | undefined>;
 
-/** A stream that NATS does not deliver is omitted with a warning, so that it does not prevent a backup of the rest. */
+/** A stream that NATS does not deliver is a gap. Unless `onGap` throws, the rest is saved. */
 export async function saveStreams(
   backup: StreamBackup,
   streams: readonly ListedStream[],
@@ -99,7 +109,7 @@ async function saveQueuesAndRecords(
   queues: readonly ListedStream[],
   saved: Saved,
 ): Promise<Backup> {
-  const { commits, warn } = backup;
+  const { commits, warn, onGap = warn } = backup;
   const isPublishedTo = (queue: ListedStream) => commits.hasPublishers(queue);
   // Not retry(): it repeats only if an actor has begun to publish to another queue.
   for (;;) {
@@ -111,13 +121,13 @@ async function saveQueuesAndRecords(
     for (const queue of between) saved.set(queue, await saveStream(backup, queue));
     if (between.length < queues.length) await commits.catchUp();
     if (queues.filter(isPublishedTo).length > between.length) continue;
-    for (const warning of await pause.breaches()) warn(warning);
+    for (const breach of await pause.breaches()) onGap(breach);
     return records;
   }
 }
 
 async function saveStream(backup: StreamBackup, stream: ListedStream): Promise<IndexedStream | undefined> {
-  const { clock, signal, warn } = backup;
+  const { clock, signal, warn, onGap = warn } = backup;
   const isDeleted = (error: unknown) => isJetStreamError(error, JS_ERROR.streamNotFound);
   let failures = 0;
   const policy: RetryPolicy = {
@@ -134,22 +144,29 @@ async function saveStream(backup: StreamBackup, stream: ListedStream): Promise<I
       );
     },
   };
-  try {
-    backup.step?.update(`saving ${describeStream(stream)}`);
-    // One consumer that does not respond fails a snapshot, so the last attempt saves only their positions.
-    return await retry(policy, signal, () => snapshotOf(backup, stream, failures < ATTEMPTS - 1));
-  } catch (error) {
+  backup.step?.update(`saving ${describeStream(stream)}`);
+  // One consumer that does not respond fails a snapshot, so the last attempt saves only their positions.
+  const attempt = () => snapshotOf(backup, stream, failures < ATTEMPTS - 1);
+  const saved = await retry(policy, signal, attempt).catch((error: unknown) => {
     if (signal?.aborted || !isNatsError(error)) throw error;
-    if (!isDeleted(error)) warn(`the backup lacks ${describeStream(stream)}: ${error.message}`);
+    if (!isDeleted(error)) onGap(`the backup lacks ${describeStream(stream)}: ${error.message}`);
     return undefined;
+  });
+  if (!saved) return undefined;
+  const { missing, ...indexed } = saved;
+  if (missing.length > 0) {
+    const names = nameList(missing);
+    const report = missing.every((name) => GENERATED_NAME.test(name)) ? warn : onGap;
+    report(`the backup lacks these consumers of ${describeStream(stream)}, which did not respond: ${names}`);
   }
+  return indexed;
 }
 
 async function snapshotOf(
   backup: StreamBackup,
   stream: ListedStream,
   withConsumers: boolean,
-): Promise<IndexedStream> {
+): Promise<IndexedStream & { readonly missing: readonly string[] }> {
   const { account, name } = stream;
   const admin = await backup.accounts.admin(account);
   // Without a leader, this fails sooner than a snapshot.
@@ -164,12 +181,6 @@ async function snapshotOf(
     segment: await backup.append(withProgress(backup, 'saving', stream, chunks)),
   }));
   const { state: after } = await admin.info(name);
-  if (missing.length > 0) {
-    const names = streamList(missing.map((consumer) => ({ name: consumer })));
-    backup.warn(
-      `the backup lacks these consumers of ${describeStream(stream)}, which did not respond: ${names}`,
-    );
-  }
   return {
     account,
     name,
@@ -184,5 +195,6 @@ async function snapshotOf(
       ackFloor: (one.num_ack_pending === 0 ? one.delivered : one.ack_floor).stream_seq,
     })),
     hasConsumerState,
+    missing,
   };
 }

@@ -21,6 +21,7 @@ import { isServing } from '../nats-server/nats-server.ts';
 import { directoryFlag } from '../printed-command.ts';
 import { isAlive } from '../supervision/roles.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
+import { encryptDefaultBackups } from './backup-schedule.ts';
 import {
   type Checkpoint,
   checkpointOf,
@@ -208,6 +209,7 @@ async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
   const { directory } = store;
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await new ReplacedStores(dirname(directory)).encrypt(key);
+  await encryptDefaultBackups(dirname(directory), key);
   if (streamsOnDisk(directory).length === 0) return recordStoreKey(directory, key);
   const objects = await withMaintenanceServer(store, takeSnapshot);
   await changeStore(store, async (previous) => {

@@ -80,9 +80,13 @@ export const isNatsError = (error: unknown): error is Error =>
 
 const NAMES_SHOWN = 20;
 
+export function nameList(names: readonly string[]): string {
+  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
+  return shown.join(', ') + (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '');
+}
+
 export function streamList(streams: readonly { readonly name: string }[]): string {
-  const names = streams.slice(0, NAMES_SHOWN).map(({ name }) => JSON.stringify(name));
-  return names.join(', ') + (streams.length > NAMES_SHOWN ? ` and ${streams.length - NAMES_SHOWN} more` : '');
+  return nameList(streams.map(({ name }) => name));
 }
 
 /** For example, `2 streams with 30 messages and 1 consumer`. */

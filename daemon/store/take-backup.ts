@@ -1,9 +1,11 @@
 // Takes a backup of a running cluster: its records, and its streams unless they are left out.
 
 import { dirname } from 'node:path';
+import { targetOf } from '../../actors/cluster/jetstream/targets.ts';
 import { ImageStore } from '../../messaging/image-store.ts';
 import { imageStreamOf } from '../../messaging/subjects.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
+import type { JetStreamObject } from '../../schemas/jetstream/kinds.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state/state-directory.ts';
@@ -12,14 +14,15 @@ import { BackupCommits } from './backup-commits.ts';
 import { type Backup, type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
 import type { BackupKeys } from './backup-keys.ts';
 import { leavingRoom } from './backup-room.ts';
-import { saveStreams, streamsToSave } from './backup-streams.ts';
+import { type BackupReport, saveStreams, streamsToSave } from './backup-streams.ts';
 import { usableCheckpoint } from './checkpoint.ts';
 import { withConnection } from './maintenance.ts';
-import { streamList, type Transfer } from './saved-stream.ts';
-import { takeSnapshot } from './snapshot.ts';
+import { savedObjects } from './saved-objects.ts';
+import { nameList, streamList } from './saved-stream.ts';
+import { type Snapshot, takeSnapshot } from './snapshot.ts';
 import { takeVerifiedSnapshot } from './verified-snapshot.ts';
 
-export interface BackupOptions extends Transfer {
+export interface BackupOptions extends BackupReport {
   readonly cluster: string;
   readonly servers: Pick<NatsServer, 'url' | 'credentials'>;
   readonly withStreams: boolean;
@@ -36,9 +39,19 @@ export interface BackupOptions extends Transfer {
   readonly onReplaced?: () => void;
 }
 
-/** Errors: those of {@link takeVerifiedSnapshot} and {@link writeBackup}. */
+/** The file records what it lacks. Errors: those of `onGap`, {@link takeVerifiedSnapshot} and {@link writeBackup}. */
 export async function takeBackup(path: string, options: BackupOptions): Promise<FramedContents> {
   const { cluster, servers, withStreams, keys, encryptionKey, warn, onReplaced, expiry } = options;
+  const omissions: string[] = [];
+  const gaps: string[] = [];
+  const onOmission = (omission: string) => {
+    omissions.push(omission);
+    warn(omission);
+  };
+  const onGap = (gap: string) => {
+    gaps.push(gap);
+    (options.onGap ?? warn)(gap);
+  };
   const { creds } = servers.credentials;
   const store = creds && serverPaths(dirname(creds)).store;
   const takeRecords = async () => {
@@ -52,13 +65,20 @@ export async function takeBackup(path: string, options: BackupOptions): Promise<
       },
     );
     for (const warning of warnings) warn(warning);
-    return { ...snapshot, keys, images, embedded: options.embedded, expiry };
+    const denied = withStreams ? declaredStreams(snapshot).filter((name) => accounts.denied.has(name)) : [];
+    if (denied.length > 0)
+      onGap(
+        `the backup lacks these declared streams, which this NATS user may not read: ${nameList(denied)}`,
+      );
+    // The lists still grow while the streams are saved, and the records are written after those.
+    return { ...snapshot, keys, images, embedded: options.embedded, omissions, gaps, expiry };
   };
   await using accounts = new BackupAccounts(options, servers, options.signer);
   // This fails at once if no server responds.
   await accounts.admin('Cluster');
   const images = await importedImages(accounts, options).catch(() => undefined);
-  const listed = await streamsToSave(accounts, withStreams ? options : { ...options, warn: () => {} });
+  const report = withStreams ? { warn: onOmission, onGap } : { warn: () => {}, onGap: () => {} };
+  const listed = await streamsToSave(accounts, { ...options, ...report });
   const streams = options.selectStreams?.(listed) ?? listed;
   if (withStreams && streams.length > 0)
     return await withConnection(options, servers, async (access) => {
@@ -68,17 +88,23 @@ export async function takeBackup(path: string, options: BackupOptions): Promise<
         encryptionKey,
         (unlimited) => {
           const append = leavingRoom(unlimited, dirname(path), store);
-          return saveStreams({ ...options, accounts, append, commits, takeRecords }, streams);
+          return saveStreams({ ...options, accounts, append, commits, takeRecords, onGap }, streams);
         },
         onReplaced,
         expiry,
       );
     });
   if (streams.length > 0)
-    warn(`the backup holds only objects, and lacks these streams: ${streamList(streams)}`);
+    onOmission(`the backup holds only objects, and lacks these streams: ${streamList(streams)}`);
   const backup = await takeRecords();
   await writeBackup(path, backup, encryptionKey, onReplaced);
   return { backup, streams: [] };
+}
+
+function declaredStreams(snapshot: Snapshot): string[] {
+  return ['natsstreams', 'natsbuckets']
+    .flatMap((plural) => savedObjects<JetStreamObject>(snapshot, plural))
+    .map((object) => targetOf(object).stream);
 }
 
 /** A restore only gives advice from these names, so a backup does not depend on them. */

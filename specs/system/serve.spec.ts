@@ -172,7 +172,10 @@ test('replicas and commands work with only the documented permissions', async ()
   expect(await command('describe counter c0')).toMatch(/N: +3\n/);
   expect(await command('why counter/c0')).toBe('Counter default/c0 has no problem.\n');
   expect((await command('history counter/c0')).match(/ADDED|MODIFIED/g)).toHaveLength(3);
-  expect(await command(`backup ${server.directory}/backup`, 'cluster')).toMatch(/^saved \d+ records/);
+  // This user may not list the streams.
+  const backup = `backup ${server.directory}/backup`;
+  expect(await command(backup, 'cluster')).toMatch(/^exit 1: .*lacks all streams.*STREAM\.NAMES/s);
+  expect(await command(`${backup} --no-streams`, 'cluster')).toMatch(/^saved \d+ records/);
   await using empty = await userNats(JETSTREAM);
   const { stdout } = await troupe(['--server', empty.url, 'restore', `${server.directory}/backup`]);
   expect(stdout).toContain("start your application's replicas");

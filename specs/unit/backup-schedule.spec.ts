@@ -4,15 +4,21 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { backupChecks } from '../../cli/doctor/backup-check.ts';
+import { unsavedClaims } from '../../cli/doctor/recovery-checks.ts';
 import { parseBackupFlags } from '../../cli/up/backup-flags.ts';
+import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state/state-directory.ts';
+import { readBackup, readExpiry, writeBackup } from '../../daemon/store/backup-file.ts';
 import {
   backUpInChildProcess,
   backupSeries,
+  encryptDefaultBackups,
+  INCOMPLETE,
   latestBackup,
   runBackupSchedule,
 } from '../../daemon/store/backup-schedule.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
+import { clusterKey } from '../../daemon/store/object-stream.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import type { BackupExpiry } from '../../schemas/backup-expiry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -150,6 +156,7 @@ async function warningsOf(list: () => Promise<unknown>): Promise<string[]> {
     commits,
     clock: { now: () => 0 },
     warn: (line: string) => warnings.push(line),
+    onGap: (gap: string) => warnings.push(INCOMPLETE + gap),
     takeRecords: () => ({}),
   } as never;
   await saveStreams(backup, await streamsToSave(accounts, backup));
@@ -231,6 +238,80 @@ test.each([
 ])('with streams: %s, doctor warns of the contents: %s', async (streams, warns) => {
   writePlan(paths, { ...plan, backups: { ...plan.backups!, streams } });
   expect(JSON.stringify(await backupChecks(paths.directory, START)).includes('--backup-streams')).toBe(warns);
+});
+
+describe('the default schedule', () => {
+  const unscheduled = { ...plan, backups: undefined, privateServer: true };
+  const folder = () => join(paths.directory, 'default-backups');
+
+  test('saves only the objects every 12 hours, and keeps 7 files', async () => {
+    const series = backupSeries(paths, unscheduled)!;
+    expect(series).toMatchObject({ keys: false, streams: false });
+    expect(await run(0, 24 * 60, { series })).toEqual([1, 721]);
+    for (let day = 1; day < 10; day += 1) await run(day * 24 * 60, day * 24 * 60 + 1, { series });
+    expect(fs.readdirSync(folder())).toHaveLength(7);
+  });
+
+  test.each([{ flags: { backupInterval: '0' } }, { privateServer: false }, { embedded: true }])(
+    'does not apply with %j',
+    (settings) => {
+      expect(backupSeries(paths, { ...unscheduled, ...settings } as ClusterPlan)).toBeUndefined();
+    },
+  );
+
+  test('doctor names its files once the user has chosen another schedule', async () => {
+    await run(0, 1, { series: backupSeries(paths, unscheduled)! });
+    writePlan(paths, plan);
+    expect(JSON.stringify(await backupChecks(paths.directory, START))).toContain(`rm -r ${folder()}`);
+  });
+
+  test('leaves no plain file when the store is encrypted, and follows a change of the key', async () => {
+    const [first, second] = ['a', 'b'].map((name) => {
+      fs.writeFileSync(join(paths.directory, name), name.repeat(32), { mode: 0o600 });
+      return readKeyFile(join(paths.directory, name));
+    });
+    const file = join(folder(), nameAt(1));
+    const records = [{ key: clusterKey('dev'), revision: 1, value: Buffer.from('{}') }];
+    const expiry = { writer: 'default', expiresAt: START };
+    fs.mkdirSync(folder());
+    for (const path of [file, `${file}.7.new`])
+      await writeBackup(path, { cluster: 'dev', revision: 1, records, expiry });
+    await encryptDefaultBackups(paths.directory, first!);
+    expect(fs.readdirSync(folder())).toEqual([nameAt(1)]);
+    await expect(readBackup(file)).rejects.toThrow('it is encrypted');
+    await encryptDefaultBackups(paths.directory, second!, first);
+    expect([(await readBackup(file, second)).records, await readExpiry(file)]).toEqual([records, expiry]);
+  });
+});
+
+test('a bound claim is in no backup unless a snapshot of it is ready', () => {
+  const record = (plural: string, name: string, year: number, rest: object, metadata = {}) => {
+    const object = {
+      metadata: { name, namespace: 'a', creationTimestamp: `${year}-01-01T00:00:00Z`, ...metadata },
+      ...rest,
+    };
+    return {
+      key: `${plural}.a.${name}`,
+      revision: 1,
+      value: Buffer.from(JSON.stringify({ object, actor: {} })),
+    };
+  };
+  const claim = (name: string, phase = 'Bound', metadata = {}) =>
+    record('persistentvolumeclaims', name, 2030, { status: { phase } }, metadata);
+  const snapshot = (name: string, year: number, readyToUse: boolean) =>
+    record('volumesnapshots', name, year, {
+      spec: { source: { persistentVolumeClaimName: name } },
+      status: { readyToUse },
+    });
+  const records = [
+    ...['saved', 'bare', 'failed', 'recreated'].map((name) => claim(name)),
+    claim('pending', 'Pending'),
+    claim('ephemeral', 'Bound', { ownerReferences: [{ kind: 'Pod' }] }),
+    snapshot('saved', 2031, true),
+    snapshot('failed', 2031, false),
+    snapshot('recreated', 2029, true),
+  ];
+  expect(unsavedClaims({ records })).toMatch(/snapshot: "a\/bare", "a\/failed", "a\/recreated"$/);
 });
 
 test('an interval of 0 turns remembered backups off', () => {

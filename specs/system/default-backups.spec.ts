@@ -1,0 +1,78 @@
+// What a cluster without backup flags saves, what it says about the rest, and a backup that cannot save a stream.
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { natsObject, stateOf } from '../support/jetstream-objects.ts';
+import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+
+const root = fs.mkdtempSync('/tmp/troupe-default-backups-');
+const key = join(root, 'key');
+let cluster: RealCluster;
+
+beforeAll(async () => {
+  fs.writeFileSync(key, 'k'.repeat(32), { mode: 0o600 });
+  cluster = await startRealCluster({ runtime: 'simulated', flags: ['--encryption-key-file', key] });
+  await cluster.client.create(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
+  await until(
+    'the stream is ready',
+    async () => stateOf(await cluster.client.get('natsstreams', 'orders')) === 'Ready' || undefined,
+  );
+}, 200_000);
+
+afterAll(async () => {
+  const left = await cluster?.remove();
+  fs.rmSync(root, { recursive: true, force: true });
+  expect(left).toEqual([]);
+}, 200_000);
+
+const run = (...args: string[]) => troupe([...args, '--directory', cluster.directory]);
+
+test('a backup that lacks a stream leaves the earlier file, and is not valid if it is forced', async () => {
+  const [file, context, creds] = ['dev.backup', 'context.json', 'copy.creds'].map((name) =>
+    join(root, name),
+  ) as [string, string, string];
+  expect(await run('backup', file)).toMatchObject({ code: 0 });
+  const good = fs.readFileSync(file);
+  // Credentials that are not beside the cluster's keys cannot read the application account's streams.
+  const own = JSON.parse(fs.readFileSync(statePaths(cluster.directory).context, 'utf8'));
+  fs.copyFileSync(own.creds, creds);
+  fs.writeFileSync(context, JSON.stringify({ ...own, creds }), { mode: 0o600 });
+  const remote = (...flags: string[]) => troupe(['backup', file, '--context-file', context, ...flags]);
+
+  expect(await remote()).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/was not written: .*"orders"/),
+  });
+  expect(fs.readFileSync(file)).toEqual(good);
+  expect(await run('backup', 'verify', file)).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('is valid'),
+  });
+
+  const gap = expect.stringMatching(/^incomplete: .*"orders"/m);
+  for (const flags of [['--allow-incomplete'], ['--expiry', '{"writer":"a","expiresAt":1}']]) {
+    expect(await remote(...flags)).toMatchObject({ code: 0, stderr: gap });
+    const verified = await run('backup', 'verify', file);
+    expect(verified).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('is incomplete'),
+      stderr: gap,
+    });
+  }
+}, 200_000);
+
+test('the objects are saved with the key of the store, and doctor names the stream that is not', async () => {
+  const folder = join(cluster.directory, 'default-backups');
+  const find = () =>
+    (fs.existsSync(folder) ? fs.readdirSync(folder) : []).find((name) => name.endsWith('.backup'));
+  const file = join(folder, await until('a backup exists', find, 150_000));
+  expect((await troupe(['backup', 'verify', file, '--directory', root])).stderr).toContain('it is encrypted');
+  expect(await run('backup', 'verify', file)).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('holds only objects, and lacks these streams: "orders"'),
+  });
+  expect(readPlan(statePaths(cluster.directory))!.backups).toBeUndefined();
+  const { stdout } = await run('doctor', '--cluster', 'spec');
+  expect(stdout).toMatch(new RegExp(`^ok +backups .*the latest is ${file}`, 'm'));
+  expect(stdout).toMatch(/^WARNING +stream backups .*in no scheduled backup: "orders"/m);
+}, 200_000);
