@@ -25,7 +25,7 @@ export function problemText(change: FieldChange, { handlers }: Pick<DurableDefin
   const field = isRetyped ? change.field : change.added[0]!;
   const problem = isRetyped
     ? `the field ${listed([field])} has changed its type from ${change.from} to ${change.to}`
-    : `the field ${listed(change.removed)} is gone and ${listed(change.added)} is new`;
+    : `it has ${listed(change.added)} in place of ${listed(change.removed)}`;
   const [up, down] = (handlers ? onState : onRecord)(change, field.owner);
   const entry = handlers ? `upgradeState({ up: ${up}, down: ${down} })` : `{ up: ${up}, down: ${down} }`;
   const remedy = `${problem}; append to \`upgrades\` an entry such as \`${entry}\``;

@@ -148,7 +148,7 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await apply();
     const upgrades = [renameStates({ up: { a: 'b' }, down: { b: 'a' } })];
     await expect(deploy({ sum: { cents: 0 }, tags: new Set() }, upgrades)).rejects.toThrow(
-      /cents" is gone and "(child\/)?sum" is new.*\n.*tags" has changed its type from array to Set/,
+      /sum" in place of "(child\/)?cents".*\n.*tags" has changed its type from array to Set/,
     );
   });
 
