@@ -35,7 +35,7 @@ export interface ProcessGroup extends AsyncDisposable {
   connect(name: string): Promise<World & { close(): Promise<void> }>;
 }
 
-/** An environment with the nats-server that the setup installs, since Debian 12's cannot sync every write. */
+/** An environment with the nats-server that the setup installs, since Debian 12's has no sync_interval. */
 export function withNewerServer(): NodeJS.ProcessEnv {
   const server = join(import.meta.dirname, '../../node_modules/.cache/nats-server');
   return { NATS_SERVER: existsSync(server) ? server : undefined, ...process.env };

@@ -7,7 +7,7 @@ import type { Clock, Trace } from '../messaging/ports.ts';
 import { poll } from '../messaging/retry.ts';
 import { systemClock } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { type NatsServer, serverPaths, startNatsServer, syncsByDefault } from './nats-server/index.ts';
+import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
 import { isServing } from './nats-server/nats-server.ts';
 import {
   checkSameServerPath,
@@ -55,9 +55,8 @@ export async function openEmbeddedStore(options: StoreOptions): Promise<Embedded
     checkSameServerPath(directory);
     if (!unlockServer && !isServing(directory)) throw inUseError(directory);
     lock = await lockDirectory(directory);
-    const syncAlways = await syncsByDefault(directory);
     forgetAccessOfOriginal(directory);
-    const server = await startNatsServer({ directory, name: `troupe-${cluster}`, syncAlways, clock });
+    const server = await startNatsServer({ directory, name: `troupe-${cluster}`, clock });
     const closing = new AbortController();
     let supervising: Promise<void> | undefined;
     return {

@@ -1,10 +1,14 @@
 // Starts a cluster on this computer: writes the plan, spawns a background supervisor, and waits until the node is
 // Ready. A failed start is rolled back.
 
+import { supports } from '../messaging/nats/features.ts';
 import { durabilityLine } from '../messaging/nats/index.ts';
+import { prepareDirectory } from '../messaging/nats-server/configuration.ts';
+import { setSyncAttribute } from '../messaging/nats-server/sync-attribute.ts';
 import type { Clock, Durability } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
+import { TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
@@ -12,7 +16,7 @@ import { type Context, loadContext, saveContext } from './context.ts';
 import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { isReplicated, ownEntry, readMembership, removedError } from './members/list.ts';
 import { recoverStoreChange } from './members/store-change.ts';
-import { canSyncAlways, checkCanServeLeafNodes } from './nats-server/index.ts';
+import { checkCanServeLeafNodes, installedVersion, serverPaths } from './nats-server/index.ts';
 import { computerName } from './node/computer-name.ts';
 import { directoryFlag } from './printed-command.ts';
 import { waitUntilClusterReady } from './ready.ts';
@@ -28,10 +32,12 @@ import {
   createStateDirectory,
   nodeResourceNames,
   type PlanSettings,
+  privateServerSyncs,
   readPlan,
   type StateDirectory,
   statePaths,
   usesExternalServer,
+  wantsSync,
   writePlan,
 } from './state/state-directory.ts';
 import { checkNamesAreFree } from './state/state-files.ts';
@@ -50,8 +56,6 @@ export interface UpOptions {
   readonly external?: Pick<Context, 'server' | 'user' | 'pass' | 'system'>;
   /** The keys of a cluster whose NATS servers run on separate computers. */
   readonly keys?: ClusterKeyDirectory;
-  /** Default: as at the previous start. A new cluster syncs each write if nats-server can. */
-  readonly syncAlways?: boolean;
   /** Installs a systemd unit. Once it is installed, every start uses it. */
   readonly systemd?: boolean;
   readonly settings?: Partial<PlanSettings>;
@@ -89,8 +93,12 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
     return waitUntilUp(options, previous, supervisor, true);
   }
   const paths = statePaths(options.directory);
-  const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
-  const plan = buildClusterPlan({ ...options, syncAlways }, previous);
+  const built = buildClusterPlan(options, previous);
+  // A missing server is reported when it is started.
+  const version = built.privateServer ? await installedVersion(process.env) : undefined;
+  const hasSyncSetting = version === undefined || supports(version, 'syncAlways');
+  // COMPAT(0.11.0): it refuses to start nats-server 2.9 if this field is true.
+  const plan = { ...built, syncAlways: wantsSync(built) && hasSyncSetting };
   checkPlan(paths, plan, previous);
   checkLocation(paths, previous);
   if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
@@ -109,6 +117,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   try {
     writePlan(paths, plan);
     await applyStoreFlags(options, plan);
+    if (wantsSync(plan) && !hasSyncSetting) await checkCanSync(paths);
     if (options.keys) await importClusterKeys(options.keys, paths);
     if (external) await saveContext(paths.context, { ...external, cluster: plan.cluster });
     removeStaleKubeconfig(paths);
@@ -120,6 +129,16 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
     );
     throw error;
   }
+}
+
+/** The supervisor would find this out too, but only log it. Errors: `SETUP`. */
+async function checkCanSync({ nats }: StateDirectory): Promise<void> {
+  prepareDirectory(serverPaths(nats));
+  await setSyncAttribute(serverPaths(nats).store).catch((cause: Error) => {
+    throw new TroupeError('SETUP', `${cause.message}. To accept such a loss, pass --no-sync-always`, {
+      cause,
+    });
+  });
 }
 
 /** Resolves to its pid. */
@@ -227,7 +246,6 @@ export function buildClusterPlan(options: PlanOptions, previous: ClusterPlan | u
     node: options.node ?? previous?.node ?? computerName(),
     privateServer: !external && !servers && !(previous && usesExternalServer(previous)),
     servers,
-    syncAlways: options.syncAlways ?? false,
     // A simulated node uses neither name, and stores no ID from which to derive them again.
     ...(previous?.runtime === 'simulated' && options.settings?.runtime === 'simulated'
       ? { bridge: previous.bridge, cgroupRoot: previous.cgroupRoot }
@@ -245,7 +263,7 @@ async function durabilityOf(
   plan: ClusterPlan,
   { clock, signal }: UpOptions,
 ): Promise<Durability> {
-  const syncAlways = plan.privateServer ? plan.syncAlways : undefined;
+  const syncAlways = privateServerSyncs(paths, plan);
   const { world, nats } = await connectWithContext({
     contextFile: paths.context,
     name: 'troupe up',

@@ -34,6 +34,6 @@ export async function openTransport(
   if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
   const { directory, cluster = 'dev' } = options;
   const { url, credentials, takeOver, close } = await openEmbeddedStore({ ...ports, directory, cluster });
-  const target = { servers: url, ...credentials };
+  const target = { servers: url, ...credentials, syncAlways: true };
   return { connect: (name) => connectNats({ ...target, ...ports, name }), takeOver, close };
 }

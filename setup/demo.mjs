@@ -16,7 +16,9 @@ export async function runDemo(root, args) {
     const packages = args.includes('--docker') ? undefined : tryPackages(root);
     const results = await Promise.allSettled([packages, build(root)]);
     for (const { status, reason } of results) if (status === 'rejected') throw reason;
-    return await runLast(process.execPath, [join(root, 'dist/bin/main.js'), 'demo', ...args]);
+    // The compiled command then gets the current nats-server. Debian's serves if that fails.
+    const env = results[0].value ? { TROUPE_DEMO_INSTALLS: '1' } : {};
+    return await runLast(process.execPath, [join(root, 'dist/bin/main.js'), 'demo', ...args], { env });
   } finally {
     returnFiles(root);
   }
@@ -27,11 +29,15 @@ async function build(root) {
   if (!(await ensureDemoBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
 }
 
-/** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */
+/**
+ * Resolves to true if this machine could run containers. The demo falls back to a simulated cluster, so packages that
+ * cannot be installed do not stop it.
+ */
 async function tryPackages(root) {
-  if (process.platform !== 'linux' || process.getuid() !== 0) return;
+  if (process.platform !== 'linux' || process.getuid() !== 0) return false;
   const read = (path) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
-  if (!canRunContainers({ status: read('/proc/self/status'), mounts: read('/proc/self/mounts') })) return;
+  if (!canRunContainers({ status: read('/proc/self/status'), mounts: read('/proc/self/mounts') }))
+    return false;
   const missing = await packagesToInstall(join(root, 'setup'));
   try {
     await installPackages(missing.filter(({ demo }) => demo));
@@ -39,6 +45,7 @@ async function tryPackages(root) {
     if (!(error instanceof SetupProblem)) throw error;
     print(error.message);
   }
+  return true;
 }
 
 /** After `sudo npm run demo` in a user's own clone, that user's `npm test` must be able to replace these folders. */

@@ -82,6 +82,8 @@ module.exports = class WorkerEnvironment {
     delete env.NODE_EXTRA_CA_CERTS;
     // Specs start servers in other directories.
     if (env.NATS_SERVER) env.NATS_SERVER = resolve(env.NATS_SERVER);
+    // No spec downloads nats-server from its makers. fetch refuses this port without connecting.
+    env.TROUPE_NATS_RELEASES = 'http://127.0.0.1:1';
     if (CPU_BOUND.test(this.#path)) this.#stopSteadyTime = startSteadyTime();
   }
 

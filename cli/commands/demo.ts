@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { CommandDefinition } from '../command.ts';
 import { serveDemoDashboard, serveImages } from '../demo/background.ts';
 import { demo } from '../demo/demo.ts';
+import { releaseTarget, saveRelease } from '../doctor/server-release.ts';
 import { Progress } from '../up/progress.ts';
 import { guardCleanup } from '../up/signals.ts';
 import { commandName } from '../up/summary.ts';
@@ -43,7 +44,12 @@ export const command: CommandDefinition<DemoFlags> = {
       if (flags.docker) await (await import('../demo/docker.ts')).dockerDemo(options, io.env);
       else if (flags.inContainer && flags.directory)
         await (await import('../demo/real.ts')).containerDemo(flags.directory, options);
-      else return await demo(options);
+      else {
+        // "npm run demo" sets the variable where it installs programs.
+        const target = io.env.TROUPE_DEMO_INSTALLS && (await releaseTarget(io.env, process.getuid?.()));
+        if (target) await saveRelease(target, io);
+        return await demo(options);
+      }
       return 0;
     } finally {
       interrupt.release();

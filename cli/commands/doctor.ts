@@ -26,10 +26,7 @@ export const command: CommandDefinition<DoctorFlags> = {
   declare: (on: Command) =>
     on
       .option('-o, --output <format>', 'output format: json')
-      .option(
-        '--fix',
-        'first install missing programs with apt-get; without root, only nats-server, in your cache',
-      )
+      .option('--fix', 'first get the current nats-server, and as root install missing programs with apt-get')
       .option('-y, --yes', 'with --fix: do not ask for confirmation on a terminal')
       .option(
         '--directory <path>',

@@ -9,7 +9,7 @@ import { collectStreamBuffers, limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
 import { joinedName } from '../../daemon/join/join.ts';
 import { computerName } from '../../daemon/node/computer-name.ts';
-import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { privateServerSyncs, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { answerWatchdog } from '../../daemon/supervision/watchdog.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -58,7 +58,7 @@ export const command: CommandDefinition<HostFlags> = {
       `${computerName()}-host`;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
-    const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
+    const syncAlways = flags.directory ? privateServerSyncs(statePaths(flags.directory), plan) : undefined;
     const replicas = parseReplicasFlag(flags.replicas, 'host');
     const liveness = parseLivenessFlags(flags, 'host') ?? plan?.liveness;
     const services = parseServiceRangeFlags(flags, 'host') ?? plan?.services;

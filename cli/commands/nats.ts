@@ -6,13 +6,7 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
-import {
-  canSyncAlways,
-  generateServerFiles,
-  hostPort,
-  installedVersion,
-  renewServers,
-} from '../../daemon/nats-server/index.ts';
+import { generateServerFiles, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
 import { readKeyDirectory, saveKeyContext } from '../../daemon/signing/keys.ts';
 import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -52,10 +46,7 @@ export const command: CommandDefinition<NatsFlags> = {
         "path of the server's directory on each machine",
         '/var/lib/troupe-nats',
       )
-      .option(
-        '--sync-always',
-        'create: sync every write before acknowledging it (default, unless the local nats-server is 2.9)',
-      )
+      .option('--sync-always', 'create: sync every write before acknowledging it (default)')
       .option('--no-sync-always', 'create: sync every two minutes instead'),
   run: async (session, [action, ...hosts], flags) => {
     const perform = actionNamed(action!);
@@ -105,8 +96,7 @@ const create: Action = async ({ io, clock, globals }, hosts, flags) => {
     port,
     routePort,
     installDirectory,
-    syncAlways: flags.syncAlways ?? (await canSyncAlways(io.env)),
-    version: await installedVersion(io.env),
+    syncAlways: flags.syncAlways ?? true,
     now: clock.now(),
   });
   await saveKeyContext({ directory: keys, cluster, servers: { url: urls.join(','), ca } });

@@ -14,7 +14,6 @@ import {
 } from '../../daemon/context.ts';
 import type { JoinToken } from '../../daemon/join/token-text.ts';
 import { parseLeafnodePort, parseListenFlag } from '../../daemon/listen.ts';
-import { canSyncAlways } from '../../daemon/nats-server/index.ts';
 import { directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/signing/keys.ts';
@@ -121,10 +120,8 @@ function declare(on: Command): void {
     )
     .option('--token-file <path>', 'with --join: file with the token, or - for standard input')
     .option('--nats-keys <path>', 'use the servers and keys from "troupe nats create"')
-    .option(
-      '--sync-always',
-      'sync every write before acknowledging it (default for new clusters on nats-server 2.10+)',
-    )
+    .option('--sync-always', 'sync every write before acknowledging it (default)')
+    .option('--no-sync-always', 'sync every two minutes instead, so a power cut can lose writes')
     .option('--wait <duration>', 'maximum time to wait for readiness', '60s')
     .addOption(on.createOption('--supervise').hideHelp());
   declareSavedFlags(on);
@@ -286,8 +283,6 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   const { node, systemd } = flags;
-  const syncAlways =
-    flags.syncAlways ?? (flags.forget?.includes('syncAlways') ? await canSyncAlways() : undefined);
   const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
   if (flags.apiOnly && (flags.runtime || flags.criSocket || listen || keys || external))
     throw new UsageError(
@@ -306,7 +301,7 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
     flags: given.saved,
   };
   await checkRuntime(settings);
-  const options = { directory, cluster, node, external, keys, syncAlways, systemd, settings, store: flags };
+  const options = { directory, cluster, node, external, keys, systemd, settings, store: flags };
   return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
 }
 

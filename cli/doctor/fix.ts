@@ -1,14 +1,15 @@
-// `troupe doctor --fix`: installs the missing packages with apt-get, after printing every command that it will run.
-// A user without root can run only simulated nodes, and gets only nats-server.
+// `troupe doctor --fix`: gets the current nats-server, and installs the missing packages with apt-get, after printing
+// every command that it will run. A user without root can run only simulated nodes, and gets only nats-server.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { ComputerProbe } from '../../daemon/checks/check.ts';
 import { isDebianFamily, isInstalled, missingPackages } from '../../daemon/checks/package-checks.ts';
-import { cachedServerPath, findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
-import { installAdvice } from '../../messaging/nats-server/install-advice.ts';
+import { findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
+import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Io } from '../io.ts';
-import { downloadServer } from './download-server.ts';
+import { unpackServerPackage } from './server-package.ts';
+import { releasesUrl, releaseTarget, saveRelease } from './server-release.ts';
 
 const COMMAND_TIMEOUT_MS = 30 * 60_000;
 const APT_GET = ['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-o', 'DPkg::Lock::Timeout=120'];
@@ -26,11 +27,18 @@ export interface FixOptions {
 
 /** Writes to standard error. Resolves to false if it was declined or a required package failed. Errors: `SETUP`. */
 export async function installMissingPackages(options: FixOptions): Promise<boolean> {
-  const { probe, io, uid, yes } = options;
+  const { probe, io, uid } = options;
   const log = (line: string) => io.stderr.write(`${line}\n`);
+  const target = await releaseTarget(io.env, uid);
+  if (target) {
+    log(`This downloads nats-server to ${target} from ${releasesUrl(io.env)},`);
+    log("and uses the distribution's if that fails.");
+    if (!(await isAccepted(options, 'Continue?'))) return false;
+    await saveRelease(target, io);
+  }
   const hasServer = (await installedVersion(io.env)) !== undefined;
   if (uid !== 0) {
-    if (!hasServer) return cacheServer(options);
+    if (!hasServer) await cachePackage(options, target);
     log('no program is missing for simulated nodes; those for real containers need root');
     return true;
   }
@@ -65,37 +73,29 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   }
   log('These commands install the missing programs:');
   for (const command of groups.flat()) log(`  ${command.join(' ')}`);
-  if (!yes && isInteractive(io) && !(await confirm(io, 'Run them?'))) {
-    log('nothing was changed');
-    return false;
-  }
+  if (!(await isAccepted(options, 'Run them?'))) return false;
   const results: boolean[] = [];
   for (const group of groups) results.push(!io.signal.aborted && (await runUntilFailure(group, options)));
   // One broken package source fails the update, but not the installation.
   return results.slice(1).every((succeeded, index) => succeeded || packages[index]!.optional);
 }
 
-async function cacheServer({ probe, io, yes }: FixOptions): Promise<boolean> {
-  const target = cachedServerPath(io.env);
-  // The cache is searched last, so a download would not replace this program.
-  const broken = io.env.NATS_SERVER || orElse(target, () => findServer(io.env));
-  if (broken !== target) {
+async function isAccepted({ io, yes }: FixOptions, question: string): Promise<boolean> {
+  if (yes || !isInteractive(io) || (await confirm(io, question))) return true;
+  io.stderr.write('cancelled\n');
+  return false;
+}
+
+async function cachePackage({ probe, io }: FixOptions, target: string | undefined): Promise<void> {
+  if (!target) {
+    const broken = io.env.NATS_SERVER || orElse('', () => findServer(io.env));
+    if (!broken) throw new TroupeError('SETUP', 'there is no cache directory: set HOME or XDG_CACHE_HOME');
     const fix = io.env.NATS_SERVER ? 'correct or unset NATS_SERVER' : 'replace or remove it';
     throw new TroupeError('SETUP', `${broken} is not a working nats-server: ${fix}`);
   }
   if (!(await isDebianFamily(probe)))
-    throw new TroupeError(
-      'SETUP',
-      `--fix supports only Debian and Ubuntu. To get nats-server, ${installAdvice()}`,
-    );
-  if (!target) throw new TroupeError('SETUP', 'there is no cache directory: set HOME or XDG_CACHE_HOME');
-  io.stderr.write(`This downloads nats-server from this machine's apt sources to ${target}.\n`);
-  if (!yes && isInteractive(io) && !(await confirm(io, 'Continue?'))) {
-    io.stderr.write('nothing was changed\n');
-    return false;
-  }
-  io.stderr.write(`saved nats-server ${await downloadServer(target, io)}\n`);
-  return true;
+    throw new TroupeError('SETUP', `cannot get nats-server: install it as a package, or ${DOWNLOAD}`);
+  io.stderr.write(`saved nats-server ${await unpackServerPackage(target, io)} as ${target}\n`);
 }
 
 async function runUntilFailure(

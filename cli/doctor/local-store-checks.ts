@@ -1,9 +1,8 @@
 // The checks for a local store. It needs neither root nor the programs that run containers.
-import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, missing, ok } from '../../daemon/checks/check.ts';
 import { diskCheck } from '../../daemon/checks/disk-checks.ts';
 import { nodeCheck } from '../../daemon/checks/process-checks.ts';
 import { connectNats, durabilityLine } from '../../messaging/nats/index.ts';
-import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { openLocalStore } from '../../messaging/nats-server/local-store.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
@@ -25,7 +24,7 @@ export async function localStoreChecks(probe: ComputerProbe, input: Input): Prom
 
 async function serverChecks({ directory, cluster, env, clock }: Input): Promise<Check[]> {
   const ports = { clock, random: systemRandom(), trace: silentTrace };
-  const { url, credentials, syncAlways, close } = await openLocalStore({
+  const { url, credentials, close } = await openLocalStore({
     ...ports,
     directory,
     environment: env,
@@ -35,19 +34,16 @@ async function serverChecks({ directory, cluster, env, clock }: Input): Promise<
     ...ports,
     ...credentials,
     servers: url,
-    syncAlways,
+    syncAlways: true,
     name: 'troupe doctor',
   });
   await using _connection = { [Symbol.asyncDispose]: nats.close };
   // The other buckets are in memory, and exist only after a replica has started.
   const { objects } = bucketsOf(cluster);
   const durability = await nats.store.durability([objects]);
-  const found = durabilityLine(durability);
   return [
     ok('server', `reached at ${url}`),
-    syncAlways
-      ? ok('durability', found)
-      : warning('durability', found, `use nats-server 2.10 or later: ${DOWNLOAD}`),
+    ok('durability', durabilityLine(durability)),
     ...(durability.buckets.length > 0
       ? await retentionChecks(await nats.store.bucket(objects), cluster)
       : []),

@@ -5,11 +5,12 @@ import { type Check, type ComputerProbe, missing, ok, warning } from '../../daem
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
-import { readPlan, statePaths } from '../../daemon/state/state-directory.ts';
+import { privateServerSyncs, readPlan, statePaths } from '../../daemon/state/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { isFailoverError } from '../../messaging/nats/failover.ts';
+import { supports } from '../../messaging/nats/features.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
-import { DOWNLOAD, installAdvice } from '../../messaging/nats-server/install-advice.ts';
+import { INSTALL_ADVICE } from '../../messaging/nats-server/install-advice.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -58,23 +59,23 @@ export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promis
 
 async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
   if (!env.NATS_SERVER && !orElse('', () => findServer(env)))
-    return missing('nats-server', 'not found; it is the message bus and store', installAdvice());
+    return missing('nats-server', 'not found; it is the message bus and store', INSTALL_ADVICE);
   try {
     const program = findServer(env);
     const version = await natsServerVersion(program);
-    const { syncAlways, ttl } = featuresOf(version);
-    const lacks = [syncAlways ? '' : 'sync_interval: always', ttl ? '' : 'replicas'].filter(Boolean);
+    // Throws for a version that is too old.
+    featuresOf(version);
     const found = `${version} at ${program}`;
-    if (lacks.length === 0) return ok('nats-server', found);
+    if (supports(version, 'safeReplicas')) return ok('nats-server', found);
     return warning(
       'nats-server',
-      `${found}, too old for: ${lacks.join(', ')}`,
-      `install nats-server 2.11 or newer: ${DOWNLOAD}`,
+      `${found}, too old for replicas`,
+      `get nats-server 2.11 or newer: ${INSTALL_ADVICE}`,
     );
   } catch (error) {
     const fix = env.NATS_SERVER
       ? 'correct or unset NATS_SERVER'
-      : `remove that program, and ${installAdvice()}`;
+      : `remove that program, and ${INSTALL_ADVICE}`;
     return missing('nats-server', (error as Error).message, fix);
   }
 }
@@ -85,7 +86,7 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
   const address = withoutSecrets(context?.server ?? '');
   const paths = statePaths(directory);
   const plan = explicitContext ? undefined : readPlan(paths);
-  const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
+  const syncAlways = privateServerSyncs(paths, plan);
   const natsDirectory = explicitContext ? undefined : paths.nats;
   const connectOptions = {
     contextFile,

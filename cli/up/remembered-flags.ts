@@ -21,8 +21,8 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
   ...['docker', 'encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
 ]);
 
-/** Their default depends on the node, so `--no-NAME` is remembered too. */
-const SAVED_IF_FALSE: ReadonlySet<string> = new Set(['disableForwardChain']);
+/** They can be on by default, so `--no-NAME` is remembered too. */
+const SAVED_IF_FALSE: ReadonlySet<string> = new Set(['disableForwardChain', 'syncAlways']);
 
 /**
  * Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. `globals`
@@ -31,7 +31,9 @@ const SAVED_IF_FALSE: ReadonlySet<string> = new Set(['disableForwardChain']);
 export function declareSavedFlags(on: Command, globals: readonly string[] = []): Command {
   const saved = on.options.filter((option) => !ONE_SHOT.has(option.attributeName()));
   for (const option of saved) {
-    if (option.isBoolean()) on.option(`--no-${option.name()}`, `turn off a remembered ${option.long}`);
+    const negation = `--no-${option.name()}`;
+    if (option.isBoolean() && !saved.some(({ long }) => long === negation))
+      on.option(negation, `turn off a remembered ${option.long}`);
   }
   const collect = (text: string, before: string[] | undefined) => {
     const name = text.replace(/^--/, '');
@@ -73,7 +75,7 @@ export function mergeFlags<Flags extends ForgetFlags>(
   // These can be on without their flags.
   const inEffect: SavedFlags = {
     ...before,
-    ...('syncAlways' in given && previous?.syncAlways && { syncAlways: true }),
+    ...(saved.syncAlways === true && before.syncAlways === undefined && { syncAlways: true }),
     ...('backupStreams' in given && previous?.backups?.streams && { backupStreams: true }),
   };
   const changed = Object.keys({ ...inEffect, ...saved }).filter(

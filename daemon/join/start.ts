@@ -160,7 +160,6 @@ function writeJoinedPlan(
     cluster,
     node: name,
     privateServer: false,
-    syncAlways: false,
     joined: { role, name },
   });
 }

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { supports } from '../../messaging/nats/features.ts';
 import { writeDurably } from '../../messaging/nats-server/durable-file.ts';
+import { INSTALL_ADVICE } from '../../messaging/nats-server/install-advice.ts';
 import { freePort, isPortFree } from '../../messaging/nats-server/process.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
@@ -27,9 +28,8 @@ export async function checkCanReplicate(): Promise<void> {
   if (supports(version, 'safeReplicas')) return;
   throw new TroupeError(
     'SETUP',
-    `${program} is nats-server ${version}, which can lose replicated writes: members need 2.11 or later. ` +
-      'Download a release from https://github.com/nats-io/nats-server/releases, put it first on PATH or set ' +
-      'NATS_SERVER to its path, and start Troupe again.',
+    `${program} is nats-server ${version}, which can lose replicated writes: replicas need 2.11 or later. ` +
+      `To get a newer one, ${INSTALL_ADVICE} and set NATS_SERVER to its path. Then start Troupe again.`,
   );
 }
 

@@ -18,7 +18,6 @@ export { checkCanServeLeafNodes } from './leaf-nodes.ts';
 export { type NatsCluster, type NatsClusterOptions, startNatsCluster } from './nats-cluster.ts';
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
 export { renewServers } from './renew-servers.ts';
-export { canSyncAlways, syncsByDefault } from './sync.ts';
 export {
   ensureSystemCreds,
   issueAdministrator,

@@ -20,6 +20,7 @@ import {
   type SavedServerSettings,
   type ServerPaths,
   serverPaths,
+  syncsEachWrite,
   writeConfiguration,
 } from '../../messaging/nats-server/configuration.ts';
 import { syncTree } from '../../messaging/nats-server/durable-file.ts';
@@ -32,6 +33,7 @@ import {
   sendSignal,
 } from '../../messaging/nats-server/process.ts';
 import { becomesReady, type SpawnedServer, spawnServer } from '../../messaging/nats-server/spawn.ts';
+import { prepareSync } from '../../messaging/nats-server/sync-attribute.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll, retry } from '../../messaging/retry.ts';
@@ -70,8 +72,8 @@ export interface NatsServerOptions {
   /** The server joins this JetStream cluster. By default, it runs alone. */
   readonly cluster?: ClusterSettings;
   /**
-   * If true, the server syncs each write to disk before it acknowledges it, so that the write survives a power cut. It
-   * needs nats-server 2.10. Default: false.
+   * If true, the server syncs each write to disk before it acknowledges it, so that the write survives a power cut.
+   * Default: true, except with `maintenance`.
    */
   readonly syncAlways?: boolean;
   /** The server accepts leaf nodes on this port. By default, it accepts none. */
@@ -110,7 +112,10 @@ export interface NatsServer {
   restart(): Promise<void>;
 }
 
-/** Starts a private nats-server. Errors: `SETUP` if it is not installed, the port is in use or startup fails. */
+/**
+ * Starts a private nats-server. Errors: `SETUP` if it is not installed or cannot sync, the port is in use or startup
+ * fails.
+ */
 export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
   const program = findServer(options.environment ?? process.env);
   const version = await natsServerVersion(program);
@@ -152,15 +157,10 @@ class PrivateServer implements NatsServer {
     this.#host = options.host ?? LOOPBACK;
     this.#clock = options.clock ?? systemClock();
     this.version = version;
-    this.syncAlways = options.syncAlways ?? false;
+    // A maintenance server has no other clients, and its caller syncs the files once, when the work is complete.
+    this.syncAlways = options.syncAlways ?? !options.maintenance;
     if (!isLoopback(this.#host) && !options.trust) {
       throw new TroupeError('SETUP', `a nats-server at ${this.#host} needs signed credentials and TLS`);
-    }
-    if (this.syncAlways && /^2\.[0-9]\./.test(version)) {
-      throw new TroupeError(
-        'SETUP',
-        `nats-server ${version} cannot sync each write: 2.10 or later is needed, or use --no-sync-always`,
-      );
     }
   }
 
@@ -190,6 +190,8 @@ class PrivateServer implements NatsServer {
     prepareDirectory(this.#paths);
     const saved = this.#options.maintenance ? undefined : readSavedSettings(this.#paths);
     await this.#stopIncompatible(saved);
+    if (this.syncAlways || !this.#options.maintenance)
+      await prepareSync(this.#paths.store, this.version, this.syncAlways);
     this.#access = await this.#prepare(saved);
     if (await this.#adopt()) return;
     const wanted = this.#options.port ?? 'free';
@@ -258,8 +260,8 @@ class PrivateServer implements NatsServer {
   }
 
   /**
-   * Stops a running server that cannot be adopted, because its address or authentication mode differs or it is a
-   * maintenance server.
+   * Stops a running server that cannot be adopted, because its address or authentication mode differs, it does not sync
+   * as required, or it is a maintenance server.
    */
   async #stopIncompatible(saved: SavedServerSettings | undefined): Promise<void> {
     const pid = runningServerPid(this.#paths, this.#program);
@@ -267,7 +269,8 @@ class PrivateServer implements NatsServer {
     const usesTrust = saved?.credentials === undefined;
     const wantsTrust = this.#options.trust !== undefined;
     const fits = !saved || ((saved.host ?? LOOPBACK) === this.#host && usesTrust === wantsTrust);
-    if (fits && !isMaintenance(this.#paths)) return;
+    const syncs = !this.syncAlways || syncsEachWrite(this.#paths);
+    if (fits && syncs && !isMaintenance(this.#paths)) return;
     this.pid = pid;
     this.#child = undefined;
     await this.stop();

@@ -40,7 +40,6 @@ const FIXED_SETTINGS = {
   runtime: 'containerd',
   embedded: true,
   privateServer: true,
-  syncAlways: false,
 } as const;
 const NEEDS_STORE = 'keepContainers requires a durable store, such as nats: "embedded"';
 

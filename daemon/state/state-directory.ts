@@ -9,6 +9,7 @@ import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { Retention } from '../../actors/runtime/index.ts';
 import type { ServiceRanges } from '../../actors/service/cluster-ranges.ts';
+import { serverPaths, syncsEachWrite } from '../../messaging/nats-server/configuration.ts';
 import { syncPath, writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { AuditOptions } from '../audit/options.ts';
@@ -75,7 +76,8 @@ export interface ClusterPlan extends NodeConfig {
   readonly natsSigner?: { readonly account: string; readonly keyFile: string };
   /** The role in which this computer joined a cluster. Absent on the computer that created the cluster. */
   readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
-  readonly syncAlways: boolean;
+  // COMPAT(0.11.0): its supervisor configures nats-server from this field. Use `wantsSync`.
+  readonly syncAlways?: boolean;
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
   readonly runtime: 'containerd' | 'simulated';
@@ -112,6 +114,19 @@ export type PlanSettings = Omit<
   ClusterPlan,
   'cluster' | 'node' | 'privateServer' | 'servers' | 'joined' | 'syncAlways' | 'bridge' | 'cgroupRoot'
 >;
+
+/** Only `--no-sync-always` turns syncing off. */
+export function wantsSync({ flags }: Pick<ClusterPlan, 'flags'>): boolean {
+  return flags?.syncAlways !== false;
+}
+
+/** Whether the private nats-server of this directory syncs each write. Undefined if the cluster has none. */
+export function privateServerSyncs(
+  { nats }: StateDirectory,
+  plan: ClusterPlan | undefined,
+): boolean | undefined {
+  return plan?.privateServer ? syncsEachWrite(serverPaths(nats)) : undefined;
+}
 
 /** True for a cluster that was started with `--server`. */
 export function usesExternalServer({ privateServer, servers, joined }: ClusterPlan): boolean {

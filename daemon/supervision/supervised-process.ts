@@ -12,7 +12,7 @@ import { dueOnEitherClock } from '../../messaging/wall-clock.ts';
 import { readMembership } from '../members/list.ts';
 import type { MemberSupervision } from '../members/supervision.ts';
 import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
-import type { ClusterPlan, StateDirectory } from '../state/state-directory.ts';
+import { type ClusterPlan, type StateDirectory, wantsSync } from '../state/state-directory.ts';
 import { DiskGuard } from '../store/disk-guard.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { ensurePrepared } from '../store/private-store.ts';
@@ -170,7 +170,7 @@ export class SupervisedNatsServer implements SupervisedProcess {
       name: this.#standaloneName,
       detached: true,
       trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
-      syncAlways: this.#plan.syncAlways,
+      syncAlways: wantsSync(this.#plan),
       leafnodePort: this.#plan.leafnodePort,
       clock: this.#clock,
       ...memberOptions,

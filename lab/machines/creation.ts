@@ -26,7 +26,7 @@ export async function createLab(
 ): Promise<LabPlan> {
   requireRoot();
   if (options.leaves) await checkCanServeLeafNodes();
-  if (options.members) await checkCanReplicate();
+  if (options.members || options.nats > 1) await checkCanReplicate();
   await prepareContainerCgroup();
   let plan: LabPlan | undefined;
   try {

@@ -39,7 +39,6 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
       cluster: plan.cluster,
       node: name,
       privateServer: false,
-      syncAlways: false,
       runtime: 'containerd',
       capacity: plan.capacity,
       registryMirrors: { _default: registryUrl(plan) },

@@ -3,7 +3,6 @@ import { subscriptionsNeeded } from '../../actors/user-kinds/subscription-count.
 import { diskFull, MIN_DISK_BYTES } from '../../messaging/buckets.ts';
 import { memoryNetwork } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
-import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { openLocalStore } from '../../messaging/nats-server/local-store.ts';
 import type { World } from '../../messaging/ports.ts';
 import { onCodes, retry } from '../../messaging/retry.ts';
@@ -20,10 +19,6 @@ export type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close
     readonly warnings?: () => readonly string[];
     readonly freeDiskBytes?: () => number;
   };
-
-const NOT_SYNCED =
-  'this nats-server cannot sync each write, so a power cut can lose the last two minutes. ' +
-  `Syncing needs 2.10 or later, and Debian 12 has 2.9: ${DOWNLOAD}`;
 
 export async function connect(options: ServeOptions, ports: Ports, name: string): Promise<Connection> {
   const { nats, directory, cluster = 'dev' } = options;
@@ -53,17 +48,14 @@ async function connectLocally(
   name: string,
 ): Promise<Connection> {
   const local = await openLocalStore({ ...ports, directory, cluster, environment: process.env });
-  const { url: servers, credentials, syncAlways, freeDiskBytes } = local;
+  const { url: servers, credentials, freeDiskBytes } = local;
   try {
-    const warnings = () => [
-      ...(syncAlways ? [] : [NOT_SYNCED]),
-      ...(freeDiskBytes() < MIN_DISK_BYTES ? [diskFull(freeDiskBytes()).message] : []),
-    ];
+    const warnings = () => (freeDiskBytes() < MIN_DISK_BYTES ? [diskFull(freeDiskBytes()).message] : []);
     for (const warning of warnings()) ports.trace.log('warn', warning);
     // A server that stops just now is restarted.
     const policy = { clock: ports.clock, delayMs: 250, withinMs: 10_000, retryIf: onCodes('UNAVAILABLE') };
     const nats = await retry(policy, undefined, () =>
-      connectNats({ ...ports, ...credentials, servers, syncAlways, name }),
+      connectNats({ ...ports, ...credentials, servers, syncAlways: true, name }),
     );
     return { ...nats, warnings, freeDiskBytes, close: () => nats.close().finally(local.close) };
   } catch (error) {

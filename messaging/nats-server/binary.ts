@@ -1,14 +1,23 @@
 // Finds the nats-server binary on this computer and reads its version.
 
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
-import { delimiter, isAbsolute, join } from 'node:path';
+import { delimiter, dirname, isAbsolute, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
-import { installAdvice } from './install-advice.ts';
+import { compareVersions } from '../nats/features.ts';
+import { INSTALL_ADVICE } from './install-advice.ts';
 
 /** Standard install locations that a user's PATH often omits. */
 const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin', '/opt/homebrew/bin'];
+const PACKAGE_DIRECTORIES = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];
+const VERSION = /v(\d+\.\d+\.\d+\S*)/;
 const VERSION_TIMEOUT_MS = 60_000;
+
+/** Where `troupe doctor --fix` puts the program for root. */
+export const SYSTEM_SERVER_PATH = '/usr/local/bin/nats-server';
+
+export const isFromDistribution = (program: string): boolean =>
+  PACKAGE_DIRECTORIES.includes(dirname(program));
 
 /** Where `troupe doctor --fix` puts the program for a user without root. Undefined without a home directory. */
 export function cachedServerPath({ XDG_CACHE_HOME = '', HOME = '' }: NodeJS.ProcessEnv): string | undefined {
@@ -17,8 +26,8 @@ export function cachedServerPath({ XDG_CACHE_HOME = '', HOME = '' }: NodeJS.Proc
 }
 
 /**
- * Returns `NATS_SERVER`, or the first `nats-server` on PATH, in `fallbacks` or in the user's cache. Errors: `SETUP`,
- * with install instructions, if there is none.
+ * Returns `NATS_SERVER`, or the first `nats-server` on PATH, in `fallbacks` or in the user's cache. A download is
+ * preferred to a distribution's older program. Errors: `SETUP`, with install instructions, if there is none.
  */
 export function findServer(
   environment: NodeJS.ProcessEnv,
@@ -29,16 +38,21 @@ export function findServer(
     if (isProgram(given)) return given;
     throw new TroupeError('SETUP', `NATS_SERVER is "${given}", which is not an executable`);
   }
-  for (const directory of [...(environment.PATH ?? '').split(delimiter), ...fallbacks]) {
-    const path = join(directory, 'nats-server');
-    if (directory !== '' && isProgram(path)) return path;
-  }
-  const cached = cachedServerPath(environment);
+  const found = [...(environment.PATH ?? '').split(delimiter), ...fallbacks]
+    .filter((directory) => directory !== '')
+    .map((directory) => join(directory, 'nats-server'))
+    .find(isProgram);
   // sudo can keep HOME, and root must not run a program from another user's cache.
-  if (cached && isProgram(cached) && statSync(cached).uid === process.getuid?.()) return cached;
+  const cached = [cachedServerPath(environment) ?? ''].filter(
+    (path) => isProgram(path) && statSync(path).uid === process.getuid?.(),
+  );
+  if (found && isFromDistribution(found))
+    return [...[SYSTEM_SERVER_PATH].filter(isProgram), ...cached].reduce(newerOf, found);
+  const program = found ?? cached[0];
+  if (program) return program;
   throw new TroupeError(
     'SETUP',
-    `nats-server is not on this machine: ${installAdvice()}. ` +
+    `nats-server is not on this machine: ${INSTALL_ADVICE}. ` +
       'If it is not on PATH, set NATS_SERVER to its path. You can also pass the URL of a running server',
   );
 }
@@ -47,7 +61,7 @@ export function findServer(
 export function natsServerVersion(program: string): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(program, ['--version'], { timeout: VERSION_TIMEOUT_MS }, (cause, output) => {
-      const found = /v(\d+\.\d+\.\d+\S*)/.exec(output)?.[1];
+      const found = VERSION.exec(output)?.[1];
       if (found) resolve(found);
       else reject(new TroupeError('SETUP', `${program} did not report its version`, { cause }));
     });
@@ -61,6 +75,24 @@ export async function installedVersion(environment: NodeJS.ProcessEnv): Promise<
   } catch {
     return undefined;
   }
+}
+
+function newerOf(first: string, second: string): string {
+  return compareVersions(knownVersion(second), knownVersion(first)) > 0 ? second : first;
+}
+
+/** By path. It has at most the programs of the distribution's directories, and the downloads. */
+const versions = new Map<string, { readonly changedAt: number; readonly version: string }>();
+
+/** `0` for a program that does not run. */
+function knownVersion(program: string): string {
+  const changedAt = statSync(program).ctimeMs;
+  const known = versions.get(program);
+  if (known?.changedAt === changedAt) return known.version;
+  const { stdout } = spawnSync(program, ['--version'], { timeout: VERSION_TIMEOUT_MS, encoding: 'utf8' });
+  const version = VERSION.exec(stdout ?? '')?.[1];
+  if (version) versions.set(program, { changedAt, version });
+  return version ?? '0';
 }
 
 function isProgram(path: string): boolean {

@@ -180,7 +180,18 @@ export function writeConfiguration(paths: ServerPaths, input: ConfigurationInput
     writePrivate(paths.remembered, settings);
 }
 
-export const SYNC_ALWAYS_SETTING = 'sync_interval: always';
+const SYNC_ALWAYS_SETTING = 'sync_interval: always';
+
+/** Whether the last server that was started from this directory syncs each write. Undefined if there was none. */
+export function syncsEachWrite({ configuration }: ServerPaths): boolean | undefined {
+  return orElse(undefined, () => readFileSync(configuration, 'utf8').includes(SYNC_ALWAYS_SETTING));
+}
+
+function syncText({ syncAlways, version }: ConfigurationInput): string {
+  if (!syncAlways) return '';
+  if (version === undefined || featuresOf(version).syncAlways) return `\n  ${SYNC_ALWAYS_SETTING}`;
+  return `\n  # The attribute S of the store's files stands in for ${SYNC_ALWAYS_SETTING}`;
+}
 
 /**
  * A stalled or partitioned host stays in its queue groups, and loses its share of all requests, until the server drops
@@ -190,7 +201,6 @@ const CLIENT_PINGS = 'ping_interval: "5s"\nping_max: 3\n';
 
 /** `paths` are the file locations on the server's own computer. */
 export function configurationText(paths: ServerPaths, input: ConfigurationInput): string {
-  const sync = input.syncAlways ? `\n  ${SYNC_ALWAYS_SETTING}` : '';
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
 listen: ${quote(hostPort(input.bindAddress ?? input.host, input.port))}
@@ -201,7 +211,7 @@ log_file: ${quote(paths.log)}
 logfile_size_limit: 16MB
 ${CLIENT_PINGS}${accessText(input, paths)}jetstream {
   store_dir: ${quote(paths.store)}
-  max_file_store: ${MAX_FILE_STORE}${sync}${key}
+  max_file_store: ${MAX_FILE_STORE}${syncText(input)}${key}
 }
 ${leafnodeText(input)}${input.cluster ? clusterText(input.cluster, input) : ''}`;
 }

@@ -12,7 +12,7 @@ import {
   type Password,
   readSavedSettings,
   type ServerPaths,
-  SYNC_ALWAYS_SETTING,
+  syncsEachWrite,
   writeConfiguration,
 } from './configuration.ts';
 import { diskGauge } from './disk-space.ts';
@@ -21,6 +21,7 @@ import { stopWhenDead } from './local-recovery.ts';
 import { freePort, isPortFree, runningServerPid, sendSignal } from './process.ts';
 import { isLocked, ServerHold, spawnLocked } from './server-lock.ts';
 import { becomesReady } from './spawn.ts';
+import { prepareSync, setSyncAttribute } from './sync-attribute.ts';
 
 const HOST = '127.0.0.1';
 const CHECK_MS = 250;
@@ -44,7 +45,6 @@ export interface LocalStore {
   readonly directory: string;
   readonly url: string;
   readonly credentials: Password;
-  readonly syncAlways: boolean;
   freeDiskBytes(): number;
   /** If no other process uses the store, resolves when its server has exited. */
   close(): Promise<void>;
@@ -77,11 +77,16 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
     if (!isLocalStore(directory)) findServer(options.environment);
     const joining = { ...options, directory, paths: prepareLocalStore(directory, options.cluster) };
     const joined = await join(joining);
+    // COMPAT(0.11.0): its processes start a nats-server 2.9 that does not sync, and may still be using it.
+    if (!syncsEachWrite(joining.paths))
+      await setSyncAttribute(joining.paths.store).catch(async (error) => {
+        await joined.hold.release(options.clock);
+        throw error;
+      });
     return {
       directory,
       url: `nats://${HOST}:${joined.port}`,
       credentials: joined.credentials,
-      syncAlways: configurationOf(joining.paths).includes(SYNC_ALWAYS_SETTING),
       freeDiskBytes: diskGauge(joining.paths.store, options.clock),
       close: supervise(joining, joined),
     };
@@ -179,7 +184,8 @@ async function start(joining: Joining): Promise<Joined | undefined> {
   const { paths, clock, required } = joining;
   const program = resolve(findServer(joining.environment));
   const version = await natsServerVersion(program);
-  const { syncAlways } = featuresOf(version);
+  // Throws for a version that is too old.
+  featuresOf(version);
   let access!: Access;
   const spawned = await spawnLocked(paths, program, async () => {
     const saved = required ?? savedAccess(paths);
@@ -189,11 +195,12 @@ async function start(joining: Joining): Promise<Joined | undefined> {
       throw new TroupeError('SETUP', `another program has taken port ${port}: restart this process`);
     access = { port: isFree ? port : await freePort(HOST), credentials };
     recordServerVersion(paths, program, version);
+    await prepareSync(paths.store, version, true);
     // With a relative path, a server whose directory was moved or deleted cannot write to a new store in its place.
     const store = basename(paths.store);
     const system =
       compareVersions(version, SYSTEM_USER_SINCE) < 0 ? undefined : { ...credentials, user: SYSTEM_USER };
-    const settings = { ...access, name: 'troupe', host: HOST, syncAlways, version, system };
+    const settings = { ...access, name: 'troupe', host: HOST, syncAlways: true, version, system };
     // Otherwise a copy would keep the password of its original if this start were interrupted.
     if (!saved) rmSync(paths.remembered, { force: true });
     writeConfiguration({ ...paths, store }, settings);

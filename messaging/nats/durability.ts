@@ -2,7 +2,7 @@
 // which of them are available, each server's version, and how often it syncs to disk. A setting that a server does not
 // report is shown as unknown, unless the caller that configured the servers supplies it.
 import type { BucketInfo, Durability, StoreServerInfo } from '../ports.ts';
-import { featuresOf, versionWarnings } from './features.ts';
+import { versionWarnings } from './features.ts';
 import { keepsUp } from './followers.ts';
 import type { SystemUser } from './servers.ts';
 import type { StreamInfo } from './stream-api.ts';
@@ -27,7 +27,7 @@ const DEFAULT_SYNC_MS = 120_000;
 const ADD_REPLICAS = 'nats stream edit KV_troupe_<cluster> --replicas 3';
 const ADD_MEMBERS = 'run three NATS servers, or add two members: troupe member invite';
 const SYNC_ALWAYS =
-  'with nats-server 2.10 or newer, restart with troupe up --sync-always, or set sync_interval: always in your server';
+  'restart with troupe up --sync-always, or set sync_interval: always in your own nats-server 2.10 or newer';
 
 export function durabilityOf(input: DurabilityInput): Durability {
   const { isClustered, lost } = input;
@@ -107,9 +107,7 @@ function lateSyncWarnings(servers: readonly StoreServerInfo[]): string[] {
   const periodic = servers.filter(({ syncAlways }) => syncAlways === false);
   if (periodic.length === 0) return [];
   const subject = periodic.length === servers.length ? 'Writes' : `On ${quotedNames(periodic)} writes`;
-  const text = `${subject} reach the disk up to ${longestSync(periodic)} late: a power cut loses them.`;
-  const old = versionsOf(periodic).find((version) => !featuresOf(version).syncAlways);
-  return [old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`];
+  return [`${subject} reach the disk up to ${longestSync(periodic)} late: a power cut loses them.`];
 }
 
 function unknownSyncWarnings(servers: readonly StoreServerInfo[]): string[] {

@@ -97,18 +97,19 @@ interface JszReply {
 export function parseServerInfo(reply: unknown): StoreServerInfo | undefined {
   const { server, data } = (reply ?? {}) as JszReply;
   if (typeof server?.name !== 'string' || typeof server.ver !== 'string') return undefined;
-  const syncAlways = syncsEveryWrite(server.ver, data?.config);
+  const syncAlways = syncsEveryWrite(server.name, server.ver, data?.config);
   const nanos = syncAlways === false ? data?.config?.sync_interval : undefined;
   const interval = typeof nanos === 'number' ? { syncEveryMs: nanos / NANOS_PER_MS } : {};
   return { name: server.name, version: server.ver, syncAlways, ...interval };
 }
 
 function syncsEveryWrite(
+  name: string,
   version: string,
   config: NonNullable<JszReply['data']>['config'],
 ): boolean | undefined {
-  // Older servers do not have the setting, and sync every two minutes.
-  if (!featuresOf(version).syncAlways) return false;
+  // Older servers do not have the setting, and sync every two minutes. Those of Troupe can have the kernel do it.
+  if (!featuresOf(version).syncAlways) return /^troupe(-|$)/.test(name) ? undefined : false;
   // `sync_always` is omitted when false. `sync_interval` is present if the server reports these settings at all.
   if (config?.sync_always === true) return true;
   return config?.sync_interval === undefined ? undefined : false;

@@ -20,7 +20,7 @@ import { readAccount } from './account-quota.ts';
 import { NatsBucket } from './bucket.ts';
 import { durabilityOf } from './durability.ts';
 import { duringFailover, ELECTION_MS, isFailoverError, PEER_DISCOVERY_MS } from './failover.ts';
-import { featuresOf } from './features.ts';
+import { featuresOf, versionWarnings } from './features.ts';
 import { NatsJetStream } from './jetstream.ts';
 import { fromJetStreamError, isJetStreamError, JS_ERROR, mayExist } from './jetstream-errors.ts';
 import {
@@ -151,9 +151,24 @@ export class NatsStore implements Store {
     if (options.create === false) throw missingBucket(name);
     const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
     const config = streamConfig(name, { ...options, replicas }, this.#link.serverVersion);
+    if (config.storage === 'file') this.#checkVersion(name, config.num_replicas);
     const fits =
       config.storage === 'file' || hasMemoryFor(config, await this.#api.account().catch(() => undefined));
     return this.#create(fits ? config : onDisk(config), options.replicas === undefined);
+  }
+
+  /** An existing bucket still opens, so that its data can be moved. Errors: `SETUP`. */
+  #checkVersion(bucket: string, replicas: number): void {
+    const { connection, serverVersion, isClustered } = this.#link;
+    const { jsDomain } = this.#options.connection;
+    const { jetstream, domain }: { jetstream?: boolean; domain?: string } = connection.info ?? {};
+    // A leaf node does not reveal the version of the JetStream behind it.
+    if (!jetstream || (jsDomain && jsDomain !== domain)) return;
+    const [problem] = versionWarnings(serverVersion, isClustered && replicas > 1);
+    if (!problem) return;
+    const isSafeAlone = versionWarnings(serverVersion, false).length === 0;
+    const fix = isSafeAlone ? ' Upgrade the servers, or set --replicas (replicas) to 1.' : '';
+    throw new TroupeError('SETUP', `bucket "${bucket}" was not created, because ${problem}${fix}`);
   }
 
   #info(stream: string): Promise<StreamInfo> {
@@ -245,7 +260,8 @@ function streamOf(bucket: string): string {
   return `KV_${bucket}`;
 }
 
-function streamConfig(bucket: string, options: BucketOptions, version: string): StreamConfig {
+/** Exported for specs. */
+export function streamConfig(bucket: string, options: BucketOptions, version: string): StreamConfig {
   const { history, storage, maxAgeMs, replicas } = bucketSettings(options);
   const windowMs = maxAgeMs > 0 ? Math.min(maxAgeMs, DUPLICATE_WINDOW_MS) : DUPLICATE_WINDOW_MS;
   return {

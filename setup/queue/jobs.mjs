@@ -28,7 +28,9 @@ const AREAS = {
     'kubectl client charts helm differential embedded sandbox access audit api gateway certificates custom ' +
       'extensions flow policy',
   ),
-  nats: named('nats jetstream subscription local-store doctor sync full-store atomic batch renewable'),
+  nats: named(
+    'nats jetstream subscription local-store doctor sync server-release full-store atomic batch renewable',
+  ),
   dashboard: named('dashboard'),
   package: named(
     'install global package released readme tutorial actor-guides operating-guides serve-package completion frameworks site',

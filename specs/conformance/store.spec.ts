@@ -290,15 +290,14 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     test('report their durability', async () => {
       const { name } = await a.bucket('told', { storage: 'memory', history: 1 });
       const durability = await a.durability([name, 'nowhere']);
-      // Since nats-server 2.10, syncing is a setting that only the system account can read.
-      const isFixed = /^(memory$|2\.9\.)/.test(durability.servers[0]!.version);
       expect(durability.replicas).toBe(1);
       expect(durability.buckets).toEqual([{ name, replicas: 1, storage: 'memory' }]);
       expect(durability.servers).toEqual([
         {
           name: expect.any(String),
           version: expect.stringMatching(worldName === 'memory' ? /^memory$/ : /^\d+\.\d+\.\d+/),
-          syncAlways: isFixed ? false : undefined,
+          // Only the system account can read whether a server syncs.
+          syncAlways: worldName === 'memory' ? false : undefined,
         },
       ]);
       expect(durability.warnings).toContain('Bucket "nowhere" does not exist on the server.');

@@ -146,23 +146,16 @@ test("durability() reports the servers' versions, sync settings and replicas, an
     ({ away, servers }) => away.length === 0 && servers.length === 3,
   );
   const { version: serverVersion } = cluster.servers[0]!;
-  expect(healthy).toMatchObject({ replicas: 3, syncAlways: false });
+  expect(healthy).toMatchObject({ replicas: 3, syncAlways: true });
   expect(healthy.servers).toEqual(
     [1, 2, 3].map((number) => ({
       name: `troupe-${number}`,
       version: serverVersion,
-      syncAlways: false,
-      ...(serverVersion.startsWith('2.9.') ? {} : { syncEveryMs: 120_000 }),
+      syncAlways: true,
     })),
   );
   expect(healthy.buckets).toContainEqual({ name: 'told', replicas: 3, storage: 'file' });
   expect(healthy.warnings).not.toContainEqual(expect.stringContaining('one server only'));
-  if (serverVersion.startsWith('2.9.')) {
-    expect(healthy.warnings).toEqual([
-      `nats-server ${serverVersion} should not be clustered: replicas can diverge before 2.11.`,
-      `Writes reach the disk up to 2 minutes late: a power cut loses them. nats-server ${serverVersion} cannot sync every write.`,
-    ]);
-  }
   const leader = await leaderOf(world, 'told');
   const other = cluster.servers.find((one) => one !== leader)!;
   const name = `troupe-${cluster.servers.indexOf(other) + 1}`;

@@ -7,6 +7,7 @@ import { type App, connectApp, defineHandlers, serve } from 'troupe/actors';
 import { type NatsCluster, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { supports } from '../../messaging/nats/features.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { createExistingBucket } from '../support/existing-bucket.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -32,6 +33,10 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-elections-'));
   cluster = await startNatsCluster({ directory, environment: newerServer });
   nats = await connect({ ...options().nats, maxReconnectAttempts: -1, reconnectTimeWait: 100 });
+  await createExistingBucket(
+    async (subject, body) => (await nats.request(subject, body)).json(),
+    'troupe_dev',
+  );
   app = await serve(options());
   await app.streams.create('ORDERS', ['orders.*']);
 });

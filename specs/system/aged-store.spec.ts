@@ -46,7 +46,12 @@ let bucket: Bucket;
 let warnings: string[];
 
 async function start(): Promise<void> {
-  server = await startNatsServer({ ...store, cluster: undefined, trust: { cluster, members: [] } });
+  server = await startNatsServer({
+    ...store,
+    cluster: undefined,
+    trust: { cluster, members: [] },
+    syncAlways: false,
+  });
   const trace: Trace = {
     log: (level, message, fields) =>
       level === 'warn' && warnings.push(`${message} ${JSON.stringify(fields)}`),
@@ -391,7 +396,7 @@ describe.each([
 
 async function startThree() {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-aged-'));
-  const nats = await startNatsCluster({ directory, environment: newerServer });
+  const nats = await startNatsCluster({ directory, environment: newerServer, syncAlways: false });
   const ports = { clock, random: systemRandom(), trace: silentTrace };
   const options = { ...ports, ...nats.credentials, servers: nats.urls, name: 'spec' };
   world = { ...ports, ...(await connectNats(options)) };

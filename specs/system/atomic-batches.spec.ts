@@ -34,7 +34,11 @@ afterEach(async () => {
 async function start(syncAlways: true | undefined, clock = ports.clock) {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-batches-'));
   closers.push(() => rmSync(directory, { recursive: true }));
-  const server = await startNatsServer({ directory, environment: newerServer, syncAlways });
+  const server = await startNatsServer({
+    directory,
+    environment: newerServer,
+    syncAlways: syncAlways ?? false,
+  });
   closers.push(() => server.stop());
   const options = { ...ports, clock, ...server.credentials, servers: server.url, name: 'spec', syncAlways };
   const world = await connectNats(options);

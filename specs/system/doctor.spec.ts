@@ -30,13 +30,11 @@ test('finds nothing missing, and reports a running cluster, a world-readable con
     expect(checksNamed(healthy.checks, 'durability')[0]).toMatchObject({
       verdict: 'ok',
       found: expect.stringMatching(
-        /^each write is stored on one server, synced (every 2 minutes \(nats-server 2\.9|immediately \(nats-server 2\.1\d)\./,
+        /^each write is stored on one server, synced immediately \(nats-server 2\./,
       ),
     });
     expect(checksNamed(healthy.checks, 'nats').map(({ found }) => found)).toEqual([
-      expect.stringMatching(
-        /^"\S+" runs nats-server 2\.(9\.\S+, synced every 2 minutes|1\d\.\S+, synced immediately)$/,
-      ),
+      expect.stringMatching(/^"\S+" runs nats-server 2\.\S+, synced immediately$/),
     ]);
     expect(checksNamed(healthy.checks, 'bucket').map(({ found }) => found)).toEqual([
       'troupe_spec: 1 copy, on disk',

@@ -34,7 +34,7 @@ const GENERATED: Record<string, Record<string, string>> = {
   },
 };
 /** The warnings about the spec's own nats-server, and the summary of the compiler. */
-const HARMLESS = /power cut|on one server only|Found 0 errors/;
+const HARMLESS = /on one server only|Found 0 errors/;
 
 let installed: InstalledPackage;
 

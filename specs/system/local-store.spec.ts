@@ -71,7 +71,7 @@ async function addOnce(at = directory): Promise<number> {
 test.each([
   ['installed', process.env],
   ['newer', newerServer],
-])('health warns only if the %s server cannot sync each write', async (_, environment) => {
+])('health has no warning on the %s server', async (_, environment) => {
   const local = await openLocalStore({
     directory,
     cluster: 'dev',
@@ -81,8 +81,7 @@ test.each([
   });
   await using _local = { [Symbol.asyncDispose]: local.close };
   await using app = await open();
-  const warnings = local.syncAlways ? undefined : [expect.stringContaining('cannot sync each write')];
-  expect(await app.health()).toEqual({ live: true, ready: true, warnings });
+  expect(await app.health()).toEqual({ live: true, ready: true });
 });
 
 describe('processes', () => {
@@ -117,7 +116,7 @@ describe('processes', () => {
     void job.signal('SIGINT');
     await job.end();
     expect(await job.line()).toBe('1');
-    expect(job.stderr().replace(/.*cannot sync each write.*\n/, '')).toBe('');
+    expect(job.stderr()).toBe('');
     expect(serversOf(directory)).toEqual([]);
   });
 
@@ -202,11 +201,8 @@ describe('the server', () => {
     const { port } = accessOf();
     const info = await fetchServerInfo('127.0.0.1', port);
     expect(info).toMatchObject({ host: '127.0.0.1', auth_required: true });
-    const isOld = info!.version!.startsWith('2.9.');
-    expect(fs.readFileSync(fileOf('nats-server.conf'), 'utf8').includes('sync_interval: always')).toBe(
-      !isOld,
-    );
-    expect(logged).toEqual(isOld ? [expect.stringContaining('Debian 12 has 2.9')] : []);
+    expect(fs.readFileSync(fileOf('nats-server.conf'), 'utf8')).toContain('sync_interval: always');
+    expect(logged).toEqual([]);
     expect(
       ['.', 'access.json', 'nats-server.conf'].map((name) => fs.statSync(fileOf(name)).mode & 0o777),
     ).toEqual([0o700, 0o600, 0o600]);

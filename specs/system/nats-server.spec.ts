@@ -120,7 +120,7 @@ test('reports a missing executable and how to install it', async () => {
   expect(() => findServer({ PATH: directory }, [])).toThrow(
     expect.objectContaining({
       code: 'SETUP',
-      message: expect.stringContaining('apt-get install nats-server'),
+      message: expect.stringContaining('troupe doctor --fix'),
     }),
   );
   const environment = { NATS_SERVER: join(directory, 'none') };
@@ -139,14 +139,6 @@ test('reports that its port is in use', async () => {
     message: expect.stringContaining('address already in use'),
   });
   await new Promise((resolve) => other.close(resolve));
-});
-
-test('rejects syncAlways on a version that does not support it', async () => {
-  const server = await start();
-  await server.stop();
-  const starting = start({ syncAlways: true });
-  if (/^2\.9\./.test(server.version)) await expect(starting).rejects.toMatchObject({ code: 'SETUP' });
-  else expect((await starting).syncAlways).toBe(true);
 });
 
 test('an unreachable server gives UNAVAILABLE, and the error omits the password', async () => {

@@ -57,7 +57,8 @@ afterAll(async () => {
 function shell(script: string, expected = 0): Promise<string> {
   const PATH = `${home}/.local/bin:${dirname(process.execPath)}:/usr/local/bin:/usr/bin:/bin`;
   const { NODE_EXTRA_CA_CERTS } = npmEnvironment();
-  const env = { ...npmSettings, NODE_EXTRA_CA_CERTS, HOME: home, PATH };
+  const { TROUPE_NATS_RELEASES } = process.env;
+  const env = { ...npmSettings, NODE_EXTRA_CA_CERTS, TROUPE_NATS_RELEASES, HOME: home, PATH };
   const options = { cwd: join(home, 'troupe'), env, uid: NOBODY, gid: NOBODY, maxBuffer: 2 ** 26 };
   // With -e, a failure before && would not end the script.
   const commands = script.replaceAll(' && ', '\n');

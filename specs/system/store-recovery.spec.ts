@@ -27,7 +27,12 @@ let store: PrivateStore;
 type Work<T> = (bucket: Bucket, access: StoreAccess, server: NatsServer) => Promise<T>;
 
 async function serve<T>(work: Work<T>, end: 'stop' | 'kill' = 'stop'): Promise<T> {
-  const server = await startNatsServer({ ...store, cluster: undefined, trust: { cluster, members: [] } });
+  const server = await startNatsServer({
+    ...store,
+    cluster: undefined,
+    trust: { cluster, members: [] },
+    syncAlways: false,
+  });
   return withConnection(store, server, async (access) =>
     work(await access.store.bucket('troupe_spec'), access, server),
   ).finally(() => server[end]());

@@ -52,7 +52,7 @@ async function fix(machine: Machine) {
     stdin,
     stdout: stream,
     stderr: stream,
-    env: { NATS_SERVER: machine.server },
+    env: { NATS_SERVER: machine.server ?? process.execPath },
     signal: new AbortController().signal,
   } as unknown as Io;
   const ran: string[] = [];

@@ -19,14 +19,16 @@ const savedAfter = (...lines: string[]) =>
 test('flags are inherited, overridden, turned off and forgotten one by one', () => {
   const first = '--sync-always --node a --max-replicas 5';
   expect(savedAfter(first, '--node b', '')).toEqual({ syncAlways: true, node: 'b', maxReplicas: '5' });
-  expect(savedAfter(first, '--no-sync-always --forget max-replicas', '')).toEqual({ node: 'a' });
+  expect(savedAfter(first, '--no-sync-always --forget max-replicas', '')).toEqual({
+    syncAlways: false,
+    node: 'a',
+  });
   expect(() => parse('--forget wait')).toThrow('not a remembered flag');
 });
 
 test('--no-sync-always is a change for a cluster that syncs by default, and --sync-always is not', () => {
-  const changed = (line: string) =>
-    mergeFlags(parse(line), { flags: {}, syncAlways: true } as ClusterPlan).changed;
-  expect(['', '--sync-always', '--no-sync-always'].map(changed)).toEqual([[], [], ['--sync-always']]);
+  const changed = (line: string) => mergeFlags(parse(line), { flags: {} } as ClusterPlan).changed;
+  expect(['', '--sync-always', '--no-sync-always'].map(changed)).toEqual([[], [], ['--no-sync-always']]);
 });
 
 test.each([

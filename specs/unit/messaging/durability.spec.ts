@@ -93,7 +93,7 @@ test('reports each server when their settings differ, and uses the weakest guara
     'nats-server 2.9.10 should not be clustered: replicas can diverge before 2.11.',
     'Bucket "leases" has fewer replicas than the other buckets.',
     'NATS server "c" is offline or lagging: writes have one replica fewer.',
-    'On "a" writes reach the disk up to 2 minutes late: a power cut loses them. nats-server 2.9.10 cannot sync every write.',
+    'On "a" writes reach the disk up to 2 minutes late: a power cut loses them.',
     'NATS server "c" does not report whether it syncs each write: set sync_interval: always.',
   ]);
 });

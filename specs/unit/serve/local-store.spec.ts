@@ -1,26 +1,10 @@
 // What a user reads on a system that cannot run a local store.
 import { findServer } from '../../../messaging/nats-server/binary.ts';
-import { installAdvice } from '../../../messaging/nats-server/install-advice.ts';
 import { openLocalStore } from '../../../messaging/nats-server/local-store.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 
-test.each([
-  ['darwin', '', 501, /^run "brew install nats-server", or download/],
-  ['linux', 'ID=debian', 0, /^run "apt-get install nats-server"/],
-  [
-    'linux',
-    'ID=pop\nID_LIKE="ubuntu debian"',
-    1000,
-    /^run "troupe doctor --fix" .* or "sudo apt-get install nats-server"/,
-  ],
-  ['linux', 'ID=alpine', 0, /^run "apk add nats-server"/],
-  ['linux', 'ID=other', 0, /^download it from https:/],
-])('the advice on %s with %j', (platform, release, uid, expected) => {
-  expect(installAdvice(platform, release, uid)).toMatch(expected);
-});
-
-test('a missing nats-server gives the advice for this system', () => {
-  expect(() => findServer({}, [])).toThrow(installAdvice());
+test('a missing nats-server gives advice', () => {
+  expect(() => findServer({}, [])).toThrow('run "troupe doctor --fix"');
 });
 
 test('Windows is refused with the alternatives', async () => {

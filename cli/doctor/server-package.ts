@@ -1,5 +1,5 @@
-// Gets nats-server without root: apt downloads and verifies the package from this computer's own sources, and only the
-// program is kept. Nothing is installed, and no script of the package runs.
+// Gets the distribution's nats-server without root: apt downloads and verifies the package from this computer's own
+// sources, and only the program is kept. Nothing is installed, and no script of the package runs.
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
@@ -14,7 +14,7 @@ const COMMAND_TIMEOUT_MS = 10 * 60_000;
 const PATHS_IN_PACKAGE = ['usr/sbin/nats-server', 'usr/bin/nats-server'];
 
 /** Resolves to the version. `target` is replaced atomically, and only by a program that runs. Errors: `SETUP`. */
-export async function downloadServer(target: string, io: Io): Promise<string> {
+export async function unpackServerPackage(target: string, io: Io): Promise<string> {
   try {
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
     const directory = await mkdtemp(join(dirname(target), 'download-'));
