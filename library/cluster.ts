@@ -233,13 +233,12 @@ async function openCluster(options: ClusterOptions): Promise<Cluster> {
     if (options.api || options.apiOnly) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
       if (time) closers.push(time.followRealTime());
-      const api = await serveOnLoopback(
-        cluster,
-        await worldOf('gateway'),
-        options.apiOnly,
-        computer?.apiSecret(),
-        computer && members.hosts[0]?.kernel.view,
-      );
+      const api = await serveOnLoopback(cluster, await worldOf('gateway'), {
+        apiOnly: options.apiOnly,
+        secret: computer?.apiSecret(),
+        view: members.hosts[0]!.kernel.view,
+        servesPods: computer !== undefined,
+      });
       closers.push(api.close);
       kubeconfigPath = api.kubeconfigPath;
     }

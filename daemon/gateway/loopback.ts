@@ -7,13 +7,20 @@ import { access, constants, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { auditLogOf } from '../../actors/access/audit/log.ts';
+import {
+  type CertificateRevocation,
+  issueTimeAfter,
+  revokedCertificatesKey,
+} from '../../actors/cluster/joining/revocation.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { clientOf } from '../../client/index.ts';
 import { type Gateway, startGateway, type Tls } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
+import { keyOf } from '../../messaging/identity.ts';
 import { writeDurablySync } from '../../messaging/nats-server/durable-file.ts';
 import type { Trace, World } from '../../messaging/ports.ts';
 import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
+import { serialQueue } from '../../messaging/serial-queue.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { sleepOnEitherClock } from '../../messaging/wall-clock.ts';
 import { type ApiCertificates, type ApiSecret, issueApiCertificates, RENEW_MS } from './certificates.ts';
@@ -21,6 +28,7 @@ import { listServiceAddress } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
+import { clientCheck } from './renewer.ts';
 import { runSigner } from './signer.ts';
 
 export interface LoopbackApi {
@@ -33,13 +41,20 @@ export function checkKubeconfigDirectory(): Promise<void> {
   return access(tmpdir(), constants.W_OK);
 }
 
-/** The authority is derived from `secret`. With a host's `view`, the `kubernetes` Service gets its Endpoints. */
+interface LoopbackOptions {
+  readonly apiOnly?: boolean;
+  /** The authority is derived from it. Default: a random one. */
+  readonly secret?: ApiSecret;
+  /** A host's view, which reports revocations. */
+  readonly view?: View;
+  /** If true, the `kubernetes` Service gets its Endpoints. It needs `view`. */
+  readonly servesPods?: boolean;
+}
+
 export async function serveOnLoopback(
   cluster: string,
   world: World,
-  apiOnly = false,
-  secret: ApiSecret = randomBytes(32).toString('hex'),
-  view?: View,
+  { apiOnly = false, secret = randomBytes(32).toString('hex'), view, servesPods }: LoopbackOptions = {},
 ): Promise<LoopbackApi> {
   const { bus, random, trace } = world;
   // Keys never come from the seed. Certificates and timeouts use real time; only ages use the cluster's clock.
@@ -58,13 +73,14 @@ export async function serveOnLoopback(
   };
   try {
     const addresses = await serviceAddresses(client);
-    const issue = () => issueApiCertificates(secret, cluster, addresses, Date.now());
+    const issue = () =>
+      issueApiCertificates(secret, cluster, addresses, issueTimeAfter(revokedIn(view), Date.now()));
     const certificates = await issue();
     gateway = await startGateway({
       client,
       address: '127.0.0.1',
       port: 0,
-      tls: tlsOf(certificates),
+      tls: tlsOf(certificates, view),
       clock,
       random,
       trace,
@@ -85,14 +101,14 @@ export async function serveOnLoopback(
         signal: stopping.signal,
       });
       closeTunnels = acceptTunnels({ bus, clock }, cluster, { host: '127.0.0.1', port: gateway.port });
-      if (view) await listServiceAddress({ client, trace, view, serviceIP: addresses[0] });
+      if (view && servesPods) await listServiceAddress({ client, trace, view, serviceIP: addresses[0] });
     }
     const kubeconfigPath = join(directory, 'kubeconfig');
     await writeFile(kubeconfigPath, kubeconfigText(cluster, gateway.url, certificates), { mode: 0o600 });
-    void keepRenewed(trace, stopping.signal, async () => {
+    void keepRenewed(trace, view, stopping.signal, async () => {
       const renewed = await issue();
       if (stopping.signal.aborted) return;
-      gateway!.renew(tlsOf(renewed));
+      gateway!.renew(tlsOf(renewed, view));
       // A cleaner of temporary files may have removed the directory.
       if (existsSync(directory))
         writeDurablySync(kubeconfigPath, kubeconfigText(cluster, gateway!.url, renewed));
@@ -104,17 +120,34 @@ export async function serveOnLoopback(
   }
 }
 
-function tlsOf({ server, proxyClient, authority }: ApiCertificates): Tls {
-  return { ...server, proxyClient, clientAuthority: authority };
+function revokedIn(view: View | undefined): readonly CertificateRevocation[] {
+  return view?.get(keyOf(revokedCertificatesKey))?.record.object.spec?.certificates ?? [];
 }
 
-async function keepRenewed(trace: Trace, signal: AbortSignal, renew: () => Promise<void>): Promise<void> {
+function tlsOf({ server, proxyClient, authority }: ApiCertificates, view: View | undefined): Tls {
+  const checkClient = clientCheck(authority, revokedIn(view), systemClock());
+  return { ...server, proxyClient, clientAuthority: authority, checkClient };
+}
+
+/** Renews the certificates before they expire, and after each revocation. */
+async function keepRenewed(
+  trace: Trace,
+  view: View | undefined,
+  signal: AbortSignal,
+  renew: () => Promise<void>,
+): Promise<void> {
   const clock = systemClock({ background: true });
   const onRetry = (error: unknown) =>
     trace.log('warn', 'the certificates cannot be renewed yet', { message: String(error) });
+  const inTurn = serialQueue();
+  const renewNow = () =>
+    inTurn(() => retryUntilAborted({ clock, delayMs: exponential(250, 30_000), onRetry }, signal, renew));
+  const unwatch = view?.onChange(() => void renewNow(), ['revocations']);
+  // One may have come while the gateway started.
+  if (revokedIn(view).length > 0) await renewNow();
   while (!signal.aborted) {
     await sleepOnEitherClock(clock, RENEW_MS, signal);
-    if (!signal.aborted)
-      await retryUntilAborted({ clock, delayMs: exponential(250, 30_000), onRetry }, signal, renew);
+    if (!signal.aborted) await renewNow();
   }
+  unwatch?.();
 }

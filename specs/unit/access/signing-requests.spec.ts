@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { Pkcs10CertificateRequestGenerator } from '@peculiar/x509';
 import { createLocalJWKSet, jwtVerify } from 'jose';
 import { parse } from 'yaml';
+import { revokeCertificates } from '../../../daemon/rotation/revocation.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { CLIENT_SIGNER } from '../../../schemas/access/signing-request.ts';
 import { until } from '../../support/real-cluster.ts';
@@ -95,6 +96,18 @@ test('an approved certificate authenticates as its subject, and has no permissio
   expect((await send('GET', '/api/v1/pods', undefined, { cert, key })).code).toBe(403);
   const replaced = await send('PATCH', `${CSRS}/jane/status`, { status: { certificate: null } });
   expect(replaced.message).toContain('may not modify existing certificate');
+});
+
+test('an embedded cluster refuses a certificate once it is revoked', async () => {
+  const { key, object } = await newRequest('leaver', 'CN=leaver');
+  await send('POST', CSRS, object);
+  const cert = decoded((await approve('leaver')).certificate);
+  const codeOfList = async () => (await send('GET', '/api/v1/pods', undefined, { cert, key })).code;
+  expect(await codeOfList()).toBe(403);
+  const { world } = cluster.hosts[0]!.kernel;
+  await revokeCertificates({ world, context: { cluster: 'dev' } } as never, 'leaver');
+  await until('the certificate is refused', async () => (await codeOfList()) === 401 || undefined);
+  expect((await send('GET', '/api/v1/pods')).items).toEqual([]);
 });
 
 test('rejects a request for system:masters or with bad content, and fails one for a server', async () => {
