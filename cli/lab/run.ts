@@ -121,7 +121,7 @@ async function runInLab(
   onInheritedClaim(world, ({ metadata: { namespace, name } }) =>
     warnings.push(
       `PersistentVolumeClaim ${namespace}/${name} is older than this run, and may hold the data of an earlier one. ` +
-        `To remove it: troupe --context-file ${contextFile} delete pvc ${name} -n ${namespace}`,
+        `To remove it: troupe --context-file ${target.contextFile} delete pvc ${name} -n ${namespace}`,
     ),
   );
   const onPhase = (phase: 'faults' | 'recovery'): void => {

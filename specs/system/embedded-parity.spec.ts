@@ -48,8 +48,10 @@ describe.each([
 
     const expectOutput = (script: string, output: string) =>
       eventually(async () => {
-        await using shell = await cluster.client.exec(at('tool'), ['sh', '-c', `${script} 2>&1`]);
-        expect([(await text(shell.stdout)).trim(), await shell.exit]).toEqual([isReal ? output : '', 0]);
+        const started = cluster.client.exec(at('tool'), ['sh', '-c', `${script} 2>&1`]);
+        if (!isReal) return expect(started).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+        await using shell = await started;
+        expect([(await text(shell.stdout)).trim(), await shell.exit]).toEqual([output, 0]);
       });
     const expectPage = (host: string, page: string) =>
       expectOutput(`timeout 5 wget -qO- http://${host}/`, page);

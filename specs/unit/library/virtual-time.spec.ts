@@ -4,7 +4,7 @@ import { Order } from '../../../examples/kinds/order.ts';
 import { ManualClock, type Pod, startCluster } from '../../../index.ts';
 
 const images = {
-  slow: { run: { exitAfterMs: 300_000, log: ['working'] } },
+  slow: { run: { exitAfterMs: 300_000, log: ['working'], exec: () => ({ exitCode: 0 }) } },
   crash: { run: { exitAfterMs: 100, exitCode: 1 } },
 };
 const SLOW = `
