@@ -22,7 +22,6 @@ const embedded = CONTEXT
   : await startCluster({
       definitions: [Sandbox],
       runtime: 'containerd',
-      nats: 'embedded',
       directory: DIRECTORY,
       nodeSettings: { podMaxPids: 128 },
       registryMirrors: MIRROR ? { _default: MIRROR } : undefined,
