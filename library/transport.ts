@@ -31,8 +31,8 @@ export async function openTransport(
     const target = await resolveTarget(nats);
     return { connect: (name) => connectNats({ ...target, ...ports, name }), close: async () => {} };
   }
-  if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
-  const { directory, cluster = 'dev' } = options;
+  const directory = options.directory!;
+  const { cluster = 'dev' } = options;
   const { url, credentials, takeOver, close } = await openEmbeddedStore({ ...ports, directory, cluster });
   const target = { servers: url, ...credentials, syncAlways: true };
   return { connect: (name) => connectNats({ ...target, ...ports, name }), takeOver, close };

@@ -6,7 +6,7 @@ import type { NodeConfig } from '../../actors/node/agent/real/node-config.ts';
 import { type RealNode, type RealNodeOptions, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { removeRealNode } from '../../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { packageFile, silentTrace } from '../../messaging/system/index.ts';
+import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { chooseSnapshotter } from '../checks/disk-checks.ts';
 import { preflight } from '../checks/preflight.ts';
@@ -96,7 +96,7 @@ export async function openComputer(options: ComputerOptions): Promise<EmbeddedCo
       await removeNode();
       await removeAgentFiles(paths, previous);
     }
-    for (const warning of await preflight(paths.directory, plan, clock)) warn(trace, warning);
+    for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
     // Another program may have taken the directory during the checks.
     checkOwner(paths, plan, readPlan(paths));
     writePlan(createStateDirectory(paths.directory), plan);
@@ -153,11 +153,6 @@ function startLogRotation(paths: StateDirectory, { clock, trace }: ComputerOptio
     stop.abort();
     return running;
   };
-}
-
-function warn(trace: Trace, warning: string): void {
-  if (trace === silentTrace) process.emitWarning(warning, { type: 'TroupeWarning', code: 'TROUPE_MACHINE' });
-  else trace.log('warn', warning);
 }
 
 async function removeAgentFiles({ directory }: StateDirectory, plan: ClusterPlan): Promise<void> {
