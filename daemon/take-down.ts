@@ -2,18 +2,15 @@
 // interruption.
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
-import type { TerminatingPod } from '../actors/node/agent/pod/node-shutdown.ts';
-import { failInterruptedPods } from '../actors/node/agent/pod/stopped-pods.ts';
+import { REMOVAL_GRACE_SECONDS, type TerminatingPod } from '../actors/node/agent/pod/node-shutdown.ts';
 import { realNodePaths } from '../actors/node/agent/real/real-paths.ts';
 import {
   persistentVolumes,
-  REMOVAL_GRACE_SECONDS,
   type RemovalOptions,
   removeRealNode,
   terminateHungContainerd,
   terminateRealPods,
 } from '../actors/node/agent/real/real-removal.ts';
-import { openFiles } from '../actors/node/drivers/files/real.ts';
 import {
   checkCanErase,
   dataFolder,
@@ -116,11 +113,7 @@ export async function terminateForShutdown(options: StopOptions): Promise<void> 
   try {
     const node = realNodeOf(options, step);
     if (!node) return;
-    const interrupted = await terminateNode(node, options, () =>
-      terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS),
-    );
-    if (interrupted.length > 0)
-      await failInterruptedPods(await openFiles(realNodePaths(node.directory).files), interrupted);
+    await terminateNode(node, options, () => terminateInOrder(options, UNIT_PROCESS_MS, UNIT_PROCESS_MS));
   } finally {
     step.done();
   }

@@ -18,7 +18,7 @@ import {
 } from './disruption.ts';
 import type { PodEvent, PodEvict } from './events.ts';
 import { externalConditions, keepTransitionTimes, podReadyCondition } from './readiness-gates.ts';
-import type { Condition, ReportedStatus } from './reported-status.ts';
+import type { Condition, ReportedContainer, ReportedStatus } from './reported-status.ts';
 import { isEnded } from './status.ts';
 import { factsForStatusChange } from './status-facts.ts';
 
@@ -89,6 +89,43 @@ export function contextAfterClientPhase(context: PodContext, at: number) {
 /** The reported containers no longer run, so the pod is not ready until its next report. */
 export function contextAfterContainerLoss(context: PodContext, at: number): ReportedContext {
   return context.reported ? contextAfterReport(context, { status: asUnready(context.reported, at), at }) : {};
+}
+
+/** True for a pod that never restarts, once its node has reported the start of a container. */
+export function mustNotRunAgain({ object, reported }: PodContext): boolean {
+  const containers = [...(reported?.initContainerStatuses ?? []), ...(reported?.containerStatuses ?? [])];
+  return (
+    object.spec?.restartPolicy === 'Never' &&
+    containers.some(({ state, lastState }) => state?.running ?? state?.terminated ?? lastState?.terminated)
+  );
+}
+
+/** Fails a pod of which its node has no trace. Its running containers get the state that kubelet gives to lost ones. */
+export function contextAfterLostRun(context: PodContext, at: number): ReportedContext {
+  const terminated = {
+    exitCode: 137,
+    reason: 'ContainerStatusUnknown',
+    message: 'The container could not be located when the pod was terminated',
+    finishedAt: timestamp(at),
+  };
+  const asLost = (container: ReportedContainer) =>
+    container.state?.running
+      ? {
+          ...container,
+          ready: false,
+          started: false,
+          state: { terminated: { ...container.state.running, ...terminated } },
+        }
+      : container;
+  const reported = asUnready(context.reported!, at, 'PodFailed');
+  const { containerStatuses, initContainerStatuses: init } = reported;
+  const status = {
+    ...reported,
+    phase: 'Failed',
+    containerStatuses: containerStatuses?.map(asLost),
+    ...(init && { initContainerStatuses: init.map(asLost) }),
+  };
+  return contextAfterReport(context, { status, at });
 }
 
 function asUnready(reported: ReportedStatus, at: number, reason = 'ContainersNotReady'): ReportedStatus {

@@ -150,6 +150,11 @@ export const podMachine = podSetup.createMachine({
         'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
           {
+            guard: and(['isNewerReport', 'isGone', 'mustNotRunAgain']),
+            target: 'ended',
+            actions: ['storeCounter', 'storeLostRun'],
+          },
+          {
             guard: and(['isNewerReport', 'isGone']),
             target: 'bound',
             actions: ['storeCounter', 'storeContainerLoss'],

@@ -11,6 +11,7 @@ export interface Condition {
 
 interface ContainerState {
   readonly waiting?: { readonly reason?: string };
+  readonly running?: { readonly startedAt?: string };
   readonly terminated?: { readonly reason?: string; readonly exitCode?: number };
 }
 

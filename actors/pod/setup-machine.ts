@@ -20,6 +20,7 @@ import {
   boundNodeName,
   contextAfterClientPhase,
   contextAfterContainerLoss,
+  contextAfterLostRun,
   contextAfterNodeChange,
   contextAfterRemoval,
   contextAfterReport,
@@ -30,6 +31,7 @@ import {
   isDeletionRequested,
   isNodeGone,
   missedStop,
+  mustNotRunAgain,
   runRequestId,
 } from './context-updates.ts';
 import { setEvictionTimer, setOrphanTimer, setUpdateTimer } from './deadlines.ts';
@@ -141,6 +143,11 @@ export const podSetup = setup({
       announceStatusChange(context, change, enqueue);
       enqueue.assign(change);
     }),
+    storeLostRun: enqueueActions(({ context, event, enqueue }) => {
+      const change = contextAfterLostRun(context, event.at);
+      announceStatusChange(context, change, enqueue);
+      enqueue.assign(change);
+    }),
     announceYielding: enqueueActions(({ context, event, enqueue }) => {
       const { message } = eventOf(event, 'pod.gaveWay');
       const params = { fact: 'unscheduled', node: boundNodeName(context.object), message };
@@ -205,6 +212,7 @@ export const podSetup = setup({
       context.clientPhase !== undefined ||
       eventOf(event, 'node.reported').status.phase === context.reported?.phase,
     isGone: ({ event }) => eventOf(event, 'node.reported').gone,
+    mustNotRunAgain: ({ context }) => mustNotRunAgain(context),
     missedStop: ({ context, event }) => missedStop(context.object, eventOf(event, 'node.reported')),
     isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status),
   },

@@ -31,7 +31,7 @@ export const command: CommandDefinition<NodeFlags> = {
       declareJoin(declareNodeSettings(on), 'node')
         .option('--directory <path>', DIRECTORY_HELP)
         .option('--name <name>', 'node name (default: the hostname)')
-        .option('--drain', 'also stop the containers when the agent is stopped'),
+        .option('--drain', 'when the agent is stopped, terminate its pods as "troupe stop" does'),
       ['server'],
     ),
   run: async (session, [action], flags) => {

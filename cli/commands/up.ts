@@ -318,15 +318,8 @@ async function foreground(
   signal: AbortSignal,
 ): Promise<number> {
   const { io, clock } = session;
-  const { REMOVAL_GRACE_SECONDS } = await import('../../actors/node/agent/real/real-removal.ts');
   const { stopCluster } = await import('../../daemon/take-down.ts');
   const log = up.paths.log('up');
-  // A process manager follows SIGTERM with SIGKILL, which would leave the cluster running.
-  let maxGraceSeconds: number | undefined;
-  const onTerminate = () => {
-    maxGraceSeconds = REMOVAL_GRACE_SECONDS;
-  };
-  process.on('SIGTERM', onTerminate);
   let shown = await sizeOf(log);
   while (!signal.aborted && up.supervisor !== undefined && isAlive(up.supervisor)) {
     const size = await sizeOf(log);
@@ -336,13 +329,12 @@ async function foreground(
     shown = size;
     await clock.sleep(LOG_POLL_MS, signal);
   }
-  process.off('SIGTERM', onTerminate);
   if (!signal.aborted) {
     progress.log('the supervisor exited');
     return 1;
   }
   await withInterrupt(clock, signal, (interrupt) =>
-    stopCluster({ directory: up.paths.directory, clock, progress, maxGraceSeconds, interrupt }),
+    stopCluster({ directory: up.paths.directory, clock, progress, interrupt }),
   );
   progress.log('the cluster has stopped; the data is kept');
   return 0;

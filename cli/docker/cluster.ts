@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { contextFlag, directoryFlag } from '../../daemon/printed-command.ts';
 import { logWarnings, type Progress } from '../../daemon/reporting.ts';
+import { STOP_SECONDS } from '../../daemon/supervision/systemd-unit.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
@@ -121,7 +122,8 @@ export class DockerCluster {
   containerFlags(name: string): string[] {
     return [
       ...['--name', name, '--hostname', this.hostname, '--label', `${LABEL}=${this.name}`],
-      ...['--privileged', '--cgroupns=private', '--pids-limit=-1', '--stop-timeout=60', '--pull=never'],
+      ...['--privileged', '--cgroupns=private', '--pids-limit=-1', '--pull=never'],
+      `--stop-timeout=${STOP_SECONDS}`,
       ...['--volume', `${this.name}:${VOLUME_PATH}`, '--env', `TROUPE_CLUSTER=${this.#record.cluster}`],
     ];
   }
@@ -200,8 +202,7 @@ export class DockerCluster {
   }
 
   /**
-   * Stops the container. With `grace`, SIGINT gives each pod its own grace period, and SIGTERM ends them all.
-   * SIGTERM alone gives them five seconds.
+   * Stops the container. The first signal gives each pod its own grace period, and with `grace` a second one ends them.
    */
   async stop(grace?: { readonly maxSeconds?: number; readonly interrupt: AbortSignal }): Promise<void> {
     const { clock, progress } = this.options;
@@ -221,7 +222,7 @@ export class DockerCluster {
           Promise.all([limit, clock.sleep(SECOND_SIGNAL_MS, ended.signal)]),
         ]);
       }
-      await this.engine.call(['stop', this.name]);
+      await this.engine.call(['stop', this.name], { signal: AbortSignal.timeout(2 * STOP_SECONDS * 1_000) });
     } finally {
       ended.abort();
       step.done();

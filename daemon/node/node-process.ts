@@ -11,6 +11,11 @@ import { type NodeConfig, overrideConfig } from '../../actors/node/agent/real/no
 import { type RealNode, startRealNode } from '../../actors/node/agent/real/real.ts';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
+import {
+  type RemovalOptions,
+  removeRealNode,
+  terminateRealPods,
+} from '../../actors/node/agent/real/real-removal.ts';
 import { joinWorld } from '../../actors/node/agent/registration/joined-world.ts';
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
@@ -46,8 +51,6 @@ import { type NodeConnection, nodeConnection } from './node-connection.ts';
 import { driversOf, type SimulatedComputer, simulatedComputer } from './simulated-computer.ts';
 
 const STOP_MS = 5_000;
-/** Long enough for each container's grace period. */
-const DRAIN_MS = 120_000;
 
 export interface NodeProcessOptions {
   readonly name: string;
@@ -67,7 +70,10 @@ export interface NodeProcessOptions {
 
 interface RunningAgent {
   readonly ready: Promise<void>;
-  stop(drain: boolean): Promise<void>;
+  /** Leaves the containers running. */
+  stop(): Promise<void>;
+  /** Terminates the pods as `troupe stop` does, and stops the agent. */
+  drain(): Promise<void>;
 }
 
 interface AgentRunOptions extends NodeProcessOptions {
@@ -162,7 +168,7 @@ async function runAgent(options: AgentRunOptions): Promise<void> {
     // restarts it.
     const failed = Promise.race([node.ready.then(() => untilAborted(signal)), refused]).catch(
       async (error: unknown) => {
-        await node.stop(false);
+        await node.stop();
         if (!signal.aborted) throw error;
       },
     );
@@ -178,7 +184,7 @@ async function runAgent(options: AgentRunOptions): Promise<void> {
     await Promise.race([failed, untilAborted(signal)]);
     const drain = options.shouldDrain();
     trace.log('info', drain ? 'node drains' : 'the agent is exiting; its containers keep running');
-    await waitAtMost(clock, drain ? DRAIN_MS : STOP_MS, node.stop(drain));
+    await (drain ? node.drain() : waitAtMost(clock, STOP_MS, node.stop()));
   } finally {
     stopping.abort();
     await waitAtMost(
@@ -212,19 +218,39 @@ async function startNodeAgent(options: AgentStartOptions, connection: NodeConnec
   if (!(await protectFromOomKiller()))
     world.trace.log('info', 'the node is not protected from the OOM killer: CAP_SYS_RESOURCE is missing');
   if (plan.runtime === undefined) await logProblems(paths.directory, config, world);
-  const node = await startRealNode({
+  const location = {
     ...config,
     ...options,
     ...nodeResourceNames(paths.directory),
     directory: paths.node,
-    chooseSnapshotter: () => chooseSnapshotter(realProbe(), paths.directory),
     node: name,
+  };
+  const node = await startRealNode({
+    ...location,
+    chooseSnapshotter: () => chooseSnapshotter(realProbe(), paths.directory),
     // Servers that the user chose may be a leaf node, which says nothing about reaching the cluster.
     natsServers: connection.chosen ? undefined : () => savedServers(options.contextFile),
   });
   const isAlone = plan.privateServer === true && !plan.listen;
   superviseAgent(node, options, { isFixed: config.nodeIp !== undefined, isAlone });
-  return { ready: node.agent.ready, stop: (drain) => node.stop({ drain }) };
+  return {
+    ready: node.agent.ready,
+    stop: () => node.stop({ drain: false }),
+    drain: () => drainNode(node, { ...location, log: (line) => world.trace.log('warn', line) }),
+  };
+}
+
+/** An agent that has not adopted its pods may be waiting for the runtime, so they terminate after it has stopped. */
+async function drainNode(node: RealNode, given: RemovalOptions): Promise<void> {
+  const { agent } = node;
+  const options = { ...given, keepImages: true, keepPods: true };
+  const terminate = async () => {
+    await agent.suspend('regular');
+    return terminateRealPods({ ...options, beforeCritical: () => agent.suspend('critical') });
+  };
+  const interrupted = agent.hasAdopted ? await terminate() : [];
+  await waitAtMost(options.clock, STOP_MS, node.stop({ drain: false }));
+  await removeRealNode({ ...options, interrupted });
 }
 
 /** Restarts the agent when the computer's address changes, or when a command that suspended it is killed. */
@@ -286,13 +312,11 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     info: { ...computer.info, kubeletVersion: version },
     identity: { boot: computer.info.bootID },
   });
-  return {
-    ready: agent.ready,
-    async stop(drain) {
-      await agent.stop({ leavePods: !drain });
-      simulated.runtime.close();
-    },
+  const stop = async () => {
+    await agent.stop({ leavePods: true });
+    simulated.runtime.close();
   };
+  return { ready: agent.ready, stop, drain: () => waitAtMost(world.clock, STOP_MS, stop()) };
 }
 
 /**

@@ -15,7 +15,7 @@ export const UNIT_PATH = `/etc/systemd/system/${UNIT}`;
 /** The longest grace period when the computer shuts down. */
 export const SHUTDOWN_GRACE_SECONDS = 300;
 /** For regular pods, then critical pods, then the processes. */
-const STOP_SECONDS = 2 * SHUTDOWN_GRACE_SECONDS + 90;
+export const STOP_SECONDS = 2 * SHUTDOWN_GRACE_SECONDS + 90;
 /** systemd's own timeouts end a job earlier. */
 const SYSTEMCTL_MS = 3 * STOP_SECONDS * 1_000;
 /** Variables that Troupe or containerd read, and that the unit does not set. */

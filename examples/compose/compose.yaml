@@ -6,7 +6,7 @@ x-member: &member
   pull_policy: never
   privileged: true
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 690s
   # It passes while all members are healthy.
   healthcheck:
     test: test -e /var/lib/troupe/dev/kubeconfig && exec troupe member list

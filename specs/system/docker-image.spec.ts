@@ -90,7 +90,7 @@ describe.each(['docker', 'podman'] as const)('under %s', (engine) => {
   });
 
   test.each([
-    ['stopped', 'stop -t 30', '0', 11],
+    ['stopped', 'stop -t 120', '0', 11],
     ['killed', 'kill', '137', 12],
   ])(
     'a container that was %s and recreated with another hostname and address keeps its cluster',

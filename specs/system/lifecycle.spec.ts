@@ -127,12 +127,16 @@ test("stop keeps images, logs and emptyDirs; a Job's pod fails, and other pods s
     expect(await leftovers(cluster.directory)).toEqual([`directory ${cluster.directory}`]);
     expect((await troupe(['up', '-d', '--directory', cluster.directory])).code).toBe(0);
     await runPod('after');
-    for (const name of ['before', 'once'])
-      await until(
-        `pod ${name} runs again`,
-        async () => (await cluster.troupe('exec', name, '--', 'true')).code === 0 || undefined,
-      );
-    expect((await cluster.client.pod('once').get()).status?.phase).toBe('Running');
+    await until(
+      'the pod runs again',
+      async () => (await cluster.troupe('exec', 'before', '--', 'true')).code === 0 || undefined,
+    );
+    const once = await cluster.client.pod('once').until(({ status }) => status?.phase !== 'Running');
+    expect(once.status).toMatchObject({
+      phase: 'Failed',
+      reason: 'Terminated',
+      containerStatuses: [{ restartCount: 0 }],
+    });
     await until(
       'the Job fails',
       async () => (await cluster.client.resource('jobs').get('migrate')).status?.failed,

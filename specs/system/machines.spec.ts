@@ -220,9 +220,11 @@ test.each([
   ],
   [
     'up',
-    `${UP.replace(' --detach', '')} > up.out 2>&1 & STARTED; until grep -q Ctrl-C up.out; do sleep 0.1; done`,
+    `${UP.replace(' --detach', '')} > up.out 2>&1 & STARTED; until grep -q Ctrl-C up.out; do sleep 0.1; done
+    kill $!; until grep -q 'waiting up to 120 s for pod default/slow' up.out; do sleep 0.1; done
+    until grep -q resolved slow.log; do sleep 0.1; done; sleep 2`,
   ],
-])('after SIGTERM, %s does not wait for a long grace period', async (_command, start) => {
+])('SIGTERM while %s waits ends a long grace period', async (_command, start) => {
   const started = 'until grep -q started slow.log; do sleep 0.1; done';
   await first.run(`: > slow.log; ${start.replace('STARTED', started)}; kill $!; wait $!`);
   expect(await first.run('cat slow.log')).toBe('started\nresolved');

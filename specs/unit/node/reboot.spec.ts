@@ -1,7 +1,7 @@
 // A machine that stops or loses power and starts again, and what a refusal of its name does to its pods and their files.
 import { readCheckpoints, writeCheckpoint } from '../../../actors/node/agent/pod/checkpoint.ts';
 import { logFolderOf } from '../../../actors/node/agent/pod/sandbox.ts';
-import { saveExits } from '../../../actors/node/agent/pod/stopped-pods.ts';
+import { failInterruptedPods, saveExits } from '../../../actors/node/agent/pod/stopped-pods.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
@@ -48,6 +48,7 @@ async function started() {
       const { runtime, files, volumes } = machine;
       await machine.agent!.stop({ leavePods: true });
       const interrupted = await runtime.listContainers({ state: 'running' });
+      await clock.until(failInterruptedPods(files, interrupted));
       for (const { id } of interrupted) runtime.exitContainer(id, 0);
       await clock.until(saveExits({ runtime, files, volumes, interrupted, trace: silentTrace }));
       for (const { id } of await runtime.listPodSandbox()) await clock.until(runtime.removePodSandbox(id));
@@ -173,7 +174,24 @@ test('an agent that is refused its name can be stopped with its pods', async () 
   await machine.start('n1', SECOND_BOOT);
   await clock.advance(1_000);
   await clock.until(machine.agent!.stop({ leavePods: false }), 1_000);
-  expect([await machine.runtime.listPodSandbox(), await machine.files.list('pods')]).toEqual([[], []]);
+  const kept = (await readCheckpoints(machine.files)).checkpoints.map(({ pod }) => pod.metadata.name);
+  expect([await machine.runtime.listPodSandbox(), kept]).toEqual([[], ['once']]);
+});
+
+test('a pod that never restarts does not run again after an agent has removed it before reporting its start', async () => {
+  const { clock, client, machine, starts, setConnected, summary } = await started();
+  const start = machine.runtime.createContainer.bind(machine.runtime);
+  jest.spyOn(machine.runtime, 'createContainer').mockImplementationOnce((...args) => {
+    setConnected(machine.client, false);
+    return start(...args);
+  });
+  await clock.until(client.create(podNamed('task', { nodeName: 'n1', restartPolicy: 'Never' })));
+  await clock.advance(1_000);
+  expect(starts).toHaveBeenCalledTimes(1);
+  await clock.until(machine.agent!.stop({ leavePods: false }));
+  await machine.start('n1');
+  await clock.advance(30_000);
+  expect([await machine.running(), await summary('task')]).toEqual([['web'], ['Failed', 0]]);
 });
 
 /** Removes what the runtime and the log files say about the pods, as a power cut does to unsynced files. */
@@ -281,12 +299,16 @@ test('a pod that never restarts fails if the power is cut between its containers
 });
 
 describe('after a stop', () => {
-  test.each(['Never', 'OnFailure'] as const)(
-    'the interrupted pod of a Job with %s fails as disrupted',
-    async (restartPolicy) => {
+  test.each([
+    ['Never', 'a Job', OF_A_JOB],
+    ['OnFailure', 'a Job', OF_A_JOB],
+    ['Never', 'no owner', undefined],
+  ] as const)(
+    'an interrupted pod with %s and %s fails as disrupted',
+    async (restartPolicy, _, ownerReferences) => {
       const { clock, client, machine, stop, statusOf } = await started();
       const pod = podNamed('work', { nodeName: 'n1', restartPolicy });
-      await clock.until(client.create({ ...pod, metadata: { ...pod.metadata, ownerReferences: OF_A_JOB } }));
+      await clock.until(client.create({ ...pod, metadata: { ...pod.metadata, ownerReferences } }));
       await clock.advance(3_000);
       await stop();
       await machine.start('n1');
@@ -297,75 +319,104 @@ describe('after a stop', () => {
         conditions: expect.arrayContaining([expect.objectContaining({ type: 'DisruptionTarget' })]),
         containerStatuses: [{ restartCount: 0, state: { terminated: { exitCode: 0 } } }],
       });
-      expect(await machine.running()).toEqual(['once', 'web']);
+      expect(await machine.running()).toEqual(['web']);
     },
   );
 
-  test.each(['Never', 'OnFailure'] as const)(
-    'a pod with %s starts only its interrupted containers, and ends with them',
-    async (restartPolicy) => {
-      const { clock, client, machine, stop, exit, statusOf } = await started();
-      const containers = named('done', 'keeper');
-      await clock.until(client.create(podNamed('report', { nodeName: 'n1', restartPolicy, containers })));
-      await clock.advance(3_000);
-      await exit('report', 'done', 0);
-      const done = { restartCount: 0, state: { terminated: { reason: 'Completed' } } };
-      for (const restartCount of [1, 2]) {
-        await stop();
-        await machine.start('n1');
-        await clock.advance(10_000);
-        await machine.agent!.stop({ leavePods: true });
-        await machine.start('n1');
-        await clock.advance(10_000);
-        expect((await statusOf('report')).containerStatuses).toMatchObject([
-          done,
-          { restartCount, ready: true },
-        ]);
-      }
-      await exit('report', 'keeper', 0);
-      await stop();
+  test('a pod that never restarts fails if it was between its containers', async () => {
+    const { clock, client, machine, stop, exit, statusOf } = await started();
+    const spec = { nodeName: 'n1', restartPolicy: 'Never', initContainers: named('init') } as const;
+    await clock.until(client.create(podNamed('steps', spec)));
+    await clock.advance(100);
+    const creates = jest.spyOn(machine.runtime, 'createContainer').mockReturnValue(new Promise(() => {}));
+    await exit('steps', 'init', 0);
+    await stop();
+    creates.mockRestore();
+    await machine.start('n1');
+    await clock.advance(30_000);
+    expect(await statusOf('steps')).toMatchObject({ phase: 'Failed', reason: 'Terminated' });
+    expect(await machine.running()).toEqual(['web']);
+  });
+
+  test.each(['exits with 0', 'is still running'])(
+    'that was killed, a pod that never restarts fails if its container %s',
+    async (what) => {
+      const { clock, machine, statusOf } = await started();
+      const { runtime, files } = machine;
+      await machine.agent!.stop({ leavePods: true });
+      const running = await runtime.listContainers({ state: 'running' });
+      await clock.until(failInterruptedPods(files, running));
+      if (what === 'exits with 0') for (const { id } of running) runtime.exitContainer(id, 0);
       await machine.start('n1');
-      await clock.advance(30_000);
-      expect(await statusOf('report')).toMatchObject({ phase: 'Succeeded', containerStatuses: [done, {}] });
-      expect(await machine.running()).toEqual(['once', 'web']);
+      await clock.advance(60_000);
+      expect(await statusOf('once')).toMatchObject({
+        phase: 'Failed',
+        containerStatuses: [{ restartCount: 0, state: { terminated: {} } }],
+      });
+      expect(await machine.running()).toEqual(['web']);
     },
   );
 
-  test.each(['Never', 'OnFailure'] as const)(
-    'a pod with %s runs its init containers again before an interrupted container, but not after its end',
-    async (restartPolicy) => {
-      const { clock, client, machine, stop, exit, statusOf } = await started();
-      const spec = {
-        nodeName: 'n1',
-        restartPolicy,
-        initContainers: named('init'),
-        containers: named('main'),
-      };
-      await clock.until(client.create(podNamed('steps', spec)));
-      await clock.advance(3_000);
-      await exit('steps', 'init', 0);
-      await clock.advance(3_000);
+  test('a pod with OnFailure starts only its interrupted containers, and ends with them', async () => {
+    const restartPolicy = 'OnFailure';
+    const { clock, client, machine, stop, exit, statusOf } = await started();
+    const containers = named('done', 'keeper');
+    await clock.until(client.create(podNamed('report', { nodeName: 'n1', restartPolicy, containers })));
+    await clock.advance(3_000);
+    await exit('report', 'done', 0);
+    const done = { restartCount: 0, state: { terminated: { reason: 'Completed' } } };
+    for (const restartCount of [1, 2]) {
       await stop();
       await machine.start('n1');
       await clock.advance(10_000);
-      const labels = { 'io.kubernetes.pod.name': 'steps' };
-      expect(await machine.runtime.listContainers({ labels })).toMatchObject([
-        { name: 'init', state: 'running' },
-      ]);
-      await exit('steps', 'init', 0);
-      await clock.advance(3_000);
-      await exit('steps', 'main', 0);
-      await stop();
+      await machine.agent!.stop({ leavePods: true });
       await machine.start('n1');
-      await clock.advance(30_000);
-      const twice = [{ restartCount: 1, state: { terminated: { exitCode: 0 } } }];
-      expect(await statusOf('steps')).toMatchObject({
-        phase: 'Succeeded',
-        initContainerStatuses: twice,
-        containerStatuses: twice,
-      });
-    },
-  );
+      await clock.advance(10_000);
+      expect((await statusOf('report')).containerStatuses).toMatchObject([
+        done,
+        { restartCount, ready: true },
+      ]);
+    }
+    await exit('report', 'keeper', 0);
+    await stop();
+    await machine.start('n1');
+    await clock.advance(30_000);
+    expect(await statusOf('report')).toMatchObject({ phase: 'Succeeded', containerStatuses: [done, {}] });
+    expect(await machine.running()).toEqual(['web']);
+  });
+
+  test('a pod with OnFailure runs its init containers again before an interrupted container, but not after its end', async () => {
+    const { clock, client, machine, stop, exit, statusOf } = await started();
+    const spec = {
+      nodeName: 'n1',
+      restartPolicy: 'OnFailure' as const,
+      initContainers: named('init'),
+      containers: named('main'),
+    };
+    await clock.until(client.create(podNamed('steps', spec)));
+    await clock.advance(3_000);
+    await exit('steps', 'init', 0);
+    await clock.advance(3_000);
+    await stop();
+    await machine.start('n1');
+    await clock.advance(10_000);
+    const labels = { 'io.kubernetes.pod.name': 'steps' };
+    expect(await machine.runtime.listContainers({ labels })).toMatchObject([
+      { name: 'init', state: 'running' },
+    ]);
+    await exit('steps', 'init', 0);
+    await clock.advance(3_000);
+    await exit('steps', 'main', 0);
+    await stop();
+    await machine.start('n1');
+    await clock.advance(30_000);
+    const twice = [{ restartCount: 1, state: { terminated: { exitCode: 0 } } }];
+    expect(await statusOf('steps')).toMatchObject({
+      phase: 'Succeeded',
+      initContainerStatuses: twice,
+      containerStatuses: twice,
+    });
+  });
 
   test('pods keep their last runs, and one that has ended keeps its logs until it is deleted', async () => {
     const { clock, client, machine, stop, exit, statusOf } = await started();
@@ -414,13 +465,22 @@ describe('after a stop', () => {
   });
 });
 
-test('a pod that never restarts starts again on a node without files, such as a simulated one', async () => {
-  const { world, clock, cutPower } = await started();
+test('a pod that never restarts fails on a node without files, such as a simulated one', async () => {
+  const { world, clock, client, cutPower, statusOf } = await started();
   await cutPower();
   const empty = new AgentMachine(world, 'bb');
   await empty.start('n1');
   await clock.advance(30_000);
-  expect(await empty.running()).toEqual(['once', 'web']);
+  expect(await empty.running()).toEqual(['web']);
+  expect(await statusOf('once')).toMatchObject({
+    phase: 'Failed',
+    containerStatuses: [
+      { ready: false, state: { terminated: { exitCode: 137, reason: 'ContainerStatusUnknown' } } },
+    ],
+  });
+  await clock.until(client.delete('pods', 'once'));
+  await clock.advance(5_000);
+  expect((await clock.until(client.list('pods'))).items).toHaveLength(1);
 });
 
 test('a pod that has succeeded keeps its phase when a power cut loses its exit code', async () => {
@@ -467,7 +527,7 @@ test('the leftovers of a pod that cannot be removed do not keep missing pods fro
   jest.spyOn(restored.volumes, 'remove').mockRejectedValue(new Error('directory not empty'));
   await restored.start('n1');
   await clock.advance(30_000);
-  expect(await restored.running()).toEqual(['once', 'web']);
+  expect(await restored.running()).toEqual(['web']);
 });
 
 test('a pod that cannot be removed does not keep a deleted Node from registering again', async () => {

@@ -19,6 +19,9 @@ const KILLED = 137;
 /** For a pod whose checkpoint is lost. */
 const DEFAULT_SETTINGS = { graceSeconds: 30, sidecars: [] as readonly string[] };
 
+/** The longest grace period of a pod whose cluster is erased, unless the caller sets another. */
+export const REMOVAL_GRACE_SECONDS = 5;
+
 /** The groups of pods, in the order in which they terminate. */
 export const SHUTDOWN_GROUPS = ['regular', 'critical'] as const;
 export type ShutdownGroup = (typeof SHUTDOWN_GROUPS)[number];
@@ -56,6 +59,8 @@ export interface ShutdownScope extends ShutdownOptions {
   readonly runtime: Runtime;
   readonly prober: Prober;
   readonly checkpoints: readonly PodCheckpoint[];
+  /** Awaited before these containers get their hooks and signals. */
+  readonly beforeTerminating?: (containers: readonly Container[]) => Promise<void>;
 }
 
 interface RunningPod extends TerminatingPod {
@@ -70,6 +75,7 @@ export async function terminatePods(scope: ShutdownScope): Promise<Container[]> 
   for (const name of SHUTDOWN_GROUPS) {
     const group = pods.filter(({ checkpoint }) => shutdownGroupOf(checkpoint?.pod) === name);
     if (name === 'critical') await scope.beforeCritical?.();
+    if (group.length > 0) await scope.beforeTerminating?.(group.flatMap(({ containers }) => containers));
     const remaining = new Set(group);
     const report = () => remaining.size > 0 && scope.onProgress?.([...remaining]);
     report();

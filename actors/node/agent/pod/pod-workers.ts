@@ -63,6 +63,8 @@ export class PodWorkers {
   private isPaused = false;
   /** When each group of pods began to shut down, in epoch milliseconds. */
   private readonly shutdownTimes = new Map<ShutdownGroup, number>();
+  /** The UIDs of removed pods that the next agent must not run again. */
+  private readonly keptCheckpoints = new Set<string>();
   private onEmpty: (() => void) | undefined;
 
   constructor(node: NodeScope, client: AgentClient, reservations: Reservations) {
@@ -263,12 +265,16 @@ export class PodWorkers {
     if (worker.isGone) void this.finish(uid);
   }
 
-  /** Discards all pods. Resolves when they are removed. */
+  /** Discards all pods, which stay bound to this node. Resolves when they are removed. */
   async removeAll(): Promise<void> {
     const empty = new Promise<void>((resolve) => {
       this.onEmpty = resolve;
     });
-    for (const uid of [...this.entries.keys()]) this.discard(uid);
+    for (const [uid, entry] of [...this.entries]) {
+      if (!entry.isDiscarded && entry.worker.pod.spec?.restartPolicy === 'Never')
+        this.keptCheckpoints.add(uid);
+      this.discard(uid);
+    }
     if (this.entries.size > 0) await empty;
     this.onEmpty = undefined;
   }
@@ -367,6 +373,7 @@ export class PodWorkers {
    */
   private async finish(uid: string): Promise<void> {
     const { trace } = this.node;
+    if (this.keptCheckpoints.delete(uid)) return this.forget(uid);
     await this.entries
       .get(uid)
       ?.worker.removeCheckpoint()

@@ -1,8 +1,9 @@
-// Stores what the shutdown of a node has done to its pods, for the next agent. No agent may be running.
+// Stores what the shutdown of a node does to its pods, for the next agent. An agent that runs must be suspended.
 import { inParallel } from '../../../../messaging/parallel.ts';
 import { groupBy } from '../../../../schemas/group-by.ts';
 import { controllerOf } from '../../../../schemas/owner.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Files } from '../../ports/computer.ts';
 import type { Container, Runtime } from '../../ports/runtime.ts';
 import { observeStatus } from '../container/effects.ts';
@@ -60,27 +61,39 @@ async function readExits(node: StoppedNode, checkpoint: PodCheckpoint, own: read
   return exits;
 }
 
-/** A Job decides whether its work is repeated, so its interrupted pod fails. Other pods end only if they were done. */
+/** Undefined for a pod that starts again. */
 function endOf(checkpoint: PodCheckpoint): PodCheckpoint['ended'] {
-  const { init, sidecars, main } = podSettings(checkpoint.pod);
-  const work = [...init.filter((name) => !sidecars.includes(name)), ...main];
-  const isInterrupted = work.some((name) => lastExit(checkpoint, name)?.isInterrupted);
-  if (isInterrupted && controllerOf(checkpoint.pod)?.kind === 'Job') return { failure: SHUT_DOWN };
-  const mayRestart = checkpoint.pod.spec!.containers.some(
-    ({ restartPolicyRules }) => restartPolicyRules?.length,
-  );
-  return !mayRestart && main.every((name) => finishedRuns(checkpoint, name)) ? {} : undefined;
+  const { pod } = checkpoint;
+  const exits = workOf(pod).flatMap((name) => lastExit(checkpoint, name) ?? []);
+  if (failsWhenInterrupted(pod) && exits.some(({ isInterrupted }) => isInterrupted))
+    return { failure: SHUT_DOWN };
+  const mayRestart = pod.spec!.containers.some(({ restartPolicyRules }) => restartPolicyRules?.length);
+  if (!mayRestart && podSettings(pod).main.every((name) => finishedRuns(checkpoint, name))) return {};
+  // It was between two containers, and a new sandbox would need its init containers again.
+  return pod.spec!.restartPolicy === 'Never' && exits.length > 0 ? { failure: SHUT_DOWN } : undefined;
 }
 
 /**
- * Before a reboot, marks the interrupted pods that never restart as failed. Their containers outlast it, and one that
- * exited with 0 on the signal would count as completed.
+ * Fails the pods of these containers that must not start again. Call it before the signal: a container that exits with
+ * 0 would otherwise count as completed, if the stop is killed or the container outlasts a reboot.
  */
-export async function failInterruptedPods(files: Files, interrupted: readonly Container[]): Promise<void> {
-  const uids = new Set(interrupted.map(({ labels }) => labels[LABEL.podUid]));
-  for (const checkpoint of (await readCheckpoints(files)).checkpoints) {
-    const { metadata, spec } = checkpoint.pod;
-    if (uids.has(metadata.uid) && spec?.restartPolicy === 'Never' && !checkpoint.ended)
+export async function failInterruptedPods(files: Files, containers: readonly Container[]): Promise<void> {
+  const running = groupBy(containers, ({ labels }) => labels[LABEL.podUid] ?? '');
+  await inParallel((await readCheckpoints(files)).checkpoints, CONCURRENT_PODS, async (checkpoint) => {
+    const { pod, ended } = checkpoint;
+    const isWorking = running.get(pod.metadata.uid!)?.some(({ name }) => workOf(pod).includes(name));
+    if (isWorking && !ended && failsWhenInterrupted(pod))
       await writeCheckpoint(files, { ...checkpoint, ended: { failure: SHUT_DOWN } });
-  }
+  });
+}
+
+/** A Job decides itself whether its work is repeated. */
+function failsWhenInterrupted(pod: Pod): boolean {
+  return pod.spec!.restartPolicy === 'Never' || controllerOf(pod)?.kind === 'Job';
+}
+
+/** The containers whose exits decide the pod's phase. */
+function workOf(pod: Pod): string[] {
+  const { init, sidecars, main } = podSettings(pod);
+  return [...init.filter((name) => !sidecars.includes(name)), ...main];
 }

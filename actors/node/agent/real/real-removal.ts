@@ -24,16 +24,14 @@ import { detachLinkedImages, provisionedVolumes } from '../../drivers/storage/re
 import { openVolumes, removeVolumes, unmountVolumes } from '../../drivers/volumes/real.ts';
 import type { Container, Runtime } from '../../ports/runtime.ts';
 import { readCheckpoints } from '../pod/checkpoint.ts';
-import { type ShutdownOptions, terminatePods } from '../pod/node-shutdown.ts';
-import { saveExits } from '../pod/stopped-pods.ts';
+import { REMOVAL_GRACE_SECONDS, type ShutdownOptions, terminatePods } from '../pod/node-shutdown.ts';
+import { failInterruptedPods, saveExits } from '../pod/stopped-pods.ts';
 import { LABEL } from '../scope.ts';
 import { tearDownVolumes } from '../storage/teardown.ts';
 import { removeDnsProcess } from './dns-process.ts';
 import { defaultAddress, ipv4Routes } from './real-computer.ts';
 import { realNodePaths } from './real-paths.ts';
 
-/** The longest grace period of a pod whose node is removed, unless the caller sets another. */
-export const REMOVAL_GRACE_SECONDS = 5;
 /** Timeout of each volume operation during removal. */
 const UNMOUNT_MS = 10_000;
 
@@ -51,7 +49,7 @@ export interface RealNodeLocation {
 export interface RemovalOptions extends RealNodeLocation, ShutdownOptions {
   readonly nodeIp?: string;
   readonly keepImages?: boolean;
-  /** Keep the exits of the containers and the pods' volumes on disk, because the node will start again. */
+  /** The node will start again: pods get their own grace periods, and keep their exits and their volumes on disk. */
   readonly keepPods?: boolean;
   /** The containers that the caller has terminated with {@link terminateRealPods}. */
   readonly interrupted?: readonly Container[];
@@ -62,7 +60,8 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   const { directory, bridge, cgroupRoot, criSocket, clock, log } = options;
   const paths = realNodePaths(directory);
   await terminateHungContainerd(options);
-  const terminated = await terminateRealPods({ maxGraceSeconds: REMOVAL_GRACE_SECONDS, ...options });
+  const maxGraceSeconds = options.keepPods ? undefined : REMOVAL_GRACE_SECONDS;
+  const terminated = await terminateRealPods({ maxGraceSeconds, ...options });
   if (options.keepPods) await saveRealExits(options, [...(options.interrupted ?? []), ...terminated]);
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
@@ -134,16 +133,24 @@ export async function resumePausedPods(cgroupRoot: string): Promise<void> {
 /** Terminates the running containers, and resolves to them. A failure is only logged. */
 export async function terminateRealPods(options: RemovalOptions): Promise<Container[]> {
   const { directory, criSocket, nodeIp, clock, log } = options;
-  const { files, containerd } = realNodePaths(directory);
-  const own = containerdPaths(containerd);
+  const paths = realNodePaths(directory);
+  const own = containerdPaths(paths.containerd);
   let runtime: Runtime | undefined;
   try {
     await resumePausedPods(options.cgroupRoot);
     if (criSocket === undefined && !(await reviveContainerd(own, options))) return [];
     runtime = connectCri({ socket: criSocket ?? own.socket, clock });
-    const checkpoints = existsSync(files) ? (await readCheckpoints(await openFiles(files))).checkpoints : [];
+    const files = existsSync(paths.files) ? await openFiles(paths.files) : undefined;
+    const checkpoints = files ? (await readCheckpoints(files)).checkpoints : [];
+    // On a full disk, the pods must still get their grace periods.
+    const beforeTerminating = async (containers: readonly Container[]) =>
+      files &&
+      failInterruptedPods(files, containers).catch((error: Error) =>
+        log?.(`cannot record which pods are interrupted: ${error.message}`),
+      );
     const hostIP = nodeIp ?? defaultAddress(await ipv4Routes());
-    return await terminatePods({ ...options, runtime, checkpoints, hostIP, prober: realProber(clock) });
+    const prober = realProber(clock);
+    return await terminatePods({ ...options, runtime, checkpoints, beforeTerminating, hostIP, prober });
   } catch (error) {
     log?.(`cannot terminate the pods gracefully: ${(error as Error).message}`);
     return [];

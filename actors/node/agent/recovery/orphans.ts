@@ -1,7 +1,7 @@
 // Removes this node's containers, sandboxes and volumes that have no pod file, because the pod was deleted while the
 // agent was down or the file was lost. Nothing is removed until the API has listed the pods bound to this node. A bound
 // pod whose file was lost is adopted from its API object. A bound pod with no local state at all (after a lost disk or
-// a replaced computer) is reported as gone, so that its actor requests it again.
+// a replaced computer) is reported as gone, so that its actor requests it again, or fails it if it never restarts.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
@@ -114,7 +114,9 @@ export class OrphanCollector {
       gone: true,
     } as const;
     const { counter = 0 } = ((await this.client.sendEvent(id, report)) ?? {}) as Partial<ReportAnswer>;
-    if (counter > report.counter) await this.client.sendEvent(id, { ...report, counter: counter + 1 });
+    // A pod that has arrived meanwhile has raised the counter itself.
+    if (counter > report.counter && !this.podWorkers.worker(uid))
+      await this.client.sendEvent(id, { ...report, counter: counter + 1 });
   }
 
   private takeLatestInventory(): RuntimeInventory | undefined {
