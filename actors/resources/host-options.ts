@@ -45,7 +45,7 @@ export interface HostOptions {
   /** @internal */
   readonly observeRequest?: RequestObserver;
   readonly sharedRule?: SharedRule;
-  /** Decides which other actors the verbs `inspect` and `history` reveal to a limited user. Default: none. */
+  /** Decides which other actors, and which of the past, a limited user's reads reveal. Default: the least. */
   readonly isAllowed?: IsAllowed;
   /** Runs only the user-defined kind with this plural. Default: all kinds that are not user-defined. */
   readonly hostedKind?: string;

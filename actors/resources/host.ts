@@ -83,7 +83,12 @@ export class Host extends Runtime implements MachineHost {
     if (this.shardGroup) addLocalKind(this, asDurable(this.registry.get(this.shardGroup)!));
     const rules = options.nodeRules?.({ view, bucket });
     this.nodeAuthorizer = rules;
-    const parts = { host: this, events: buckets.events, inspector: this.inspector };
+    const parts = {
+      host: this,
+      events: buckets.events,
+      inspector: this.inspector,
+      isAllowed: options.isAllowed,
+    };
     const apiOptions = { ...parts, nodeRules: rules, observe: options.observeRequest };
     this.api = (options.serveApi ?? options.door) === false ? undefined : new ApiService(apiOptions);
   }

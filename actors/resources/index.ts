@@ -49,6 +49,7 @@ export { EventRecorder, type EventSink, type EventWrite } from './events/event-r
 export { deadLetterExpiries } from './failure-metrics.ts';
 export { FactRelay } from './history/fact-relay.ts';
 export { firstMoves, readMoved } from './history/moved-values.ts';
+export { checkNotBefore, isFormerDeletion, namespaceStart } from './history/namespace-start.ts';
 export { readStorePage } from './history/store-page.ts';
 export { Host } from './host.ts';
 export { type OpenBuckets, type OpenBucketsOptions, openBuckets } from './host-buckets.ts';

@@ -195,6 +195,31 @@ describe('a NATS credential', () => {
     );
   });
 
+  test('gets no stored facts of a former namespace of the same name', async () => {
+    const { client } = cluster;
+    const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'preview' } };
+    const create = (name: string) =>
+      client.create({ ...configMap(name), metadata: { name, namespace: 'preview' } });
+    const since = new Date();
+    await client.create(namespace);
+    await create('former');
+    await client.delete('namespaces', 'preview');
+    await until('the name is free', () => client.create(namespace).catch(() => undefined));
+    await create('own');
+    await client.apply(grantOf('bob', [rule('watch', 'configmaps')], 'preview'));
+    const subjects = async () => {
+      const seen: string[] = [];
+      await using facts = bob.facts('configmaps.preview.*', { since });
+      for await (const { subject } of facts) if (seen.push(subject) && subject.endsWith('.own')) break;
+      return seen.filter((subject) => !subject.includes('kube-root-ca'));
+    };
+    expect(await subjects()).toEqual(['configmaps.preview.own']);
+    // The creation of the namespace leaves its history.
+    for (let change = 0; change < 70; change += 1)
+      await client.patch('namespaces', 'preview', { metadata: { labels: { change: `n${change}` } } });
+    expect(await subjects()).toEqual(['configmaps.preview.own']);
+  });
+
   test('a client written from the reference gets past 15 s and 1 MiB on every stream', async () => {
     const size = 3_000_000;
     const data = Buffer.from(`${'x'.repeat(999)}\n`.repeat(size / 1000));

@@ -20,7 +20,7 @@ import { VERSION } from '../../../schemas/version.ts';
 import { messageIdOf, parseNumberHeader, requestIdentityOf, VERBS } from '../../runtime/index.ts';
 import { admitAction } from '../admission/actions.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
-import type { Inspector } from '../inspect/inspector.ts';
+import type { Inspector, IsAllowed } from '../inspect/inspector.ts';
 import { discover, servedKind } from '../registry/discovery.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
@@ -38,6 +38,7 @@ import { matchesConverted, parseListCriteria } from './listing.ts';
 import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { PageRoutes } from './page-routes.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
+import { type ReadStart, readStartOf, withinStart } from './read-start.ts';
 import { type ApiReply, ReadHandler, withDeprecationWarning, withWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, RequestGate } from './request-gate.ts';
@@ -57,6 +58,7 @@ export interface ApiServiceOptions {
   readonly host: ResourceHost;
   readonly events: Bucket;
   readonly inspector: Inspector;
+  readonly isAllowed?: IsAllowed;
   /** The authorization rules for nodes. Without them, requests from nodes are not served. */
   readonly nodeRules?: NodeRules;
   readonly observe?: RequestObserver;
@@ -226,29 +228,38 @@ export class ApiService {
         ? beforeCurrentRead(host, request)
         : undefined;
     const read = upgrading && (await upgrading);
+    const starting = readStartOf(host, this.options.isAllowed, request);
+    const start = starting && (await starting);
     if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {
       case 'get': {
         const reply = isPast
-          ? { value: await this.pastReads.get(kind, address, options) }
-          : await this.get(request, read);
+          ? { value: await this.pastReads.get(kind, address, options, start) }
+          : await this.get(request, read, start);
         const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
         return withWarning(withDeprecationWarning({ ...reply, value }, kind), read?.warning);
       }
       case 'history': {
         const shown = (sender: string) => this.options.inspector.visibleTo(user, sender);
-        return { value: await this.pastReads.history(kind, address, options, shown) };
+        return { value: await this.pastReads.history(kind, address, options, shown, start) };
       }
       case 'inspect':
-        return { value: await this.options.inspector.inspect(address, user, options.calls === true) };
+        return {
+          value: await this.options.inspector.inspect(
+            address,
+            user,
+            options.calls === true,
+            start?.createdAt,
+          ),
+        };
       case 'failures':
         return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':
         return kind.isSelectableByState && !isPast
-          ? this.pageRoutes.serve(request, () => this.list(request, gated, read))
-          : this.list(request, gated);
+          ? this.pageRoutes.serve(request, () => this.list(request, gated, start, read))
+          : this.list(request, gated, start);
       case 'watch':
-        await this.watch(request, gated, read);
+        await this.watch(request, gated, start, read);
         return undefined;
       case 'logs':
       case 'exec':
@@ -289,31 +300,37 @@ export class ApiService {
   }
 
   private watch(
-    { kind, address, message, options }: AddressedRequest,
+    request: AddressedRequest,
     gated: GatedRequest,
+    start?: ReadStart,
     read?: CurrentRead,
   ): Promise<void> {
-    const criteria = parseListCriteria(kind, address.namespace, options, address.name);
-    const facts = factFeedOf(this.options.host, address, options);
+    const { kind, address, message, options } = request;
+    const given = parseListCriteria(kind, address.namespace, options, address.name);
+    const facts = factFeedOf(this.options.host, address, options, start);
+    const criteria = withinStart(given, request, start);
     const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), read, facts };
     return this.reads.watch(kind, { ...criteria, show: read?.show }, options, origin);
   }
 
   private async list(
-    { kind, address, message, options }: AddressedRequest,
+    request: AddressedRequest,
     gated: GatedRequest,
+    start?: ReadStart,
     read?: CurrentRead,
   ): Promise<ApiReply> {
+    const { kind, address, message, options } = request;
     const acceptsBatch = message.headers[HEADER.batch] !== undefined;
-    const criteria = {
+    const given = {
       ...parseListCriteria(kind, address.namespace, options, address.name),
       show: read?.show,
     };
     const isPast = isPastRead('list', options);
+    const criteria = isPast ? given : withinStart(given, request, start);
     const isIndexed = !isPast && this.indexedLists.appliesTo(kind, criteria);
     const indexed = isIndexed ? await this.indexedLists.page(kind, criteria, options, gated) : undefined;
     const reply = isPast
-      ? { value: await this.pastReads.list(kind, criteria, options) }
+      ? { value: await this.pastReads.list(kind, criteria, options, start) }
       : (indexed ?? (await this.reads.list(kind, criteria, options, acceptsBatch, gated)));
     const page = reply.value as {
       items: KubeObject[];
@@ -330,16 +347,20 @@ export class ApiService {
   }
 
   /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
-  private async get({ kind, address, options }: AddressedRequest, read?: CurrentRead): Promise<ApiReply> {
+  private async get(
+    { kind, address, options }: AddressedRequest,
+    read?: CurrentRead,
+    start?: ReadStart,
+  ): Promise<ApiReply> {
     try {
-      const reply = await this.reads.get(address, options, read?.show);
+      const reply = await this.reads.get(address, options, read?.show, start);
       return { ...reply, value: asServed(reply.value as KubeObject, kind) };
     } catch (error) {
       const asOf = Number(options.resourceVersion ?? 0);
       const hasPast = asOf > 0 && address.node === undefined && kind.plural !== 'events';
       if (!hasPast || !hasCode(error, 'NOT_FOUND') || asOf > (await this.options.host.bucket.lastRevision()))
         throw error;
-      return { value: await this.pastReads.get(kind, address, { asOf }) };
+      return { value: await this.pastReads.get(kind, address, { asOf }, start) };
     }
   }
 

@@ -12,6 +12,9 @@ import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { checkedOptions, type Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import { namespaceKey } from '../history/namespace-start.ts';
+import { epochStart } from '../history/window.ts';
+import type { ReadStart } from './read-start.ts';
 
 /** A fact has no labels or fields to select by. */
 const OPTIONS = ['facts', 'since', 'cursor', 'allowWatchBookmarks', 'timeoutSeconds'];
@@ -30,7 +33,12 @@ export interface FactSink {
 }
 
 /** Undefined for a watch of objects. Errors: `BAD_REQUEST`, `FORBIDDEN`. */
-export function factFeedOf(host: VerbHost, address: ApiAddress, options: Options): FactFeed | undefined {
+export function factFeedOf(
+  host: VerbHost,
+  address: ApiAddress,
+  options: Options,
+  start?: ReadStart,
+): FactFeed | undefined {
   const { facts, since, cursor } = options;
   if (!facts) {
     if (since === undefined && cursor === undefined) return undefined;
@@ -45,8 +53,8 @@ export function factFeedOf(host: VerbHost, address: ApiAddress, options: Options
   if (since !== undefined && cursor !== undefined)
     throw new TroupeError('BAD_REQUEST', 'since and cursor cannot both be set');
   const tokens = [address.namespace, address.name].map((part) => (part === '' ? '*' : toToken(part)));
-  const start = cursor === undefined ? parsePoint(since) : Number(cursor);
-  return new FactFeed(host, [address.plural, ...tokens].join('.'), start);
+  const from = cursor === undefined ? parsePoint(since) : Number(cursor);
+  return new FactFeed(host, [address.plural, ...tokens].join('.'), from, start);
 }
 
 export class FactFeed {
@@ -54,12 +62,14 @@ export class FactFeed {
   private readonly filter: string;
   /** Undefined for live facts. */
   private readonly from: FactStart | undefined;
+  private readonly readStart: ReadStart | undefined;
   /** Every stored fact up to this position has been sent. */
   private cursor: string | undefined;
   private pollMs = MIN_POLL_MS;
   private wake: (() => void) | undefined;
 
-  constructor(host: VerbHost, filter: string, from: FactStart | undefined) {
+  constructor(host: VerbHost, filter: string, from: FactStart | undefined, readStart: ReadStart | undefined) {
+    this.readStart = readStart;
     this.host = host;
     this.filter = filter;
     this.from = from;
@@ -72,10 +82,12 @@ export class FactFeed {
   /** Sends a bookmark, and then facts until the sink's signal is aborted. Errors: `UNSUPPORTED`, `GONE`. */
   async start(sink: FactSink): Promise<void> {
     const { world, subjects, cluster } = this.host;
+    const log = new FactLog(world.bus, cluster);
     const reader =
       this.from === undefined
         ? undefined
-        : await FactReader.open(new FactLog(world.bus, cluster), this.filter, this.from, world.clock.now());
+        : await FactReader.open(log, this.filter, this.from, world.clock.now());
+    const hiddenUpTo = reader && this.readStart ? await this.formerEnd(log, this.readStart) : 0;
     if (sink.signal.aborted) return;
     const live = world.bus.subscribe(subjects.facts(this.filter), ({ data }) => {
       if (reader) this.pollSoon();
@@ -87,7 +99,17 @@ export class FactFeed {
     });
     this.cursor = reader && String(reader.position);
     sink.send(this.bookmark);
-    if (reader) this.follow(reader, sink).catch((error: unknown) => sink.fail(asTroupeError(error)));
+    if (reader)
+      this.follow(reader, sink, hiddenUpTo).catch((error: unknown) => sink.fail(asTroupeError(error)));
+  }
+
+  /**
+   * The revision up to which facts are those of a former namespace. Facts outlast the history, and keep their revisions
+   * in a restore, so the stream has the answer unless the removal is not stored yet.
+   */
+  private async formerEnd(log: FactLog, { namespace, revision, isExact }: ReadStart): Promise<number> {
+    if (isExact && revision > (await epochStart(this.host)).revision) return revision - 1;
+    return (await log.last(namespaceKey(namespace), 'deleted'))?.fact.data.revision ?? 0;
   }
 
   private pollSoon(): void {
@@ -95,11 +117,11 @@ export class FactFeed {
     this.wake?.();
   }
 
-  private async follow(reader: FactReader, sink: FactSink): Promise<void> {
+  private async follow(reader: FactReader, sink: FactSink, hiddenUpTo: number): Promise<void> {
     while (!sink.signal.aborted) {
       const fact = await reader.next();
       this.cursor = String(reader.position);
-      if (fact) sink.send(encode({ ...fact, cursor: this.cursor }));
+      if (fact && fact.data.revision > hiddenUpTo) sink.send(encode({ ...fact, cursor: this.cursor }));
       await (fact ? sink.ready() : this.pause(sink));
     }
   }

@@ -16,9 +16,8 @@ import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
 import { pageBytes, parseContinueToken, SNAPSHOT_MS } from './paging.ts';
 import type { ApiReply } from './reads.ts';
-import { allowsStale } from './reads.ts';
 import type { GatedRequest } from './request-gate.ts';
-import type { Options } from './requests.ts';
+import { allowsStale, type Options } from './requests.ts';
 import { isStorePosition, pageFromMatches } from './store-list.ts';
 
 /** `bytes` applies to the matches of one list, and to all that are kept for later pages. */

@@ -27,6 +27,8 @@ export interface ListCriteria {
   readonly convertedFields?: FieldSelector;
   /** Applies to each record before it is selected or returned. */
   readonly show?: Show | undefined;
+  /** Omits the objects that were last written before this time, in epoch milliseconds. */
+  readonly notBeforeMs?: number;
   /** A cache key that is equal for textually identical criteria. */
   readonly id: string;
 }
@@ -73,6 +75,13 @@ export function matchesConverted(object: KubeObject, { convertedFields }: ListCr
   return !convertedFields || matchesFields(convertedFields, object);
 }
 
+export function isRecentEnough(
+  { createdAt }: { readonly createdAt: number },
+  { notBeforeMs }: ListCriteria,
+): boolean {
+  return notBeforeMs === undefined || createdAt >= notBeforeMs;
+}
+
 export function inNamespace(key: string, namespace: string): boolean {
   return namespace === '' || key.startsWith(`${toToken(namespace)}.`, key.indexOf('.') + 1);
 }
@@ -87,7 +96,7 @@ export function selectEntries<Plural extends string>(
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
   const prefix = criteria.namespace === '' ? '' : `${plural}.${toToken(criteria.namespace)}.`;
   for (const entry of source.all(plural)) {
-    if (!entry.key.startsWith(prefix)) continue;
+    if (!entry.key.startsWith(prefix) || !isRecentEnough(entry, criteria)) continue;
     if (!hasSelector || matchesCriteria(entry.record, criteria)) found.push(entry);
     entry.compact();
   }

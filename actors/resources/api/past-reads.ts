@@ -1,4 +1,5 @@
-// Historical reads, served from the store's retained entries: get and list with `asOf`, and `history`.
+// Historical reads, served from the store's retained entries: get and list with `asOf`, and `history`. With the
+// `start` of the reader's namespace, the objects of a former namespace never existed.
 import { type ObjectHistory, type Point, parsePoint } from '../../../messaging/history.ts';
 import { type ActorId, keyOf, toToken } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
@@ -12,8 +13,9 @@ import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesOf, isOutcomeOnly } from '../history/changes.ts';
 import { withVisibleParties } from '../history/committed-calls.ts';
+import { isFormerDeletion } from '../history/namespace-start.ts';
 import { indexAt, type PastIndex } from '../history/past-index.ts';
-import { scan, tooOldError } from '../history/window.ts';
+import { type Stamp, scan, tooOldError } from '../history/window.ts';
 import { ITEM_BYTES } from './list-items.ts';
 import { type ListCriteria, matchesCriteria } from './listing.ts';
 import { encodeContinueToken, pageBytes, parseContinueToken } from './paging.ts';
@@ -39,25 +41,25 @@ export class PastReads {
   /** Scans in progress. A client retries a slow request, and the retries share one scan. */
   private readonly scans = new Map<string, Promise<PastIndex>>();
   /** The index of the last unfinished list, for its next page. */
-  private paged: { readonly filter: string; readonly index: PastIndex } | undefined;
+  private paged: { readonly scope: string; readonly index: PastIndex } | undefined;
 
   constructor(host: VerbHost) {
     this.host = host;
   }
 
   /** Errors: `NOT_FOUND` if the object did not exist then, `GONE`, `BAD_REQUEST`. */
-  async get(kind: Kind, id: ActorId, options: Options): Promise<KubeObject> {
+  async get(kind: Kind, id: ActorId, options: Options, start?: Stamp): Promise<KubeObject> {
     checkRequest(kind, options);
     const point = await this.pointOf(options.asOf);
     const entries = await this.versionsFrom(keyOf(id), point);
-    const [version] = (await indexAt(this.host, entries, point, !!kind.confidential)).versions;
+    const [version] = (await indexAt(this.host, entries, point, !!kind.confidential, start)).versions;
     const record = version && (await this.load(kind, version, point));
     if (!record) throw notFound(id);
     return record.object;
   }
 
   /** Returns one page. Errors: `GONE`, `BAD_REQUEST`, `TOO_MANY_REQUESTS`. */
-  async list(kind: Kind, criteria: ListCriteria, options: Options): Promise<unknown> {
+  async list(kind: Kind, criteria: ListCriteria, options: Options, start?: Stamp): Promise<unknown> {
     checkRequest(kind, options);
     const token = options.continue;
     if (token && !isPastToken(token)) {
@@ -66,9 +68,12 @@ export class PastReads {
     const position = parseContinueToken(isPastToken(token) && token.slice(TOKEN_PREFIX.length), kind.plural);
     const point = await this.pointOf(position?.revision ?? options.asOf);
     const filter = `${kind.plural}.${criteria.namespace ? toToken(criteria.namespace) : '*'}.*`;
-    const cached = this.paged?.filter === filter ? this.paged.index : undefined;
+    const scope = `${filter} ${start?.revision}`;
+    const cached = this.paged?.scope === scope ? this.paged.index : undefined;
     const index =
-      cached && cached.revision === position?.revision ? cached : await this.index(kind, filter, point);
+      cached && cached.revision === position?.revision
+        ? cached
+        : await this.index(kind, filter, point, start);
     const remaining = index.versions.filter(({ key }) => key > (position?.after ?? ''));
     const limit = Number(options.limit) || PAGE_OBJECTS;
     const items: KubeObject[] = [];
@@ -85,7 +90,7 @@ export class PastReads {
     const more = next < remaining.length && {
       continue: TOKEN_PREFIX + encodeContinueToken(remaining[next - 1]!.key, index.revision),
     };
-    this.paged = more ? { filter, index } : undefined;
+    this.paged = more ? { scope, index } : undefined;
     const metadata = { resourceVersion: String(index.revision), ...more };
     return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
   }
@@ -99,6 +104,7 @@ export class PastReads {
     id: ActorId,
     options: Options,
     shown: (sender: string) => string,
+    start?: Stamp,
   ): Promise<ObjectHistory> {
     checkRequest(kind, options);
     const { bucket, world } = this.host;
@@ -106,8 +112,9 @@ export class PastReads {
     // Confirms the leader, as `pointOf` does.
     if (!since) await bucket.lastRevision().catch(throwNoLeader);
     const stored = await this.versionsFrom(keyOf(id), since);
-    if (since) await indexAt(this.host, stored, since);
-    const retained = stored.slice(stored.findLastIndex(isErasure) + 1);
+    if (since) await indexAt(this.host, stored, since, false, start);
+    const isHidden = (entry: Entry) => isErasure(entry) || isFormerDeletion(entry, start);
+    const retained = stored.slice(stored.findLastIndex(isHidden) + 1);
     const entries = retained.filter((entry) => !isOutcomeOnly(entry));
     // A version that only stores an outcome can outlast the last change of its object.
     if (entries.length === 0 && retained[0]?.operation === 'put') entries.push(retained[0]);
@@ -141,9 +148,9 @@ export class PastReads {
     throw new TroupeError('BAD_REQUEST', `${given} is in the future: the current revision is ${last}`);
   }
 
-  private index(kind: Kind, filter: string, point: Point): Promise<PastIndex> {
+  private index(kind: Kind, filter: string, point: Point, start: Stamp | undefined): Promise<PastIndex> {
     const { host, scans } = this;
-    const id = `${filter} ${point.by} ${point.value}`;
+    const id = `${filter} ${point.by} ${point.value} ${start?.revision}`;
     if (!scans.has(id)) {
       if (scans.size >= MAX_SCANS) {
         throw new TroupeError(
@@ -151,7 +158,7 @@ export class PastReads {
           `the host is serving ${MAX_SCANS} lists with asOf; try again later`,
         );
       }
-      const index = indexAt(host, scan(host, { filter }), point, !!kind.confidential);
+      const index = indexAt(host, scan(host, { filter }), point, !!kind.confidential, start);
       scans.set(
         id,
         index.finally(() => scans.delete(id)),

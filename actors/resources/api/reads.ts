@@ -9,6 +9,7 @@ import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.t
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { decodeRecord, succeedsWithin, throwNoLeader, type View } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
@@ -16,13 +17,14 @@ import { presentRecord } from '../definition/stored-objects.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { recentChanges, Snapshot } from '../history/view-history.ts';
+import type { Stamp } from '../history/window.ts';
 import type { Show } from '../upgrades/shown-records.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
 import type { FactFeed } from './fact-feed.ts';
 import { type ListCriteria, selectedKey } from './listing.ts';
 import { Pager, pageBytes, parseContinueToken } from './paging.ts';
 import type { GatedRequest } from './request-gate.ts';
-import type { Options } from './requests.ts';
+import { allowsStale, type Options } from './requests.ts';
 import { isStorePosition, pageFromStore } from './store-list.ts';
 import type { CurrentRead } from './upgraded-reads.ts';
 import type { WatchOutput } from './watch-output.ts';
@@ -51,26 +53,38 @@ export class ReadHandler {
     this.events.close();
   }
 
-  async get(id: ActorId, options: Options, show: Show = (record) => record): Promise<ApiReply> {
+  /** With `start`, it finds no Event from before it, and of the earlier revisions only the current one. */
+  async get(
+    id: ActorId,
+    options: Options,
+    show: Show = (record) => record,
+    start?: Stamp,
+  ): Promise<ApiReply> {
     const bucket = this.bucketOf(id.plural);
     const key = keyOf(id);
     const revision = Number(options.resourceVersion ?? 0);
+    const isHidden = (entry: Stamp) =>
+      start !== undefined &&
+      (id.plural === 'events'
+        ? entry.createdAt < start.createdAt
+        : revision > 0 && revision < start.revision);
     if (allowsStale(options)) {
       const { view, headers } = await this.viewFor(id.plural, 0, true);
       // This read need not wait for the load, which lets later ones succeed without the store.
       view.idle.loadIfSmall(id.plural).catch(() => {});
       const seen = view.get(key);
-      if (seen) return { value: presentRecord(show(seen.record), seen.revision), headers };
+      if (seen && !isHidden(seen)) return { value: presentRecord(show(seen.record), seen.revision), headers };
       if (view.idle.isWhole(id.plural)) throw notFound(id);
     }
     const read =
       revision > 0
         ? bucket.lastRevision().then(() => bucket.getRevision(key, revision))
         : this.readLatest(id, bucket);
-    const entry = await read.catch(throwNoLeader);
+    const stored = await read.catch(throwNoLeader);
+    const entry = stored && isHidden(stored) ? undefined : stored;
     if (!entry && revision > 0) {
       // Later commits of actor state may have pushed the entry of the object's current version out of the history.
-      const value = await this.object(id);
+      const value = (await this.get(id, {}, undefined, start)).value as KubeObject;
       if (value.metadata.resourceVersion === String(revision)) return { value };
     }
     if (!entry || entry.operation === 'delete') throw notFound(id);
@@ -242,10 +256,6 @@ interface WatchOrigin {
 }
 
 const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');
-
-export function allowsStale({ resourceVersion }: Options): boolean {
-  return String(resourceVersion) === '0';
-}
 
 /** As in Kubernetes, reading a deprecated version of a custom resource returns its warning. */
 export function withDeprecationWarning(reply: ApiReply, { plural, warning }: Kind): ApiReply {

@@ -54,6 +54,10 @@ export function apiOptionsOf(verb: string, { headers, data }: Message): Options 
   return READ_VERBS.has(verb) ? joinOptions(checkedOptions(verb, decode(data), known), options) : options;
 }
 
+export function allowsStale({ resourceVersion }: Options): boolean {
+  return String(resourceVersion) === '0';
+}
+
 export function isStreamed(subject: string): boolean {
   return /\.api\.(watch|logs|exec|attach|portforward|import)\./.test(subject);
 }

@@ -7,7 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Change } from '../../runtime/index.ts';
 import { presentRecord, withResourceVersion } from '../definition/stored-objects.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
-import { type ListCriteria, matchesCriteria } from './listing.ts';
+import { isRecentEnough, type ListCriteria, matchesCriteria } from './listing.ts';
 import { storedJson } from './stored-object.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
@@ -35,8 +35,14 @@ export function watchEventType({ now, before }: Change, criteria: ListCriteria):
   // Only the actor's own state has changed.
   if (now && before && now.objectRevision <= before.revision) return undefined;
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
-  const isIn = now !== undefined && (!hasSelector || matchesCriteria(now.record, criteria));
-  const wasIn = before !== undefined && (!hasSelector || matchesCriteria(before.record, criteria));
+  const isIn =
+    now !== undefined &&
+    isRecentEnough(now, criteria) &&
+    (!hasSelector || matchesCriteria(now.record, criteria));
+  const wasIn =
+    before !== undefined &&
+    isRecentEnough(before, criteria) &&
+    (!hasSelector || matchesCriteria(before.record, criteria));
   return changeType(wasIn, isIn);
 }
 

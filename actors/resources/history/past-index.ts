@@ -9,6 +9,7 @@ import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { isErasure, recordIn } from '../../runtime/index.ts';
 import { isCreation, isOutcomeOnly } from './changes.ts';
+import { isFormerDeletion } from './namespace-start.ts';
 import { type HistorySource, type Stamp, tooOldError, windowStart } from './window.ts';
 
 export interface PastIndex {
@@ -25,14 +26,15 @@ interface KeyHistory {
   found?: Pick<Entry, 'revision' | 'operation'>;
 }
 
-/** Errors: `GONE`, with the oldest revision at which all these keys can be read. */
+/** `start` is that of the reader's namespace. Errors: `GONE`, with the oldest revision at which all these keys can be read. */
 export async function indexAt(
   source: HistorySource,
   entries: AsyncIterable<Entry> | Iterable<Entry>,
   point: Point,
   isConfidential = false,
+  start?: Stamp,
 ): Promise<PastIndex> {
-  const keys = await summarise(entries, point);
+  const keys = await summarise(entries, point, start);
   let oldest = await windowStart(source);
   const isOutsideWindow = point.value < oldest[point.by];
   let why: string | undefined;
@@ -56,6 +58,7 @@ export async function indexAt(
 async function summarise(
   entries: AsyncIterable<Entry> | Iterable<Entry>,
   point: Point,
+  start: Stamp | undefined,
 ): Promise<Map<string, KeyHistory>> {
   const keys = new Map<string, KeyHistory>();
   for await (const stored of entries) {
@@ -63,8 +66,8 @@ async function summarise(
     const { key, revision, createdAt, operation } = entry;
     const stamp = { revision, createdAt };
     const isLater = entry[point.by] > point.value;
-    // An erased object is absent from all of the past.
-    const isErased = isErasure(entry);
+    // An erased object is absent from all of the past, and so is one of a former namespace.
+    const isErased = isErasure(entry) || isFormerDeletion(entry, start);
     const history: KeyHistory = (isErased ? undefined : keys.get(key)) ?? {
       first: stamp,
       last: stamp,

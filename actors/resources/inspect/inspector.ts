@@ -86,8 +86,13 @@ export class Inspector {
     });
   }
 
-  /** With an empty name, the result describes only the kind. */
-  async inspect(id: ActorId, user: UserInfo | undefined, wantsCalls = false): Promise<ActorInspection> {
+  /** With an empty name, the result describes only the kind. Messages and calls before `sinceMs` are left out. */
+  async inspect(
+    id: ActorId,
+    user: UserInfo | undefined,
+    wantsCalls = false,
+    sinceMs = 0,
+  ): Promise<ActorInspection> {
     if (!this.host.registry.get(id.plural))
       throw new TroupeError('UNSUPPORTED', `${id.plural} have no actors`);
     const { world, subjects, registry } = this.host;
@@ -97,7 +102,8 @@ export class Inspector {
       id.name ? this.read(id) : undefined,
     ]);
     const shown = (party: string): string => (party === keyOf(id) ? party : this.visibleTo(user, party));
-    const messages = found?.messages.map((one) => ({ ...one, from: shown(one.from) })) ?? [];
+    const isRecent = ({ atMs }: { readonly atMs: number }) => atMs >= sinceMs;
+    const messages = found?.messages.filter(isRecent).map((one) => ({ ...one, from: shown(one.from) })) ?? [];
     const { waits: live = [], release, ...owner } = found ?? {};
     const isUsers = registry.get(id.plural)?.kind.isSelectableByState;
     const ofOwner = found || isUnserved ? live : [NO_OWNER];
@@ -105,7 +111,13 @@ export class Inspector {
       isUsers && stored ? bounded([...ofOwner, ...storedWaits(stored.record, release)]) : undefined;
     const refusals = isUsers && stored ? (await readRefusals(this.host.bucket, id.plural)).items : [];
     const refused = refusals.filter(({ key }) => key === keyOf(id)).map(failureOfRefusal);
-    const calls = found?.calls && visibleCalls(found.calls, shown, this.mayGet(user, keyOf(id), 'calls'));
+    const calls =
+      found?.calls &&
+      visibleCalls(
+        { items: found.calls.items.filter(isRecent) },
+        shown,
+        this.mayGet(user, keyOf(id), 'calls'),
+      );
     const timers = stored?.actor.timers.map((timer) => ({ ...timer, to: timer.to && shown(timer.to) })) ?? [];
     return {
       apiVersion: 'troupe.dev/v1',

@@ -10,7 +10,14 @@ import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { allowsKind, allowsNamespace, checkKind, checkNamespace } from '../../access/service-grant.ts';
-import { firstMoves, type Host, readMoved, readStorePage } from '../../resources/index.ts';
+import {
+  checkNotBefore,
+  firstMoves,
+  type Host,
+  namespaceStart,
+  readMoved,
+  readStorePage,
+} from '../../resources/index.ts';
 import { type ActorRecord, type Change, pluralOf, ViewEntry } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import {
@@ -117,10 +124,18 @@ export async function changesAfter(
   const { view, world } = host;
   const { plurals, after } = parseFeedRequest(part);
   const isVisible = await authorizeFeed(host, caller, plurals);
+  const namespace = caller?.grant.namespace;
+  const start = namespace === undefined ? undefined : await namespaceStart(host, namespace);
   const read = (kinds = plurals) => {
     checkSynced(host);
     if (view.revision <= after) return [];
-    return kinds.flatMap((plural) => view.backlog.since(plural, after)).filter(({ key }) => isVisible(key));
+    const found = kinds
+      .flatMap((plural) => view.backlog.since(plural, after))
+      .filter(({ key }) => isVisible(key));
+    if (start && after < start.revision)
+      for (const { key, revision } of found)
+        if (idOfKey(key).namespace === namespace) checkNotBefore(start, revision);
+    return found;
   };
   const readMoves = () =>
     plurals.flatMap((plural) => view.backlog.moves.since(plural, after)).filter(({ key }) => isVisible(key));

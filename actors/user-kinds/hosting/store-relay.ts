@@ -3,7 +3,7 @@
 import { checkKey } from '../../../messaging/checks.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
-import type { Bucket, Message } from '../../../messaging/ports.ts';
+import type { Bucket, Entry, Message } from '../../../messaging/ports.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
@@ -13,7 +13,7 @@ import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
 import { activeCredential } from '../../access/credentials.ts';
 import { checkKind, checkNamespace } from '../../access/service-grant.ts';
-import { checkDepth, type Host } from '../../resources/index.ts';
+import { checkDepth, type Host, isFormerDeletion, namespaceStart } from '../../resources/index.ts';
 import {
   decodeRecord,
   isLogKey,
@@ -53,16 +53,19 @@ export async function relayStoreRequest(
   const isWrite = method === 'update' || method === 'put';
   await CHECKS[name](host, caller, key, isWrite ? data : undefined, bucket);
   if (epoch !== undefined) host.checkEpoch(epoch);
+  const namespace = name === 'objects' ? caller.grant.namespace : undefined;
   switch (method) {
     case 'get':
     case 'getRevision': {
       const entry = await (method === 'get'
         ? bucket.get(key, { confirmed })
-        : bucket.getRevision(key, revision));
+        : readableVersion(host, bucket, namespace, key, revision));
       return entry ? [entryPart(entry)] : [];
     }
     case 'revisions':
-      return [{ head: (await bucket.history(key)).map((entry) => entry.revision) }];
+      return [
+        { head: (await readableVersions(host, bucket, namespace, key)).map((entry) => entry.revision) },
+      ];
     case 'update':
       return [{ head: await bucket.update(key, data, revision) }];
     case 'put':
@@ -75,6 +78,38 @@ export async function relayStoreRequest(
     default:
       throw new TroupeError('BAD_REQUEST', `unknown store method "${method}"`);
   }
+}
+
+/** Omits the records of a former namespace. The last deletion stays, since the next write is based on it. */
+async function readableVersions(
+  host: Host,
+  bucket: Bucket,
+  namespace: string | undefined,
+  key: string,
+): Promise<Entry[]> {
+  const start = namespace === undefined ? undefined : await namespaceStart(host, namespace);
+  const versions = await bucket.history(key);
+  return versions.slice(
+    Math.max(
+      0,
+      versions.findLastIndex((entry) => isFormerDeletion(entry, start)),
+    ),
+  );
+}
+
+async function readableVersion(
+  host: Host,
+  bucket: Bucket,
+  namespace: string | undefined,
+  key: string,
+  revision: number,
+): Promise<Entry | undefined> {
+  const start = namespace === undefined ? undefined : await namespaceStart(host, namespace);
+  const entry = await bucket.getRevision(key, revision);
+  if (!entry || !start || entry.revision > start.revision) return entry;
+  return (await readableVersions(host, bucket, namespace, key)).find(
+    (one) => one.revision === entry.revision,
+  );
 }
 
 type Check = (
