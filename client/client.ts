@@ -139,7 +139,10 @@ export class Client implements AsyncDisposable {
     return applied;
   }
 
-  /** Replaces the stored object. If `object` has a resourceVersion, it must match the stored one. */
+  /**
+   * Replaces the stored object. If `object` has a resourceVersion, it must match the stored one. As in Kubernetes, a
+   * custom resource and some built-in kinds, such as Lease, need one.
+   */
   async replace(object: AnyManifest, options: WriteOptions = {}): Promise<KubeObject> {
     return (await this.#write('replace', object as KubeObject, options)).object;
   }

@@ -8,6 +8,7 @@ import { isPlainObject } from '../../schemas/json.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { applyPatch, PATCH_MEDIA_TYPES } from '../../schemas/patch/apply-patch.ts';
+import { lacksResourceVersion, missingResourceVersion } from '../../schemas/update-version.ts';
 import { booleanParam } from '../query.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
@@ -60,6 +61,11 @@ async function replaceStatus(
   target: Target,
 ): Promise<JsonResponse> {
   const { status = {}, metadata } = ((await request.body()) ?? {}) as Partial<KubeObject>;
+  if (lacksResourceVersion(target.id, metadata?.resourceVersion)) {
+    // A missing object is reported first.
+    await raw.ask('get', target.id);
+    throw missingResourceVersion(target.id);
+  }
   const options = {
     ...writeOptions(request),
     subresource: target.subresource,

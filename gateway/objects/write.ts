@@ -2,7 +2,6 @@
 import type { Client } from '../../client/index.ts';
 import type { ApiResponse } from '../../client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
-import { isCustomPlural } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayRequest } from '../request.ts';
@@ -90,7 +89,7 @@ export async function replaceObject(
 ): Promise<JsonResponse> {
   const body = await readBodyObject(request, target);
   const args = {
-    body: withoutZeroVersion(body, target),
+    body: withoutZeroVersion(body),
     options: writeOptions(request),
     acceptsBatch: !requestedForm(request),
   };
@@ -110,9 +109,9 @@ export async function replaceObject(
   }
 }
 
-/** As in Kubernetes, the version "0" makes an update unconditional, except of a Lease or a custom resource. */
-function withoutZeroVersion<T extends Partial<KubeObject>>(body: T, { id: { plural } }: Target): T {
-  if (body.metadata?.resourceVersion !== '0' || plural === 'leases' || isCustomPlural(plural)) return body;
+/** As in Kubernetes, the version "0" counts as none. */
+function withoutZeroVersion<T extends Partial<KubeObject>>(body: T): T {
+  if (body.metadata?.resourceVersion !== '0') return body;
   return { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
 }
 

@@ -11,6 +11,7 @@ import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { detailsOf, notFound, qualifiedName } from '../../../schemas/qualified-resource.ts';
+import { lacksResourceVersion, missingResourceVersion } from '../../../schemas/update-version.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import type { ObjectWrite } from '../../machines/index.ts';
 import type { Verb } from '../../runtime/index.ts';
@@ -96,6 +97,9 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admiss
     return yield* create(verb, document, request, context);
   const current = existing(context);
   checkUid(document.metadata.uid, current.object);
+  const version = document.metadata.resourceVersion || request.options.resourceVersion;
+  if (verb === 'replace' && lacksResourceVersion(context.id, version))
+    throw missingResourceVersion(context.id);
   checkRevision(document.metadata.resourceVersion, context);
   if (verb === 'replace')
     return yield* update({ ...document, status: statusAfter(document, context) }, request, context);

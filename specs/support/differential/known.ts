@@ -20,7 +20,6 @@ const UNDECODABLE = anyOf(
   'v1\\.Scale in scheme',
 );
 const ONLY_KUBERNETES_REJECTS = anyOf(
-  'must be specified for an update',
   'neither a standard finalizer name',
   'duplicate entries for key',
   '"ServiceAccountName": ""',
@@ -84,7 +83,7 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
   {
     text:
-      'Troupe accepts an update of a Lease or custom resource without `resourceVersion`, a finalizer without a domain, repeated set items ' +
+      'Troupe accepts a finalizer without a domain, repeated set items ' +
       "in a server-side apply, a Pod update without `serviceAccountName`, and a strategic merge patch of a custom resource's `scale`.",
     matches: (found) => {
       const { kubernetes } = found.outcomes;

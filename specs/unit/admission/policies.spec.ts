@@ -183,7 +183,10 @@ test('a user cannot choose parameters that they may not read', async () => {
   ]);
   const put = async (plural: string, body: any) => {
     const path = `/apis/${apiVersion}/${plural}/${body.metadata.name}`;
-    return (await api.request('PUT', path, { body, headers: { 'Impersonate-User': 'ann' } })).status;
+    const { metadata } = (await api.request('GET', path)).value;
+    return (
+      await api.request('PUT', path, { body: { ...body, metadata }, headers: { 'Impersonate-User': 'ann' } })
+    ).status;
   };
   const paramKind = { apiVersion: 'v1', kind: 'Secret' };
   await install({ paramKind });

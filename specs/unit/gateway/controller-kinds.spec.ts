@@ -32,6 +32,40 @@ test('only one of several concurrent Lease updates succeeds', async () => {
   expect(replies.map(({ status }) => status).sort()).toEqual([200, 409, 409]);
 });
 
+test.each([undefined, '0'])(
+  'an update with the resourceVersion %s is refused where Kubernetes refuses it',
+  async (resourceVersion) => {
+    const name = `blind-${resourceVersion}`;
+    const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+    await api.cluster.apply({
+      apiVersion: 'apiextensions.k8s.io/v1',
+      kind: 'CustomResourceDefinition',
+      metadata: { name: 'notes.spec.dev' },
+      spec: {
+        group: 'spec.dev',
+        scope: 'Namespaced',
+        names: { kind: 'Note', plural: 'notes' },
+        versions: [{ name: 'v1', served: true, storage: true, schema, subresources: { status: {} } }],
+      },
+    });
+    const note = { apiVersion: 'spec.dev/v1', kind: 'Note', metadata: { name }, spec: { text: 'a' } };
+    await api.cluster.create(note);
+    const [leases, notes] = [of('coordination', 'leases'), '/apis/spec.dev/v1/namespaces/default/notes'];
+    for (const path of [leases, `${CORE}/configmaps`]) await post(path, name, {});
+    const put = (path: string) => api.request('PUT', path, { body: { metadata: { name, resourceVersion } } });
+    expect((await put(`${leases}/${name}`)).value).toMatchObject({
+      code: 422,
+      message: `leases.coordination.k8s.io "${name}" is invalid: metadata.resourceVersion: Invalid value: 0: must be specified for an update`,
+    });
+    const others = [`${notes}/${name}`, `${notes}/${name}/status`, `${CORE}/configmaps/${name}`];
+    expect((await Promise.all(others.map(put))).map(({ status }) => status)).toEqual([422, 422, 200]);
+    await expect(api.cluster.replace({ ...note, spec: {} })).rejects.toThrow(
+      'must be specified for an update',
+    );
+    expect((await get(`${notes}/${name}`)).spec).toEqual({ text: 'a' });
+  },
+);
+
 test('a PUT creates a missing Lease or Event, but not a ConfigMap or an object with a UID', async () => {
   const put = async (path: string, metadata: object, fields = {}) =>
     (await api.request('PUT', `${path}/put`, { body: { metadata: { name: 'put', ...metadata }, ...fields } }))
@@ -40,7 +74,7 @@ test('a PUT creates a missing Lease or Event, but not a ConfigMap or an object w
   expect(await put(leases, { uid: 'deleted' })).toBe(404);
   expect(await put(leases, { resourceVersion: '1' }, { spec: { holderIdentity: 'a' } })).toBe(201);
   expect((await get(`${leases}/put`)).spec).toEqual({ holderIdentity: 'a' });
-  expect(await put(leases, {})).toBe(200);
+  expect(await put(leases, {})).toBe(422);
   expect(await put(`${CORE}/events`, {}, { involvedObject: { namespace: 'default' } })).toBe(201);
   expect(await put(`${CORE}/configmaps`, {})).toBe(404);
 });

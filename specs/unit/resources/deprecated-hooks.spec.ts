@@ -61,7 +61,12 @@ test('each deprecated hook of defineActor is called at its point of a write', as
       spec,
     });
     expect((await cluster.create(body({ n: 1 }))).spec).toEqual({ n: 1, admitted: 1, address: 7 });
-    expect((await cluster.replace(body({ n: 2 }))).spec).toEqual({ n: 2, admitted: 1, address: 7 });
+    const { metadata } = await cluster.get('counters', 'a');
+    expect((await cluster.replace({ ...body({ n: 2 }), metadata })).spec).toEqual({
+      n: 2,
+      admitted: 1,
+      address: 7,
+    });
     await cluster.patch('counters', 'a', { status: { a: 1 } }, { subresource: 'status' });
     expect((await cluster.patch('counters', 'a', {}, { subresource: 'bump' })).spec).toMatchObject({ n: 9 });
     await cluster.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } });
