@@ -5,11 +5,10 @@
 // While no gateway is exposed, each node relays the Service for its own pods. The Endpoints then list the Service's own
 // address, which is the only one at which the pods of every node reach the API.
 //
-// When a node becomes late, one failed probe is enough. That probe needs a TLS handshake, because the kernel accepts
-// the connections of a frozen host. A gateway that was removed by mistake adds itself again.
+// A probe is a TLS handshake, because the kernel accepts the connections of a frozen host. When a node becomes late,
+// one failed probe is enough. A gateway that was removed by mistake adds itself again.
 import { lookup } from 'node:dns/promises';
-import { connect } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { connect } from 'node:tls';
 import { lateNodesOf } from '../../actors/node/late-nodes.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import type { Client } from '../../client/index.ts';
@@ -47,7 +46,7 @@ export interface GatewayEndpointOptions {
   readonly view?: View;
   /** The reconcile interval. Default: 15,000. */
   readonly checkIntervalMs?: number;
-  /** Probes another gateway. Default: a TCP connection attempt. */
+  /** Probes another gateway. Default: a TLS handshake. */
   readonly isReachable?: (gateway: Address) => Promise<boolean>;
 }
 
@@ -157,7 +156,7 @@ function addressesInView(view: Pick<View, 'get'>): Address[] {
 
 /**
  * Reads the view, so that the first probes do not wait for an election. If a removal fails, the probe and the removal
- * are repeated, because the periodic probes do not notice a frozen host. Returns a function that stops it.
+ * are repeated. Returns a function that stops it.
  */
 function probeWhenLate(
   { client, clock, trace }: GatewayEndpointOptions,
@@ -177,7 +176,7 @@ function probeWhenLate(
     await retryUntilAborted({ clock, delayMs, onRetry }, signal, async (attempt) => {
       // The gateway may come back while the store is away, so a later probe waits for the store.
       if (attempt > 0) await client.get('endpoints', NAME);
-      if (await acceptsConnection(clock, other, 'secureConnect')) return;
+      if (await acceptsConnection(clock, other)) return;
       await updateEndpoints(client, (now) => without(now, other));
       trace.log('warn', 'removed an unresponsive gateway from the kubernetes Service', { gateway });
     });
@@ -242,22 +241,17 @@ export function gatewayEndpoints(gateways: readonly Address[], resourceVersion?:
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
 
-/** Resolves to true if the address accepts a TCP or TLS connection. It sends no data, so it checks no certificate. */
-function acceptsConnection(
-  clock: Clock,
-  { ip, port }: Address,
-  event: 'connect' | 'secureConnect' = 'connect',
-): Promise<boolean> {
+/** Resolves to true if the address completes a TLS handshake. It sends no data, so it checks no certificate. */
+function acceptsConnection(clock: Clock, { ip, port }: Address): Promise<boolean> {
   return new Promise((resolve) => {
-    const to = { host: ip, port };
-    const socket = event === 'connect' ? connect(to) : connectTls({ ...to, rejectUnauthorized: false });
+    const socket = connect({ host: ip, port, rejectUnauthorized: false });
     const end = (isReachable: boolean) => {
       timer.cancel();
       socket.destroy();
       resolve(isReachable);
     };
     const timer = clock.after(PROBE_TIMEOUT_MS, () => end(false));
-    socket.once(event, () => end(true));
+    socket.once('secureConnect', () => end(true));
     socket.once('error', () => end(false));
   });
 }

@@ -173,6 +173,30 @@ test('the frozen gateway of a late node is removed, although the store has no le
   ]);
 });
 
+test('a frozen gateway is removed although no node is late', async () => {
+  const server = createServer((socket) => socket.destroy()).unref();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const [frozen, own] = [(server.address() as any).port, 6443].map((port) => ({ ip: '127.0.0.1', port }));
+  let object = gatewayEndpoints([frozen!, own!]);
+  const client: any = { get: async () => object, replace: async (next: any) => (object = next) };
+  const clock = systemClock();
+  const listed = () => gatewayAddressesIn(object as Endpoints);
+  const options = {
+    client,
+    clock,
+    trace: silentTrace,
+    address: own!.ip,
+    port: own!.port,
+    checkIntervalMs: 1,
+  };
+  const withdraw = publishGatewayEndpoint(options);
+  await poll({ clock, delayMs: 10, withinMs: 4_000 }, undefined, () => listed().length === 1);
+  const remaining = listed();
+  await withdraw();
+  server.close();
+  expect(remaining).toEqual([own]);
+});
+
 test('a gateway on loopback removes lost gateways, but not one that adds itself again', async () => {
   await using cluster = await startCluster({ nodes: 0 });
   const [lost, hidden, live] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((ip) => ({ ip, port: 6443 }));
