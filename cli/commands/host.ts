@@ -16,7 +16,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareApi, parseApiListen, parseTlsSans } from '../gateway/flag.ts';
 import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
-import { joinIfNeeded } from '../join/foreground.ts';
+import { contextFileOf, joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
 import { declareAudit, parseAuditFlags } from '../up/audit-flags.ts';
 import { declareClusterLimits, parseClusterLimits } from '../up/cluster-limit-flags.ts';
@@ -50,8 +50,9 @@ export const command: CommandDefinition<HostFlags> = {
     const { io, clock, globals } = session;
     if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
     const stateDirectory = flags.directory ?? defaultStateDirectory(cluster, io.env);
+    const own = { flags, role: 'host', directory: stateDirectory, io, clock } as const;
+    const contextFile = globals.contextFile ?? contextFileOf(own, contextPath(cluster, io.env));
     const name =
       flags.name ??
       (await joinedName(statePaths(stateDirectory), 'host', contextFile)) ??
@@ -67,16 +68,7 @@ export const command: CommandDefinition<HostFlags> = {
     const tlsSans = parseTlsSans(flags, 'host') ?? plan?.tlsSans;
     const audit = parseAuditFlags(flags, 'host') ?? plan?.audit;
     const { signal } = io;
-    await joinIfNeeded({
-      flags,
-      role: 'host',
-      name,
-      directory: stateDirectory,
-      contextFile,
-      io,
-      clock,
-      trace,
-    });
+    await joinIfNeeded({ ...own, name, contextFile, trace });
     // A supervised cluster's own host is the only one that manages the keys in its directory.
     const hasJoined = hasJoinToken(flags, io) && !readPlan(statePaths(stateDirectory));
     const directory = flags.directory ?? (hasJoined ? stateDirectory : undefined);

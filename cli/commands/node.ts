@@ -14,7 +14,7 @@ import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../join/command.ts';
 import { givenNodeConnection } from '../join/connection.ts';
-import { joinIfNeeded } from '../join/foreground.ts';
+import { contextFileOf, joinIfNeeded } from '../join/foreground.ts';
 import { hasJoinToken } from '../join/token-source.ts';
 import { declareNodeSettings, parseNodeFlags } from '../up/node-flags.ts';
 import { declareSavedFlags } from '../up/remembered-flags.ts';
@@ -39,9 +39,8 @@ export const command: CommandDefinition<NodeFlags> = {
     if (action !== undefined) return runJoinCommand(session, 'node', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
-    // `troupe node join --directory` saves the context in that directory.
-    const candidates = [contextPath(cluster, io.env), statePaths(directory).context];
-    const contextFile = globals.contextFile ?? candidates.find(existsSync) ?? candidates[0]!;
+    const own = { flags, role: 'node', directory, io, clock } as const;
+    const contextFile = globals.contextFile ?? contextFileOf(own, contextPath(cluster, io.env));
     const trace = jsonTrace({ sink: io.stderr, clock });
     const name =
       flags.name ?? (await joinedName(statePaths(directory), 'node', contextFile)) ?? computerName();
@@ -52,7 +51,7 @@ export const command: CommandDefinition<NodeFlags> = {
     const hasContext =
       hasJoinToken(flags, io) || globals.contextFile !== undefined || existsSync(contextFile);
     const given = await givenNodeConnection(session, cluster, hasContext);
-    await joinIfNeeded({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
+    await joinIfNeeded({ ...own, name, contextFile, trace });
     collectStreamBuffers();
     answerWatchdog();
     await runNode({

@@ -2,12 +2,16 @@
 // the token on the first start and the saved credential afterwards. It retries until the cluster is reachable, because
 // computers boot in any order.
 
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
-import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
+import { loadContext } from '../../daemon/context.ts';
+import { credsFile, hasJoined, joinCluster } from '../../daemon/join/join.ts';
 import { lockDirectory } from '../../daemon/state/directory-lock.ts';
-import { createStateDirectory } from '../../daemon/state/state-directory.ts';
+import { createStateDirectory, type StateDirectory, statePaths } from '../../daemon/state/state-directory.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { exponential, onCodes, type RetryPolicy, retry } from '../../messaging/retry.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
@@ -24,6 +28,25 @@ export interface ForegroundJoinOptions {
   readonly trace: Trace;
 }
 
+/**
+ * The context file of a foreground process. A join writes the one in the process's own directory. Only a directory
+ * without one uses `shared`, which may be an administrator's.
+ */
+export function contextFileOf(
+  {
+    flags,
+    role,
+    directory,
+    io,
+    clock,
+  }: Pick<ForegroundJoinOptions, 'flags' | 'role' | 'directory' | 'io' | 'clock'>,
+  shared: string,
+): string {
+  const paths = statePaths(directory);
+  const willJoin = hasJoinToken(flags, io) && !hasJoined(paths, role, clock.now());
+  return willJoin || existsSync(paths.context) ? paths.context : shared;
+}
+
 /** Does nothing without a token. Errors: those of joining, except that an unreachable cluster is retried. */
 export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void> {
   const { flags, role, name, directory, contextFile, io, clock, trace } = options;
@@ -33,6 +56,7 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
     trace.log('info', 'already joined: starting with the saved credential', { role, name });
     return;
   }
+  await checkMayReplace(contextFile, paths);
   using _lock = await lockDirectory(directory);
   const token = await readJoinToken(flags, io, role);
   const { signal } = io;
@@ -44,4 +68,16 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
   };
   await retry(policy, signal, () => joinCluster({ token, role, name, paths, contextFile, clock, signal }));
   trace.log('info', 'has joined', { role, name, cluster: token.cluster });
+}
+
+/** A join may only replace the context of an earlier join in the same directory. Errors: `SETUP`. */
+async function checkMayReplace(contextFile: string, paths: StateDirectory): Promise<void> {
+  const context = await loadContext(contextFile);
+  const isOwn = (role: JoinRole) => resolve(context?.creds ?? '') === resolve(credsFile(paths, role));
+  if (!context || isOwn('node') || isOwn('host')) return;
+  const fix = 'to join with a token, pass --directory with a new directory, and omit --context-file';
+  throw new TroupeError(
+    'SETUP',
+    `${contextFile} has other credentials of cluster "${context.cluster}": ${fix}`,
+  );
 }
