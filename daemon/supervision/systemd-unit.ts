@@ -94,7 +94,7 @@ async function systemctl(...args: string[]): Promise<string> {
 
 export function unitText(
   { directory, log }: StateDirectory,
-  { cluster, criSocket }: ClusterPlan,
+  { cluster, criSocket, volumeDirectory }: ClusterPlan,
   natsServer: string | undefined,
 ): string {
   const step = (flag: string) => commandLine([programPath(), 'systemd-unit', flag, '--directory', directory]);
@@ -103,7 +103,7 @@ export function unitText(
 Description=Troupe cluster ${quoted(cluster)}
 Wants=network-online.target
 After=network-online.target${criSocket === undefined ? '' : ' containerd.service'}
-RequiresMountsFor=${quoted(directory)}
+RequiresMountsFor=${[directory, ...(volumeDirectory ? [volumeDirectory] : [])].map(quoted).join(' ')}
 
 [Service]
 Type=exec

@@ -1,6 +1,7 @@
 // `--volume-directory`: where the real storage driver puts local-path volumes, and what a reclaim and `down` delete.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { unmountedPointOf } from '../../../actors/node/drivers/runtime/mount-table.ts';
 import { openStorage } from '../../../actors/node/drivers/storage/real.ts';
 import { checkIsOwn, dataFolder } from '../../../actors/node/drivers/storage/real-locations.ts';
 import { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
@@ -94,7 +95,7 @@ test.each(['reclaim', 'down'])("a %s does not follow the user's own link", async
   await request('provision', 'pvc-1');
   fs.symlinkSync(at('disk/local-path/mine'), at('state/node/persistent/local-path/mine'));
   await (how === 'down' ? down(false) : request('unprovision', 'mine', 'disk'));
-  expect(tree('disk')).toEqual(USERS_FILES);
+  expect(tree('disk/local-path')).toEqual(['mine']);
 });
 
 test('a volume whose disk is not mounted is not forgotten', async () => {
@@ -105,6 +106,33 @@ test('a volume whose disk is not mounted is not forgotten', async () => {
   fs.renameSync(at('away'), at('disk'));
   await down(false);
   expect(fs.existsSync(path)).toBe(false);
+});
+
+test.each(['has a volume', 'has none', 'has a volume of 0.11'])(
+  'no volume is created below the mount point of a disk that %s',
+  async (what) => {
+    await request('provision', 'pvc-1', 'disk');
+    if (what === 'has none') await request('unprovision', 'pvc-1', 'disk');
+    if (what.endsWith('0.11')) fs.rmSync(at('state/node/persistent/volume-folder'));
+    fs.renameSync(at('disk'), at('away'));
+    fs.mkdirSync(at('disk'));
+    for (const name of ['pvc-1', 'pvc-2'])
+      await expect(request('provision', name, 'disk')).rejects.toThrow('is missing: mount its disk');
+    expect(tree('disk')).toEqual([]);
+    fs.renameSync(at('away'), at('disk'));
+    expect(await request('provision', 'pvc-2', 'disk')).toBe(at('disk/troupe-dev-n1/local-path/pvc-2'));
+  },
+);
+
+test.each([
+  ['/mnt/my data/troupe', '/mnt/my data'],
+  ['/srv/troupe', undefined],
+  ['/mnt/my database', undefined],
+  ['/old/troupe', undefined],
+])('the mount point that %s lacks is %s', (path, point) => {
+  const fstab =
+    'UUID=1 / ext4\n/dev/b\t/mnt/my\\040data/ ext4 nofail\n  /dev/c /srv xfs\n#/dev/d /old ext4\n/swap none swap\n';
+  expect(unmountedPointOf(path, fstab, '30 1 8:3 / /srv rw - xfs /dev/c rw\n')).toBe(point);
 });
 
 test.each(['/proc', '/nonexistent'])(

@@ -1,6 +1,8 @@
 // Parses the kernel's mount table, /proc/PID/mountinfo. The table also lists hidden mounts: those that a later mount
 // covers, at the same mount point or above it. The path of a hidden mount leads to another file system or to nothing,
 // so code that acts on a mount by its path must use `visibleMounts`.
+import { existsSync, realpathSync } from 'node:fs';
+import { resolve } from 'node:path';
 
 export interface MountEntry {
   readonly id: string;
@@ -62,6 +64,14 @@ export function visibleMounts(mountinfo: string): MountEntry[] {
     });
   };
   return visibleBelow(undefined);
+}
+
+/** A mount point of `fstab` that contains the path, and is not mounted. The table lists points without links. */
+export function unmountedPointOf(path: string, fstab: string, mountinfo: string): string | undefined {
+  const mounted = new Set(['/', ...parseMounts(mountinfo).map(({ point }) => point)]);
+  return [...fstab.matchAll(/^[ \t]*[^#\s]+[ \t]+(\/\S*)/gm)]
+    .map(([, point]) => resolve(unescaped(point!)))
+    .find((point) => isWithin(point, path) && !mounted.has(existsSync(point) ? realpathSync(point) : point));
 }
 
 export function isWithin(directory: string, path: string): boolean {

@@ -2,15 +2,17 @@
 // or a link to its data in the directory of `--volume-directory`. Only these entries are ever deleted, so a volume
 // stays where it was created, and the user's other files in that directory are never touched.
 import { randomUUID } from 'node:crypto';
-import { existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs';
-import { rm, symlink } from 'node:fs/promises';
+import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readFile, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { writeDurablySync } from '../../../../messaging/nats-server/durable-file.ts';
 import { LOOP } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
 import { removeUnmounted } from '../files/real-remove-tree.ts';
 import { runOnPath } from '../files/real-shares.ts';
 import { isPresent, mkdir, rmdir, whenRefused, withFileSystem } from '../files/real-user-paths.ts';
+import { unmountedPointOf } from '../runtime/mount-table.ts';
 import { checkUnmounted } from '../runtime/mounts.ts';
 import { detachImage, releaseImage } from './real-images.ts';
 
@@ -20,6 +22,8 @@ export const PRIVATE_MODE = 0o700;
 const OWN_PREFIX = 'troupe-';
 const WORK_PREFIX = '.work-';
 const COPY_PREFIX = '.troupe-copy-';
+/** In the node's own directory. It names the folder that the node has created for new volumes. */
+const FOLDER_RECORD = 'volume-folder';
 
 /** The node's own folder in the directory of `--volume-directory`, which other nodes and clusters may share. */
 export function dataFolder(
@@ -73,12 +77,41 @@ export async function checkIsOwn(directory: string, path: string): Promise<void>
   );
 }
 
+const readText = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+
+/**
+ * Creates the folder for new volumes, but only once. If it is missing later, its disk is not mounted, and another one
+ * would be on the disk of the mount point. Errors: VolumeProblem.
+ */
+export async function ensureDataFolder(directory: string, folder: string): Promise<void> {
+  const record = join(directory, FOLDER_RECORD);
+  const isRecorded = existsSync(record) && readFileSync(record, 'utf8') === folder;
+  if (!(await isPresent(folder))) {
+    if (isRecorded || provisionedVolumes(directory).some((path) => dirname(dirname(path)) === folder))
+      throw new VolumeProblem(
+        `${folder} is missing: mount its disk, or create the folder if the disk is new`,
+      );
+    const unmounted = unmountedPointOf(
+      folder,
+      await readText('/etc/fstab'),
+      await readText('/proc/self/mountinfo'),
+    );
+    if (unmounted)
+      throw new VolumeProblem(`${unmounted} is in /etc/fstab, but is not mounted: mount its disk`);
+    await createFolder(folder);
+    await runOnPath(folder, 'sync', ['--', dirname(folder)]);
+  }
+  if (!isRecorded) writeDurablySync(record, folder);
+}
+
 /** Resolves to the path at which to create the volume: in `folder`, unless it already has a place. */
 export async function placeVolume(entry: string, folder: string | undefined): Promise<string> {
   const isNew = !lstatSync(entry, { throwIfNoEntry: false });
   const path = isNew && folder !== undefined ? join(folder, folderAndName(entry)) : dataOf(entry);
   if (path === entry) return path;
   await checkIsOwn(dirname(dirname(entry)), path);
+  if (isNew) await ensureDataFolder(dirname(dirname(entry)), folder!);
+  else await checkReachable(entry);
   await createFolder(dirname(path));
   // The link comes before the data, so that a crash leaves no data without an entry.
   if (isNew) await symlink(path, entry);
@@ -190,6 +223,7 @@ export async function unlinkVolumes(directory: string): Promise<void> {
 export async function eraseLinkedVolumes(directory: string, folder: string | undefined): Promise<void> {
   const folders = new Set(folder === undefined ? [] : [folder]);
   await removeWorkFolders(directory);
+  await rm(join(directory, FOLDER_RECORD), { force: true });
   for (const entry of entriesIn(directory)) {
     const path = dataOf(entry);
     if (path === entry) continue;

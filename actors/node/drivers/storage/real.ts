@@ -54,6 +54,7 @@ import {
   checkIsOwn,
   checkReachable,
   dataOf,
+  ensureDataFolder,
   entryOf,
   FOLDERS,
   isForeignVolume,
@@ -92,6 +93,10 @@ export async function openStorage(options: RealStorageOptions): Promise<Storage>
   await removeWorkFolders(directory).catch((error: unknown) => {
     options.trace.log('warn', 'cannot delete the temporary copy of a volume', { error: String(error) });
   });
+  if (options.folder !== undefined)
+    await ensureDataFolder(directory, options.folder).catch((error: Error) =>
+      options.trace.log('warn', 'new volumes cannot be created', { error: error.message }),
+    );
   const storage = new RealStorage(options);
   await storage.open();
   return storage;
