@@ -28,8 +28,9 @@ import { imageCalls } from './cri-images.ts';
 import * as shapes from './cri-shapes.ts';
 import { openConnection, openProcess } from './cri-streams.ts';
 import { ExecProcesses } from './exec-processes.ts';
+import { LoopbackDialer } from './loopback-dialer.ts';
 import { killAtTimeout } from './overdue-commands.ts';
-import { dialAddress, withFallback } from './pod-connection.ts';
+import { connectionOf, dialAddress, withFallback } from './pod-connection.ts';
 
 const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
@@ -225,6 +226,7 @@ function streamCalls(
   signal: AbortSignal,
 ): Pick<Runtime, 'execSync' | 'exec' | 'endCommands' | 'attach' | 'portForward'> {
   const execs = new ExecProcesses(clock);
+  const dialer = new LoopbackDialer(clock, signal);
   const commands = new TaskCommands({ tasks, cri: call, clock, signal });
   const inspect = async (containerId: string) => {
     const request = { containerId, verbose: true };
@@ -262,6 +264,12 @@ function streamCalls(
     },
     async portForward(sandboxId, port, podIP, dial) {
       if (dial === 'address') return dialAddress(podIP, port);
+      const request = { podSandboxId: sandboxId, verbose: true };
+      const { status, info } = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
+      const { pid } = shapes.sandboxStatusFromWire(status, info ?? {});
+      const socket = pid && (await dialer.dial(sandboxId, pid, port));
+      if (socket) return connectionOf(socket);
+      // The runtime may reach what this process cannot, and it words the refusal.
       const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });
       const loopback = await openConnection(url, port);
       return podIP ? withFallback(loopback, () => dialAddress(podIP, port), clock) : loopback;

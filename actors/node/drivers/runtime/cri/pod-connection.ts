@@ -5,7 +5,7 @@
 // The runtime reports a refusal, but not a success. So the input is kept until the pod has answered, and is sent again
 // after a refusal. No server has read it then, so none gets it twice.
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Connection } from '../../../ports/runtime.ts';
@@ -89,7 +89,7 @@ export function withFallback(first: Connection, dial: () => Promise<Connection>,
   };
 }
 
-/** As with the runtime's connections, a reset only ends the output, and writes never reject. Errors: `INTERNAL`. */
+/** Errors: `INTERNAL`. */
 export async function dialAddress(host: string | undefined, port: number): Promise<Connection> {
   // Node.js would dial the computer's own loopback.
   if (!host) throw new TroupeError('INTERNAL', 'the pod has no address');
@@ -101,6 +101,11 @@ export async function dialAddress(host: string | undefined, port: number): Promi
       throw new TroupeError('INTERNAL', `dial tcp ${host}:${port}: ${reason}`, { cause });
     },
   );
+  return connectionOf(socket);
+}
+
+/** As with the runtime's connections, a reset only ends the output, and writes never reject. */
+export function connectionOf(socket: Socket): Connection {
   async function* output(): AsyncGenerator<Uint8Array> {
     try {
       yield* socket;
