@@ -25,6 +25,8 @@ export class VolumeMatcher {
   readonly stop: () => void;
   private readonly offers = new VolumeOffers();
   private readonly undeliveredOffers = new Map<string, AnyEventObject>();
+  /** The keys of the Lost claims. Each keeps other claims from a volume of its former one's name. */
+  private readonly lost = new Set<string>();
   private readonly table: StorageTable;
   private readonly notify: Notify;
 
@@ -37,6 +39,8 @@ export class VolumeMatcher {
       // Bypasses the reconcile filter, so that the offer is made when the claim is dequeued and few offers are open at
       // once.
       if (state === 'pending') notify(key);
+      if (state === 'lost') this.lost.add(key);
+      else if (this.lost.delete(key)) this.notifyWaiting();
       if (state === 'binding' || state === 'lost') return;
       const offered = this.offers.withdraw(key);
       if (offered !== undefined && offered !== object?.spec?.volumeName) this.notifyWaiting();

@@ -113,12 +113,11 @@ function isAccessibleFrom({ spec }: PersistentVolume, node: StorageNode): boolea
   return !required || matchesNodeSelector(required, node);
 }
 
-/** True when a claim was bound to the volume before and must get it back, since pods may still use its data. */
+/** True when a claim was bound to a volume of this name. It may have that claim's data, even if it no longer fits. */
 function isAwaitedByClaim(volume: PersistentVolume, table: StorageTable): boolean {
   return [...table.claimsNamingVolume(volume.metadata.name)].some((key) => {
-    const claim = table.claim(key)!;
-    const { status, metadata } = claim.object;
-    return status?.phase !== 'Pending' && !metadata.deletionTimestamp && isRecreatedVolume(volume, claim);
+    const { status, metadata } = table.claim(key)!.object;
+    return status?.phase !== 'Pending' && !metadata.deletionTimestamp;
   });
 }
 

@@ -166,9 +166,11 @@ test('a Lost claim rebinds its recreated volume before other claims can', async 
   const { namespace, name, uid } = (await world.claim('web')).metadata;
   await world.create(volume('pv', '5Gi', { claimRef: { namespace, name, uid } }));
   expect(await world.stateOf('web')).toBe('Bound pv');
-  // A recreated volume that is too small is available to other claims.
+  // A recreated volume that is too small goes to another claim only when the lost one is deleted.
   await forceDelete();
   await world.create(claim('small', '1Gi'));
   await world.create(volume('pv', '1Gi'));
-  expect([await world.stateOf('web'), await world.stateOf('small')]).toEqual(['Lost pv', 'Bound pv']);
+  expect([await world.stateOf('web'), await world.stateOf('small')]).toEqual(['Lost pv', 'Pending ']);
+  await world.remove('persistentvolumeclaims', 'web');
+  expect(await world.stateOf('small')).toBe('Bound pv');
 });
