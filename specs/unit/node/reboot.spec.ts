@@ -1,7 +1,7 @@
 // A machine that stops or loses power and starts again, and what a refusal of its name does to its pods and their files.
 import { readCheckpoints, writeCheckpoint } from '../../../actors/node/agent/pod/checkpoint.ts';
 import { logFolderOf } from '../../../actors/node/agent/pod/sandbox.ts';
-import { failInterruptedPods, saveExits } from '../../../actors/node/agent/pod/stopped-pods.ts';
+import { recordInterruption, saveExits } from '../../../actors/node/agent/pod/stopped-pods.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
@@ -48,7 +48,7 @@ async function started() {
       const { runtime, files, volumes } = machine;
       await machine.agent!.stop({ leavePods: true });
       const interrupted = await runtime.listContainers({ state: 'running' });
-      await clock.until(failInterruptedPods(files, interrupted));
+      await clock.until(recordInterruption(files, interrupted));
       for (const { id } of interrupted) runtime.exitContainer(id, 0);
       await clock.until(saveExits({ runtime, files, volumes, interrupted, trace: silentTrace }));
       for (const { id } of await runtime.listPodSandbox()) await clock.until(runtime.removePodSandbox(id));
@@ -345,7 +345,7 @@ describe('after a stop', () => {
       const { runtime, files } = machine;
       await machine.agent!.stop({ leavePods: true });
       const running = await runtime.listContainers({ state: 'running' });
-      await clock.until(failInterruptedPods(files, running));
+      await clock.until(recordInterruption(files, running));
       if (what === 'exits with 0') for (const { id } of running) runtime.exitContainer(id, 0);
       await machine.start('n1');
       await clock.advance(60_000);
@@ -356,6 +356,23 @@ describe('after a stop', () => {
       expect(await machine.running()).toEqual(['web']);
     },
   );
+
+  test('that was killed, a container with OnFailure that exits with 0 on its signal runs again', async () => {
+    const { clock, client, machine, summary } = await started();
+    const { runtime, files } = machine;
+    await clock.until(client.create(podNamed('work', { nodeName: 'n1', restartPolicy: 'OnFailure' })));
+    await clock.advance(3_000);
+    await machine.agent!.stop({ leavePods: true });
+    const running = await runtime.listContainers({ state: 'running' });
+    await clock.until(recordInterruption(files, running));
+    for (const { id } of running) runtime.exitContainer(id, 0);
+    for (const _restart of [1, 2]) {
+      await machine.start('n1');
+      await clock.advance(30_000);
+      expect(await summary('work')).toEqual(['Running', 1]);
+      await machine.agent!.stop({ leavePods: true });
+    }
+  });
 
   test('a pod with OnFailure starts only its interrupted containers, and ends with them', async () => {
     const restartPolicy = 'OnFailure';

@@ -41,6 +41,8 @@ export interface PodCheckpoint {
   readonly started?: Readonly<Record<string, StartedRun | undefined>>;
   /** By container name. They are stored when the pod ends, and before a stop of the node removes the containers. */
   readonly exits?: Readonly<Record<string, Exit>>;
+  /** The IDs of the containers that a stop of the node has begun to terminate, in a pod with `OnFailure`. */
+  readonly signalled?: readonly string[];
   /** Set when all containers have terminated permanently. */
   readonly ended?: { readonly failure?: PodFailure };
   /** The last runs of each container, oldest first. Set when the containers are removed before the pod is deleted. */

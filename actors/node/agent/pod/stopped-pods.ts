@@ -74,16 +74,19 @@ function endOf(checkpoint: PodCheckpoint): PodCheckpoint['ended'] {
 }
 
 /**
- * Fails the pods of these containers that must not start again. Call it before the signal: a container that exits with
- * 0 would otherwise count as completed, if the stop is killed or the container outlasts a reboot.
+ * Fails the pods of these containers, or marks them to start again. Call it before the signal: a container that exits
+ * with 0 would otherwise count as completed, if the stop is killed or the container outlasts a reboot.
  */
-export async function failInterruptedPods(files: Files, containers: readonly Container[]): Promise<void> {
+export async function recordInterruption(files: Files, containers: readonly Container[]): Promise<void> {
   const running = groupBy(containers, ({ labels }) => labels[LABEL.podUid] ?? '');
   await inParallel((await readCheckpoints(files)).checkpoints, CONCURRENT_PODS, async (checkpoint) => {
     const { pod, ended } = checkpoint;
-    const isWorking = running.get(pod.metadata.uid!)?.some(({ name }) => workOf(pod).includes(name));
-    if (isWorking && !ended && failsWhenInterrupted(pod))
+    const working = running.get(pod.metadata.uid!)?.filter(({ name }) => workOf(pod).includes(name));
+    if (!working?.length || ended) return;
+    if (failsWhenInterrupted(pod))
       await writeCheckpoint(files, { ...checkpoint, ended: { failure: SHUT_DOWN } });
+    else if (pod.spec!.restartPolicy === 'OnFailure')
+      await writeCheckpoint(files, { ...checkpoint, signalled: working.map(({ id }) => id) });
   });
 }
 

@@ -169,7 +169,11 @@ export class PodWorker implements ContainerOwner, PodScope {
     this.units.countExits();
     this.units.setAdoptable(containers, found.earlier);
     for (const id of found.sandboxes) this.addSandbox(id);
-    const ready = found.ready || this.checkpoint.ended !== undefined;
+    // After a stop that was killed, the pod starts again in a new sandbox.
+    const wasSignalled = [...containers.values()].some(({ runs }) =>
+      this.checkpoint.signalled?.includes(runs.at(-1)!.id),
+    );
+    const ready = (found.ready && !wasSignalled) || this.checkpoint.ended !== undefined;
     // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
     const mustReplace = !ready && (!runsOnce || containers.size === 0);
     this.isFinished = this.checkpoint.ended !== undefined || (!ready && !mustReplace);

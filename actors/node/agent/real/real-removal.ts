@@ -25,7 +25,7 @@ import { openVolumes, removeVolumes, unmountVolumes } from '../../drivers/volume
 import type { Container, Runtime } from '../../ports/runtime.ts';
 import { readCheckpoints } from '../pod/checkpoint.ts';
 import { REMOVAL_GRACE_SECONDS, type ShutdownOptions, terminatePods } from '../pod/node-shutdown.ts';
-import { failInterruptedPods, saveExits } from '../pod/stopped-pods.ts';
+import { recordInterruption, saveExits } from '../pod/stopped-pods.ts';
 import { LABEL } from '../scope.ts';
 import { tearDownVolumes } from '../storage/teardown.ts';
 import { removeDnsProcess } from './dns-process.ts';
@@ -145,7 +145,7 @@ export async function terminateRealPods(options: RemovalOptions): Promise<Contai
     // On a full disk, the pods must still get their grace periods.
     const beforeTerminating = async (containers: readonly Container[]) =>
       files &&
-      failInterruptedPods(files, containers).catch((error: Error) =>
+      recordInterruption(files, containers).catch((error: Error) =>
         log?.(`cannot record which pods are interrupted: ${error.message}`),
       );
     const hostIP = nodeIp ?? defaultAddress(await ipv4Routes());
