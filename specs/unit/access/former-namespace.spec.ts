@@ -1,7 +1,10 @@
 // A grant in a namespace reads nothing of a deleted namespace of the same name. Stored facts need a real nats-server:
 // see specs/system/access.spec.ts.
-import { encodeContinueToken } from '../../../actors/resources/index.ts';
+import { createMachine } from 'xstate';
+import { defineKind, encodeContinueToken } from '../../../actors/resources/index.ts';
 import { changesAfter } from '../../../actors/user-kinds/hosting/feed-handler.ts';
+import { relayStoreRequest } from '../../../actors/user-kinds/hosting/store-relay.ts';
+import { startKindHosts } from '../../../actors/user-kinds/kind-hosts.ts';
 import { clientOf } from '../../../client/index.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
@@ -9,6 +12,7 @@ import { grantOf, rule } from '../../support/rbac.ts';
 const namespace = 'preview';
 const NAMESPACE = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } };
 const READ = rule('get list watch', 'configmaps secrets events namespaces');
+const NO_GRANT = { kinds: [], owns: [], watches: [], sends: [], publish: [], streams: [] };
 const userNamed = (username: string) => ({ username, groups: [] });
 
 /** `ann` has a grant in the second namespace, and `auditor` one in the cluster. All former values contain "first". */
@@ -141,15 +145,7 @@ describe.each([
 
   test("a service's feed from before the namespace is too old", async () => {
     const { host, until, before } = world;
-    const grant = {
-      kinds: [],
-      owns: [],
-      watches: ['configmaps'],
-      sends: [],
-      publish: [],
-      streams: [],
-      namespace,
-    };
+    const grant = { ...NO_GRANT, watches: ['configmaps'], namespace };
     const caller = { credential: 'ann', user: userNamed('ann'), grant };
     const part = { head: { plurals: ['configmaps'], after: before } };
     await expect(
@@ -168,4 +164,37 @@ describe.each([
     expect(await read('ann', 'list', 'events')).toContain('second-event');
     if (changes < 64) expect(await world.watch('ann', 'configmaps', own)).toContain('third');
   });
+});
+
+test('a service that hosts a kind reads only the deletion of a former actor', async () => {
+  const { world, host, client, until } = await apiWorld();
+  const Thing = defineKind({ kind: 'Thing', machine: createMachine({}) });
+  await until(startKindHosts({ world: world.of('s1'), cluster: 'spec', name: 's1', definitions: [Thing] }));
+  const { apiVersion, plural } = Thing.kind;
+  const create = async () => {
+    await until(client.create(NAMESPACE));
+    const thing = await until(
+      client.create({ apiVersion, kind: 'Thing', metadata: { name: 'a', namespace } }),
+    );
+    return Number(thing.metadata.resourceVersion);
+  };
+  const former = await create();
+  await until(client.delete('namespaces', namespace));
+  await world.clock.advance(10_000);
+  const own = await create();
+  const { bucket } = host.kernel;
+  const buckets = { objects: bucket, leases: bucket, events: bucket };
+  const key = `${plural}.${namespace}.a`;
+  const ask = (scope: string | undefined, method: string, revision = 0) => {
+    const grant = { ...NO_GRANT, kinds: [plural], namespace: scope };
+    const part = { head: { bucket: 'objects', method, key, revision }, data: new Uint8Array() };
+    return until(
+      relayStoreRequest(host.kernel, buckets, { credential: 'ann', user: userNamed('ann'), grant }, part),
+    );
+  };
+  expect(await ask(undefined, 'getRevision', former)).toHaveLength(1);
+  expect(await ask(namespace, 'getRevision', former)).toEqual([]);
+  expect(await ask(namespace, 'getRevision', own)).toHaveLength(1);
+  const deletion = (await until(bucket.history(key))).find(({ operation }) => operation === 'delete')!;
+  expect(await ask(namespace, 'revisions')).toEqual([{ head: [deletion.revision, own] }]);
 });
