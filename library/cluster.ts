@@ -354,7 +354,7 @@ async function startMembers(
       podNetwork: ranges.podNetwork,
       world: await worldOf('n1'),
     });
-    closers.push(() => real.stop({ drain: false }));
+    closers.push(() => real.stop());
     await computer.withReadyTimeout(untilReady([real]), real);
     return { hosts, nodes: [] };
   }

@@ -235,7 +235,7 @@ async function startNodeAgent(options: AgentStartOptions, connection: NodeConnec
   superviseAgent(node, options, { isFixed: config.nodeIp !== undefined, isAlone });
   return {
     ready: node.agent.ready,
-    stop: () => node.stop({ drain: false }),
+    stop: () => node.stop(),
     drain: () => drainNode(node, { ...location, log: (line) => world.trace.log('warn', line) }),
   };
 }
@@ -249,7 +249,7 @@ async function drainNode(node: RealNode, given: RemovalOptions): Promise<void> {
     return terminateRealPods({ ...options, beforeCritical: () => agent.suspend('critical') });
   };
   const interrupted = agent.hasAdopted ? await terminate() : [];
-  await waitAtMost(options.clock, STOP_MS, node.stop({ drain: false }));
+  await waitAtMost(options.clock, STOP_MS, node.stop());
   await removeRealNode({ ...options, interrupted });
 }
 

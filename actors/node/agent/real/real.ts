@@ -1,6 +1,6 @@
 // Assembles a real node: a private or existing containerd, CNI, masquerading and the agent. A private containerd that
 // exits is restarted while its containers keep running. Stopping the node leaves pods running for the next agent to
-// adopt, unless `drain` is set. real-removal.ts removes a node from the computer.
+// adopt. real-removal.ts removes a node from the computer.
 
 import { diskSpace } from '../../../../messaging/nats-server/disk-space.ts';
 import type { Clock, World } from '../../../../messaging/ports.ts';
@@ -115,8 +115,8 @@ export interface RealNode {
   readonly agent: ManagedAgent;
   /** The InternalIP. */
   readonly address: string;
-  /** Without `drain`, containers and containerd keep running. */
-  stop(options: { drain: boolean }): Promise<void>;
+  /** Containers and containerd keep running. */
+  stop(): Promise<void>;
 }
 
 /** Resolves when the runtime is available and the agent has started; see also `agent.ready`. Errors: `SETUP`. */
@@ -197,9 +197,9 @@ async function startComponents(shutdown: AbortController, options: SettledOption
   return {
     agent,
     address: computerInfo.address,
-    async stop({ drain }) {
+    async stop() {
       lock?.release();
-      await agent.stop({ leavePods: !drain });
+      await agent.stop({ leavePods: true });
       shutdown.abort();
     },
   };
