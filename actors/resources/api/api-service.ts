@@ -20,6 +20,7 @@ import { VERSION } from '../../../schemas/version.ts';
 import { messageIdOf, parseNumberHeader, requestIdentityOf, VERBS } from '../../runtime/index.ts';
 import { admitAction } from '../admission/actions.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
+import type { NamespaceStart } from '../history/namespace-start.ts';
 import type { Inspector, IsAllowed } from '../inspect/inspector.ts';
 import { discover, servedKind } from '../registry/discovery.ts';
 import type { ResourceHost } from '../registry/registry.ts';
@@ -38,7 +39,7 @@ import { matchesConverted, parseListCriteria } from './listing.ts';
 import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { PageRoutes } from './page-routes.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
-import { type ReadStart, readStartOf, withinStart } from './read-start.ts';
+import { readStartOf, withinStart } from './read-start.ts';
 import { type ApiReply, ReadHandler, withDeprecationWarning, withWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, RequestGate } from './request-gate.ts';
@@ -239,19 +240,10 @@ export class ApiService {
         const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
         return withWarning(withDeprecationWarning({ ...reply, value }, kind), read?.warning);
       }
-      case 'history': {
-        const shown = (sender: string) => this.options.inspector.visibleTo(user, sender);
-        return { value: await this.pastReads.history(kind, address, options, shown, start) };
-      }
+      case 'history':
+        return { value: await this.history(request, start) };
       case 'inspect':
-        return {
-          value: await this.options.inspector.inspect(
-            address,
-            user,
-            options.calls === true,
-            start?.createdAt,
-          ),
-        };
+        return { value: await this.inspect(request, start) };
       case 'failures':
         return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':
@@ -299,10 +291,22 @@ export class ApiService {
     return { value: batch ? { written: batch.length } : first };
   }
 
+  private history(
+    { kind, address, options, user }: AddressedRequest,
+    start?: NamespaceStart,
+  ): Promise<unknown> {
+    const shown = (sender: string) => this.options.inspector.visibleTo(user, sender);
+    return this.pastReads.history(kind, address, options, shown, start);
+  }
+
+  private inspect({ address, options, user }: AddressedRequest, start?: NamespaceStart): Promise<unknown> {
+    return this.options.inspector.inspect(address, user, options.calls === true, start?.createdAt);
+  }
+
   private watch(
     request: AddressedRequest,
     gated: GatedRequest,
-    start?: ReadStart,
+    start?: NamespaceStart,
     read?: CurrentRead,
   ): Promise<void> {
     const { kind, address, message, options } = request;
@@ -316,7 +320,7 @@ export class ApiService {
   private async list(
     request: AddressedRequest,
     gated: GatedRequest,
-    start?: ReadStart,
+    start?: NamespaceStart,
     read?: CurrentRead,
   ): Promise<ApiReply> {
     const { kind, address, message, options } = request;
@@ -350,7 +354,7 @@ export class ApiService {
   private async get(
     { kind, address, options }: AddressedRequest,
     read?: CurrentRead,
-    start?: ReadStart,
+    start?: NamespaceStart,
   ): Promise<ApiReply> {
     try {
       const reply = await this.reads.get(address, options, read?.show, start);

@@ -12,9 +12,8 @@ import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { checkedOptions, type Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { VerbHost } from '../definition/definition.ts';
-import { namespaceKey } from '../history/namespace-start.ts';
+import type { NamespaceStart } from '../history/namespace-start.ts';
 import { epochStart } from '../history/window.ts';
-import type { ReadStart } from './read-start.ts';
 
 /** A fact has no labels or fields to select by. */
 const OPTIONS = ['facts', 'since', 'cursor', 'allowWatchBookmarks', 'timeoutSeconds'];
@@ -37,7 +36,7 @@ export function factFeedOf(
   host: VerbHost,
   address: ApiAddress,
   options: Options,
-  start?: ReadStart,
+  start?: NamespaceStart,
 ): FactFeed | undefined {
   const { facts, since, cursor } = options;
   if (!facts) {
@@ -62,13 +61,18 @@ export class FactFeed {
   private readonly filter: string;
   /** Undefined for live facts. */
   private readonly from: FactStart | undefined;
-  private readonly readStart: ReadStart | undefined;
+  private readonly readStart: NamespaceStart | undefined;
   /** Every stored fact up to this position has been sent. */
   private cursor: string | undefined;
   private pollMs = MIN_POLL_MS;
   private wake: (() => void) | undefined;
 
-  constructor(host: VerbHost, filter: string, from: FactStart | undefined, readStart: ReadStart | undefined) {
+  constructor(
+    host: VerbHost,
+    filter: string,
+    from: FactStart | undefined,
+    readStart: NamespaceStart | undefined,
+  ) {
     this.readStart = readStart;
     this.host = host;
     this.filter = filter;
@@ -107,9 +111,9 @@ export class FactFeed {
    * The revision up to which facts are those of a former namespace. Facts outlast the history, and keep their revisions
    * in a restore, so the stream has the answer unless the removal is not stored yet.
    */
-  private async formerEnd(log: FactLog, { namespace, revision, isExact }: ReadStart): Promise<number> {
+  private async formerEnd(log: FactLog, { key, revision, isExact }: NamespaceStart): Promise<number> {
     if (isExact && revision > (await epochStart(this.host)).revision) return revision - 1;
-    return (await log.last(namespaceKey(namespace), 'deleted'))?.fact.data.revision ?? 0;
+    return (await log.last(key, 'deleted'))?.fact.data.revision ?? 0;
   }
 
   private pollSoon(): void {

@@ -2,17 +2,12 @@
 import { selectedName, withOwnNamespace } from '../../../schemas/access/attributes.ts';
 import { isAdministrator } from '../../../schemas/access/user.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
-import type { VerbHost } from '../definition/definition.ts';
 import { checkNotBefore, type NamespaceStart, namespaceStart } from '../history/namespace-start.ts';
 import type { IsAllowed } from '../inspect/inspector.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 import type { ListCriteria } from './listing.ts';
 import { parseContinueToken } from './paging.ts';
 import { type AddressedRequest, allowsStale } from './requests.ts';
-
-/** The namespace of the grant, and its start. */
-export interface ReadStart extends NamespaceStart {
-  readonly namespace: string;
-}
 
 /** The RBAC verb of each verb that can read the past. */
 const PERMISSIONS = new Map([
@@ -25,10 +20,10 @@ const PERMISSIONS = new Map([
 
 /** Returns a promise only if the read may have a limit. */
 export function readStartOf(
-  host: VerbHost,
+  host: ResourceHost,
   isAllowed: IsAllowed | undefined,
   request: AddressedRequest,
-): Promise<ReadStart | undefined> | undefined {
+): Promise<NamespaceStart | undefined> | undefined {
   const { kind, address, options, user } = request;
   const verb = PERMISSIONS.get(address.verb);
   if (!verb || !user || isAdministrator(user) || !mayReadPast(request)) return undefined;
@@ -38,16 +33,14 @@ export function readStartOf(
   if (!namespace || isAllowed?.(host.view, user, clusterWide)) return undefined;
   // Another host may have authorized the request, and this one may still see the former namespace.
   const current = allowsStale(options) ? Promise.resolve() : host.view.freshness.confirm();
-  return current
-    .then(() => namespaceStart(host, namespace))
-    .then((start) => start && { ...start, namespace });
+  return current.then(() => namespaceStart(host, namespace));
 }
 
 /** The criteria of a list or watch from the view, within the reader's limit. Errors: `GONE`. */
 export function withinStart(
   criteria: ListCriteria,
   { kind, address: { verb }, options }: AddressedRequest,
-  start: ReadStart | undefined,
+  start: NamespaceStart | undefined,
 ): ListCriteria {
   if (!start) return criteria;
   // Events have revisions of their own.

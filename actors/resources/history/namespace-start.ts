@@ -5,7 +5,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { recordIn, throwNoLeader, type ViewEntry } from '../../runtime/index.ts';
-import type { VerbHost } from '../definition/definition.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 import { isCreation } from './changes.ts';
 import type { Stamp } from './window.ts';
 
@@ -13,6 +13,8 @@ import type { Stamp } from './window.ts';
 const TIMESTAMP_MS = 1_000;
 
 export interface NamespaceStart extends Stamp {
+  /** The key of the namespace. */
+  readonly key: string;
   /** False if the creation is no longer retained. The start is then later than it. */
   readonly isExact: boolean;
 }
@@ -20,33 +22,31 @@ export interface NamespaceStart extends Stamp {
 /** By the namespace's entry in a view. */
 const starts = new WeakMap<ViewEntry, NamespaceStart>();
 
-export function namespaceKey(name: string): string {
-  return keyOf({ plural: 'namespaces', namespace: '', name });
-}
-
 /** As of the host's view. A namespace that does not exist starts at its removal, or is undefined. */
 export async function namespaceStart(
-  { view, bucket }: Pick<VerbHost, 'view' | 'bucket'>,
+  { view, bucket, registry }: ResourceHost,
   name: string,
 ): Promise<NamespaceStart | undefined> {
-  const seen = view.get(namespaceKey(name));
+  if (!registry.namespaceKind) return undefined;
+  const key = keyOf({ plural: registry.namespaceKind.plural, namespace: '', name });
+  const seen = view.get(key);
   if (seen && starts.has(seen)) return starts.get(seen);
   const start =
     seen && isCreation(seen.record)
-      ? { revision: seen.revision, createdAt: seen.createdAt, isExact: true }
-      : startIn(await bucket.history(namespaceKey(name)).catch(throwNoLeader));
+      ? { key, revision: seen.revision, createdAt: seen.createdAt, isExact: true }
+      : startIn(await bucket.history(key).catch(throwNoLeader));
   if (seen && start) starts.set(seen, start);
   return start;
 }
 
 function startIn(versions: readonly Entry[]): NamespaceStart | undefined {
   const exact = versions.findLast((entry) => entry.operation !== 'put' || isCreation(recordIn(entry)));
-  if (exact) return { revision: exact.revision, createdAt: exact.createdAt, isExact: true };
+  if (exact) return { key: exact.key, revision: exact.revision, createdAt: exact.createdAt, isExact: true };
   const [oldest] = versions;
   if (!oldest) return undefined;
   const stamped = Date.parse(recordIn(oldest)?.object.metadata.creationTimestamp ?? '') || oldest.createdAt;
   const createdAt = Math.min(stamped + TIMESTAMP_MS, oldest.createdAt);
-  return { revision: oldest.revision, createdAt, isExact: false };
+  return { key: oldest.key, revision: oldest.revision, createdAt, isExact: false };
 }
 
 /** True for the last entry of an object that the reader must not see. */

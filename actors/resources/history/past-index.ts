@@ -26,7 +26,10 @@ interface KeyHistory {
   found?: Pick<Entry, 'revision' | 'operation'>;
 }
 
-/** `start` is that of the reader's namespace. Errors: `GONE`, with the oldest revision at which all these keys can be read. */
+/**
+ * `start` is that of the reader's namespace. Errors: `GONE`, with the oldest revision at which all these keys can be
+ * read.
+ */
 export async function indexAt(
   source: HistorySource,
   entries: AsyncIterable<Entry> | Iterable<Entry>,

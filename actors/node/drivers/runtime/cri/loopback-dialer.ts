@@ -17,7 +17,9 @@ const DIAL_MS = 10_000;
 const HELPER = `process.on('message', async ({ id, port }) => {
   for (const host of ['127.0.0.1', '::1']) {
     const socket = new (require('node:net').Socket)().pause();
-    const isOpen = await new Promise((resolve) => socket.on('error', () => resolve(false)).connect(port, host, () => resolve(true)));
+    const isOpen = await new Promise((resolve) => {
+      socket.on('error', () => resolve(false)).connect(port, host, () => resolve(true));
+    });
     if (isOpen) return process.send({ id }, socket);
   }
   process.send({ id });
