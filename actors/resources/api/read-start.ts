@@ -2,9 +2,9 @@
 import { selectedName, withOwnNamespace } from '../../../schemas/access/attributes.ts';
 import { isAdministrator } from '../../../schemas/access/user.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import { checkNotBefore, type NamespaceStart, namespaceStart } from '../history/namespace-start.ts';
 import type { IsAllowed } from '../inspect/inspector.ts';
-import type { ResourceHost } from '../registry/registry.ts';
 import type { ListCriteria } from './listing.ts';
 import { parseContinueToken } from './paging.ts';
 import { type AddressedRequest, allowsStale } from './requests.ts';
@@ -20,7 +20,7 @@ const PERMISSIONS = new Map([
 
 /** Returns a promise only if the read may have a limit. */
 export function readStartOf(
-  host: ResourceHost,
+  host: VerbHost,
   isAllowed: IsAllowed | undefined,
   request: AddressedRequest,
 ): Promise<NamespaceStart | undefined> | undefined {

@@ -5,7 +5,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { recordIn, throwNoLeader, type ViewEntry } from '../../runtime/index.ts';
-import type { ResourceHost } from '../registry/registry.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import { isCreation } from './changes.ts';
 import type { Stamp } from './window.ts';
 
@@ -24,7 +24,7 @@ const starts = new WeakMap<ViewEntry, NamespaceStart>();
 
 /** As of the host's view. A namespace that does not exist starts at its removal, or is undefined. */
 export async function namespaceStart(
-  { view, bucket, registry }: ResourceHost,
+  { view, bucket, registry }: VerbHost,
   name: string,
 ): Promise<NamespaceStart | undefined> {
   if (!registry.namespaceKind) return undefined;
