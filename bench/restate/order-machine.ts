@@ -27,7 +27,7 @@ export const Order = defineKind({
       counting: {
         invoke: {
           src: 'count',
-          input: ({ context }) => ({ id: context.counter, event: { type: 'add' }, timeoutMs: null }),
+          input: ({ context }) => ({ id: context.counter, event: { type: 'add' } }),
           onDone: 'charging',
         },
       },

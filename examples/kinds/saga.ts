@@ -36,13 +36,12 @@ export interface TransferSpec {
   readonly cents: number;
 }
 
-/** A timeout would leave the outcome unknown, so each step waits for as long as its wallet is down. */
+/** Each step waits for as long as its wallet is down, so it always learns the outcome. */
 const request =
   (type: 'deposit' | 'withdraw', wallet: 'from' | 'to') =>
   ({ context }: { context: TransferSpec }) => ({
     id: { id: context[wallet] },
     event: { type, cents: context.cents },
-    timeoutMs: null,
   });
 
 const failTo = (target: string) => ({

@@ -30,7 +30,7 @@ import { isMistake, isUnstorable, type RunScope, show } from './scope.ts';
 import type { Choice } from './steps.ts';
 
 export const WORK_MS = 100;
-/** Beyond the default timeout of `askActor`. */
+/** Beyond a usual `timeoutMs` of `askActor`. */
 const ASK_DELAY_MS = 35_000;
 const DELAY_MS = 2_000;
 /** A result is not delayed for a timer that is further away. */

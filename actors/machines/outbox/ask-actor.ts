@@ -11,7 +11,6 @@ import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
 
-const DEFAULT_TIMEOUT_MS = 30_000;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface AskInput<Event> {
@@ -20,8 +19,8 @@ export interface AskInput<Event> {
   /** The receiver applies this event once, even if a process crashes. */
   readonly event: Event;
   /**
-   * The sender waits this long for the reply, and starts counting again after a crash. With `null`, it waits without a
-   * limit. Default: 30,000.
+   * The sender gets `TIMEOUT` after this long without a reply, and starts counting again after a crash. The event is
+   * still delivered, so its outcome is then unknown. Default: `null`, which waits without a limit.
    */
   readonly timeoutMs?: number | null;
 }
@@ -38,8 +37,8 @@ type TypeOf<Event> = Extract<Event, EventObject>['type'];
 
 /**
  * Logic for `invoke`. The event goes through the outbox once, and `onDone` gets the receiver's declared reply.
- * `onError` gets its refusal, or `TIMEOUT`, after which the event is still delivered. With `type`, it takes only events
- * of that type, and its output has the type of their reply.
+ * `onError` gets its refusal. It waits for as long as the receiver is down. With `type`, it takes only events of that
+ * type, and its output has the type of their reply.
  *
  * @example
  * setup({ actors: { withdraw: askActor(Wallet, 'withdraw') } }).createMachine({
@@ -62,7 +61,7 @@ export function askActor<
   const check = (input: unknown) => {
     const refuse = (text: string) => new TroupeError('BAD_REQUEST', text);
     checkDefinition(ASK_INPUT, input ?? {}, 'askActor', refuse);
-    const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS } = input as AskInput<AnyEventObject>;
+    const { id, event, timeoutMs = null } = input as AskInput<AnyEventObject>;
     if (type !== undefined && event?.type !== type)
       throw refuse(`askActor: the event must have the type "${type}"`);
     return { to: targetOf(kind, id), event, timeoutMs };

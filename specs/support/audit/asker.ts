@@ -4,6 +4,11 @@ import { answerOf, type Journal, replyTo } from './journal.ts';
 import { callsOf, kindOf, type Statement, type Work } from './plan.ts';
 import { eventOf } from './program.ts';
 
+/** Only a timeout ends a cycle of machines. Troupe ends one that passes the call of a Wallet's handler. */
+export function askInputOf(work: Work): object {
+  return { id: work.to, event: eventOf(work), ...(kindOf(work.to) === 'Job' && { timeoutMs: 30_000 }) };
+}
+
 /** `actors` has the logic `askWallet` and `askJob`. */
 export function askerOf(journal: Journal, actors: any) {
   const current = ({ work, at }: any): Statement => work.body[at];
@@ -11,7 +16,7 @@ export function askerOf(journal: Journal, actors: any) {
     for (const call of current(context).calls)
       enqueue.spawnChild(`ask${kindOf(call.to)}`, {
         id: call.token,
-        input: { id: call.to, event: eventOf(call) },
+        input: askInputOf(call),
       });
   });
   const noteAnswer = assign(({ context, event }: any) => {

@@ -2,7 +2,7 @@
 import { assign, createMachine, enqueueActions, fromPromise } from 'xstate';
 import { z } from 'zod';
 import * as library from '../../../library/actors/index.ts';
-import { askerOf } from './asker.ts';
+import { askerOf, askInputOf } from './asker.ts';
 import { type Answer, answerOf, replyTo } from './journal.ts';
 import { kindOf, type Work } from './plan.ts';
 import { eventOf, type Outcome, type Program, STREAM, sendsOf, subjectOf, WORK_SCHEMA } from './program.ts';
@@ -84,7 +84,7 @@ export function jobOf(program: Program) {
     invoke: {
       id: src,
       src,
-      input: ({ context: { work } }: any) => ({ id: work.next.to, event: eventOf(work.next) }),
+      input: ({ context: { work } }: any) => askInputOf(work.next),
       onDone: finishing(({ context }) => answered(context, replyTo(context.work.next))),
       onError: finishing(({ context, event }) => answered(context, answerOf(event.error))),
     },

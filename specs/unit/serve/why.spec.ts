@@ -147,7 +147,6 @@ test('a cycle of machines that ask each other', async () => {
   const input = ({ self }: any) => ({
     id: self.id === 'a' ? 'b' : 'a',
     event: { type: 'ask' },
-    timeoutMs: null,
   });
   const states = {
     idle: { on: { go: 'asking', ask: { actions: defer() } } },

@@ -157,12 +157,16 @@ test('askActor times out while the receiver is down, and its event is still appl
   expect(await items()).toEqual(['x']);
 });
 
-test('askActor without a timeout waits until the receiver is back', async () => {
+test.each([{}, { timeoutMs: null }])('askActor with %j waits until the receiver is back', async (input) => {
   const { world, run, api, serve, ledgers } = await started(Asker);
   const asker = api.actor(Asker, 'a');
   await run(ledgers.stop());
-  await run(asker.send({ type: 'add', timeoutMs: null }));
+  await run(asker.send({ type: 'add', ...input }));
   await world.clock.advance(60_000);
+  const text = expect.stringContaining('it awaits the answer to "add" from ledger');
+  expect((await run(asker.why())).waits).toContainEqual(
+    expect.objectContaining({ reason: 'Call', message: text }),
+  );
   expect((await run(asker.get())).status.phase).toBe('adding');
   await serve('ledgers2', [Ledger]);
   await world.clock.advance(10_000);
