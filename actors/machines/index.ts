@@ -51,7 +51,7 @@ export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outco
 export { hasLostState, type RunStart } from './handlers/failed-runs.ts';
 export { PartlyApplied, partlyAppliedIn } from './handlers/forced-deletion.ts';
 export { storedWorkFor } from './handlers/stored-work.ts';
-export { checkTimersOfState, NAMED_TIMER } from './handlers/timed-calls.ts';
+export { checkTimersOfState } from './handlers/timed-calls.ts';
 export { purposeOfTimer } from './handlers/timer-names.ts';
 export { scopeOfInvocation, startOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, policyOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
@@ -84,6 +84,7 @@ export {
   isInternalMethod,
   type MutationEnd,
   type MutationRun,
+  NAMED_TIMER,
   RETURNED,
   Refusal,
   type Returned,

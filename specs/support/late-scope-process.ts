@@ -11,18 +11,27 @@ let resume!: () => void;
 const resumed = new Promise<void>((resolve) => {
   resume = resolve;
 });
+function fail(): never {
+  throw new Error(process.argv[2]);
+}
+
 const Shop = defineHandlers({
   kind: 'Shop',
-  state: {},
+  state: { paid: 0 },
   log: defineLog(),
   handlers: {
-    async pay({ call, log, refuse }) {
+    async pay({ state, call, log, refuse }) {
       const deny = async () => await call(Wallet, 'ada').deny();
       void deny();
-      for (const use of [deny, () => log.read(), () => refuse('no')]) void resumed.then<unknown>(use);
+      const write = () => void state.paid++;
+      for (const use of [deny, write, () => log.read(), () => refuse('no')]) void resumed.then<unknown>(use);
+      void resumed.then(() => {
+        process.nextTick(write);
+        if (process.argv[2] === 'an exception') process.nextTick(fail);
+      });
       void resumed.then(deny).catch(({ code }) => {
         console.log(`caught ${code}`);
-        if (process.argv[2]) throw new Error(process.argv[2]);
+        if (process.argv[2] === 'a rejection') fail();
       });
     },
   },

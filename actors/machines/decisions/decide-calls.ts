@@ -337,8 +337,8 @@ function deleted(given: Commit, running: RunningCall, turn: DurableTurn): Commit
   const run = failedRunOf(withHeldCalls(before!, turn));
   const hasCalls = appliedCalls(run.calls).length > 0;
   if (isOwnCall(actor.key, running) && !hasCalls) return given;
-  // Unlike an expiry, a deletion may be meant to cancel the work.
-  const isCancelled = !hasCalls && turn.message.origin.type !== 'timer';
+  // The deletion may be meant to cancel the work.
+  const isCancelled = !hasCalls;
   const letter = newLetter(turn) + NEEDS_REVIEW;
   const isAwaited = request?.isFromOutbox;
   const error = deletedError(

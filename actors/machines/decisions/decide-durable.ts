@@ -18,7 +18,7 @@ import {
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { unknownMethodAdvice } from '../handlers/unknown-method.ts';
-import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent } from '../lifecycle/kernel-timers.ts';
+import { dueExpiry, isExpiry, isKernelTimer, mayExpire, scheduledEvent } from '../lifecycle/kernel-timers.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { hasOption, IS_OLDEST, RECALL } from '../record/stored-deferred.ts';
 import { memberChangeOf } from '../record/stored-members.ts';
@@ -108,6 +108,7 @@ export function decideTimer(turn: DurableTurn, before: ActorRecord, id: string):
   if (!isDue || !isKernelTimer(id)) return decideDeadline(turn, before, id);
   const fired = withoutDeadline(before, id);
   if (isExpiry(id)) {
+    if (!mayExpire(id, before, definition, turn.actor.key)) return accepted(storing(fired));
     const deletion = { ...turn, before: fired, message: { ...message, event: { type: DELETE } } };
     const object = withDeletionTimestamp(before.object, 0, nowMs);
     return accepted(decideWrite(deletion, { object, event: 'object.deleted', headers: {} }));

@@ -17,6 +17,7 @@ import {
 } from '../../runtime/index.ts';
 import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 import { workRefOf } from '../invocations/work.ts';
+import { withKernelTimers } from '../lifecycle/kernel-timers.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { RESUME_EFFECTS, upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { runOfInvocation } from '../outbox/runs.ts';
@@ -195,7 +196,7 @@ export function decideCancel(turn: DurableTurn, before: ActorRecord, step: StepM
     throw new TroupeError('CONFLICT', `${text}; "troupe actor edit" changes its state`);
   }
   const decision = refs.reduce((done, ref) => cancelWork(turn, done, ref, step), storing(before));
-  return hasFailed(decision.record) ? givenUp(decision) : decision;
+  return hasFailed(decision.record) ? givenUp(decision, turn) : decision;
 }
 
 /** The failed invocation takes an `onError` that a later release has added. Otherwise the machine stays stopped. */
@@ -208,16 +209,19 @@ function cancelMachine(turn: DurableTurn, before: ActorRecord, step: StepMachine
   const decision = ref === undefined ? undefined : orElse(undefined, cancelled);
   if (decision?.record.actor.event?.type === CANCEL && !hasFailed(decision.record)) return decision;
   const event = { id: turn.message.id, type: CANCEL };
-  return givenUp(storing(withFields(recommitted(before, turn.nowMs), { event })));
+  return givenUp(storing(withFields(recommitted(before, turn.nowMs), { event })), turn);
 }
 
-function givenUp(decision: Commit): Commit {
+/** A failed machine does not expire, so its timers of `expireAfter` may start only now. */
+function givenUp(decision: Commit, { definition, nowMs }: DurableTurn): Commit {
   const failedMachine = {
     ...decision.record.actor.failedMachine!,
     before: undefined,
     isCancelled: true as const,
   };
-  return { ...decision, record: withFields(decision.record, { failedMachine }) };
+  const record = withFields(decision.record, { failedMachine });
+  const deadlines = orElse(record.actor.deadlines, () => withKernelTimers(record, definition, { nowMs }));
+  return { ...decision, record: withFields(record, { deadlines }) };
 }
 
 /** Adds the step in which the work fails. A retry machine that waits first begins an attempt, which never runs. */

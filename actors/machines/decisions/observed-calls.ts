@@ -11,10 +11,15 @@ import type { CallObserver, ObservedEnd, ObservedStart } from '../definition/cal
 import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
 import { runningEvent } from '../handlers/failed-runs.ts';
 import { MUTATION_ENDED } from '../handlers/mutation-steps.ts';
-import { NAMED_TIMER } from '../handlers/timed-calls.ts';
 import { purposeOfTimer } from '../handlers/timer-names.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
-import { type CallEnd, handlersContextOf, type MutationEnd, runningCallOf } from '../record/stored-call.ts';
+import {
+  type CallEnd,
+  handlersContextOf,
+  type MutationEnd,
+  NAMED_TIMER,
+  runningCallOf,
+} from '../record/stored-call.ts';
 import { localEffect, SEND } from '../xstate/protocol.ts';
 import { callerOf } from '../xstate/step-caller.ts';
 import type { Commit, DurableTurn } from './turn.ts';

@@ -15,7 +15,7 @@ type PerActor<Value, State> = Value | ((state: State) => Value | undefined);
 export interface LifecycleOptions<State = unknown, Event = AnyEventObject> {
   /**
    * Troupe deletes an actor this long after its last message or write (`idle`), or after it reaches a final state
-   * (`final`). By default, actors never expire.
+   * (`final`). An actor stays while it has failed or has unfinished work. By default, actors never expire.
    */
   readonly expireAfter?: {
     readonly idle?: PerActor<Duration, State>;

@@ -2,11 +2,11 @@
 // and timers. Pure, if the mutation is.
 
 import type { DurableOwner } from '../definition/definition.ts';
-import { watchState } from '../effects/late-writes.ts';
 import { reportLateUse } from '../effects/user-code.ts';
 import { type HandlersDefinition, IDLE, type MutationEnd } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
 import { causeOf, notesOf } from '../xstate/causes.ts';
+import { fromJson } from '../xstate/json.ts';
 import { LOG } from '../xstate/protocol.ts';
 import type { Effect, Step, StepOrigin, Steps } from '../xstate/step.ts';
 import { MUTATED } from './call-actions.ts';
@@ -44,14 +44,14 @@ export function withMutations(
         repeated,
         // The origin of an actor's step is its turn.
         onLateUse: (error, method) => reportLateUse(origin as StepOrigin & DurableOwner, error, method),
-        watchState: (returned) => watchState(origin as StepOrigin & DurableOwner, returned),
         dueAt: (origin.cause?.notes ?? notesOf(origin.message))?.dueAt,
       });
       const effects: Effect[] = [{ type: MUTATION_ENDED, params: { ...end, repeated } satisfies Mutated }];
       if (end.error) return stepTo(state, context, effects);
-      const { state: _state, output: _output, changes, ...others } = end.returned;
+      const { output: _output, changes, ...others } = end.returned;
       if (Object.values(others).some(Boolean)) {
-        const step = machine.step(state, { type: event.type, [MUTATED]: end.returned }, nowMs, origin);
+        const returned = { ...end.returned, state: fromJson(end.storedState, () => {}) };
+        const step = machine.step(state, { type: event.type, [MUTATED]: returned }, nowMs, origin);
         return { ...step, effects: [...effects, ...step.effects] };
       }
       if (changes) effects.push({ type: LOG, params: { type: LOG, changes } });

@@ -5,12 +5,9 @@ import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { type ActorRecord, type DeferredEvent, isClockAhead } from '../../runtime/index.ts';
 import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
 import { scheduledEvent, withKernelTimers } from '../lifecycle/kernel-timers.ts';
-import { IDLE } from '../record/stored-call.ts';
+import { IDLE, NAMED_TIMER } from '../record/stored-call.ts';
 import { compact, withFields } from '../record/stored-machine.ts';
 import { fromJson } from '../xstate/json.ts';
-
-/** Followed by the name, it is the ID of a named timer. */
-export const NAMED_TIMER = 'timers.';
 
 /** The record with a deferred call in place of this deadline; undefined if that is not due, or makes no call. */
 export function withDueCall(

@@ -6,9 +6,9 @@ import { workName } from '../../../schemas/custom/work-names.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import { eventMessage } from '../outbox/targets.ts';
+import { NAMED_TIMER } from '../record/stored-call.ts';
 import { timerEventType } from '../record/stored-machine.ts';
 import type { Target } from '../record/stored-outbox.ts';
-import { NAMED_TIMER } from './timed-calls.ts';
 
 /** Undefined if the ID of the deadline is its name, as for `after` and schedules. */
 export function purposeOfTimer(

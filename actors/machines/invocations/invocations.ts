@@ -11,7 +11,6 @@ import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { LoadedRecord, Ref, StuckSource } from '../../runtime/index.ts';
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
-import { watchState } from '../effects/late-writes.ts';
 import {
   callErrorHook,
   logFieldsOf,
@@ -286,7 +285,6 @@ export class Invocations implements StepRuntime {
       world: this.host.world,
       record: run.started.record,
       onLateUse: (error, method) => reportLateUse(this.owner, error, method),
-      watchState: (returned) => watchState(this.owner, returned),
       scope: () => this.scopeOf(run),
       stored: () => this.current.record.actor.machine,
       // A callback keeps its permit, since it has other work while it waits.

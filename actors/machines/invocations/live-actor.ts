@@ -8,7 +8,6 @@ import { runAsWaiter, type Waiter } from '../../../messaging/system/waiter.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
-import type { ReturnedState } from '../record/stored-call.ts';
 import { idempotencyKeyOf } from '../xstate/causes.ts';
 import { isPromiseLogic, type XActor, type XSnapshot } from '../xstate/internals.ts';
 import { ASKING_LOGIC, isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
@@ -22,7 +21,6 @@ export interface InvocationStart {
   readonly record: ActorRecord;
   /** For a handler: reports a use of its scope after its end. */
   readonly onLateUse: (error: unknown, method: string) => void;
-  readonly watchState: (returned: ReturnedState) => void;
 }
 
 export interface LiveActorHost extends InvocationStart {

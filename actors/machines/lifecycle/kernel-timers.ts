@@ -12,8 +12,10 @@ import type { ActorRecord } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
 import { withNewFields } from '../record/stored-call.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import { isFinalState } from '../xstate/declarations.ts';
 import { readStored } from '../xstate/json.ts';
+import { hasUnfinishedWork } from './unfinished-work.ts';
 
 const DELETE = 'troupe.expire.self';
 const IDLE = 'troupe.expire.idle';
@@ -32,6 +34,22 @@ export function isKernelTimer(id: string): boolean {
 /** The ID of a timer that deletes the actor and is due. */
 export function dueExpiry({ actor: { deadlines } }: ActorRecord, nowMs: number): string | undefined {
   return [DELETE, IDLE, FINAL].find((id) => (deadlines[id] ?? Infinity) <= nowMs);
+}
+
+/**
+ * False if the timer of `expireAfter` is due, and the actor with this key must stay. No step ends a stuck cause or the
+ * delivery of a message, so {@link withKernelTimers} sets the timer again at once for those.
+ */
+export function mayExpire(
+  id: string,
+  record: ActorRecord,
+  definition: DurableDefinition,
+  key: string,
+): boolean {
+  if (id === DELETE) return true;
+  const hasOwnMessage = outboxOf(record)?.messages?.some((message) => 'to' in message && message.to === key);
+  if (id === IDLE && (hasOwnMessage || record.actor.stuck)) return false;
+  return !hasUnfinishedWork(record, definition);
 }
 
 /** The event of a schedule's timer; undefined if the kind no longer has the schedule. */
@@ -80,11 +98,15 @@ export function withKernelTimers(
   };
   const state = { ...stored, context, object, id: idOf(object), ...own };
   const isFinal = actor.machine?.status !== undefined || isFinalState(definition.machine.root, actor.value);
-  const idle = valueFor(expireAfter?.idle, state);
-  if (idle !== undefined)
-    deadlines[IDLE] = (isActivity ? undefined : before[IDLE]) ?? nowMs + durationMs(idle, 'expireAfter.idle');
-  const final = isFinal ? valueFor(expireAfter?.final, state) : undefined;
-  if (final !== undefined) deadlines[FINAL] = before[FINAL] ?? nowMs + durationMs(final, 'expireAfter.final');
+  const expire = (id: string, name: 'idle' | 'final', kept: number | undefined) => {
+    const duration = valueFor(expireAfter?.[name], state);
+    if (duration === undefined) return;
+    const at = kept ?? nowMs + durationMs(duration, `expireAfter.${name}`);
+    // A time that is set stays, or else each run of a schedule would keep its actor.
+    if (kept !== undefined || !hasUnfinishedWork(record, definition)) deadlines[id] = at;
+  };
+  expire(IDLE, 'idle', isActivity ? undefined : before[IDLE]);
+  if (isFinal) expire(FINAL, 'final', before[FINAL]);
   for (const [name, options] of Object.entries(isFinal ? {} : (schedules ?? {}))) {
     const schedule = valueFor(options.cron, state);
     if (schedule === undefined) continue;

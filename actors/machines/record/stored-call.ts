@@ -15,6 +15,8 @@ export const RUNNING = 'running';
 export const RETURNED = 'returned';
 /** The ID and the source name of the invocation that runs a handler. */
 export const HANDLER = 'handler';
+/** Followed by the name, it is the ID of a named timer. */
+export const NAMED_TIMER = 'timers.';
 
 /** What the kernel knows of a kind from `defineHandlers`. */
 export interface HandlersDefinition {
@@ -98,19 +100,10 @@ export interface MutationRun {
   readonly repeated?: Set<string>;
   /** Reports a use of the scope after the mutation has ended. */
   readonly onLateUse?: (error: unknown, method: string) => void;
-  /** @internal */
-  readonly watchState?: (returned: ReturnedState) => void;
-}
-
-/** The `state` in the scope of a function that has returned (effects/late-writes.ts). */
-export interface ReturnedState {
-  readonly method: string;
-  readonly state: object;
-  onChange(): void;
 }
 
 export type MutationEnd =
-  | { readonly returned: Returned; readonly storedState: unknown; readonly error?: undefined }
+  | { readonly returned: Omit<Returned, 'state'>; readonly storedState: unknown; readonly error?: undefined }
   | {
       readonly returned?: undefined;
       readonly error: NonNullable<CallEnd['error']>;

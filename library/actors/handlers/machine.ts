@@ -36,6 +36,7 @@ import { handlerLog } from './log.ts';
 import type { KindCode } from './mutations.ts';
 import { runObserved } from './observed.ts';
 import { ScopeEnd } from './scope-end.ts';
+import { sealerOf } from './sealed-state.ts';
 import { namedTimers } from './timers.ts';
 import type { HandlerFunction, HandlerScope, Refusing, Timing } from './types.ts';
 
@@ -49,7 +50,7 @@ function handlerLogic(code: KindCode) {
   const { initial, log: declaredLog } = code;
   // The input names the actor in place of its state, because an invocation's input is stored.
   return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
-    const { world, record, onLateUse, watchState } = startOfInvocation(self) ?? {};
+    const { world, record, onLateUse } = startOfInvocation(self) ?? {};
     const { actor, event } = input;
     // A deploy can turn a running handler into a mutation.
     const handlers: Handlers = Object.hasOwn(code.mutations, event.type) ? code.mutations : code.handlers;
@@ -58,6 +59,7 @@ function handlerLogic(code: KindCode) {
     const stored = contextOf(actor, self);
     const state = copyOfState(stored, initial);
     const ending = new ScopeEnd(event.type, onLateUse);
+    const seal = sealerOf(state, ending);
     const others = new OtherActors(code.kind(), ending, () =>
       messagesOfInvocation(self, signal, {
         method: event.type,
@@ -110,8 +112,8 @@ function handlerLogic(code: KindCode) {
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
     const result = storedResult(output, event.type, onLateUse);
-    watchState?.({ method: event.type, state, onChange: () => ending.lateUse('change its state') });
-    return { sends, changes, timers, state, output: result };
+    seal();
+    return { sends, changes, timers, state: fromJson(storedState, () => {}) as object, output: result };
   });
 }
 

@@ -18,6 +18,7 @@ import { sendWith, warnOfNoMethod } from './context.ts';
 import { checkResult, errorOf, refuse, storedForm, storedResult } from './errors.ts';
 import { handlerLog } from './log.ts';
 import { ScopeEnd } from './scope-end.ts';
+import { sealerOf } from './sealed-state.ts';
 import { namedTimers } from './timers.ts';
 import type { HandlerFunction, MutationFunction } from './types.ts';
 
@@ -49,6 +50,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     // Only the initial values need the clone, which turns a Buffer into a Uint8Array.
     const state =
       whole === copy ? copy : withNewFields({ ...context, state: copy }, structuredClone(code.initial));
+    const seal = sealerOf(state, ending);
     const logged = handlerLog(code.log, undefined, ending);
     const timed = namedTimers(code.kind(), now, ending);
     const scope = {
@@ -81,7 +83,6 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     if (unused.count > 0) warnOfNoMethod(code.kind(), event.type);
     const logs = run.failedRun === undefined ? undefined : failedRunIn(run.failedRun).calls;
     const returned = {
-      state,
       output,
       timers,
       changes: logged.end(),
@@ -89,7 +90,7 @@ export function runMutation(code: KindCode, run: MutationRun): MutationEnd {
     };
     const storedState = storedForm(state, 'state');
     if (record) checkTimersOfState(record, storedState, asDurable(code.kind()), now);
-    run.watchState?.({ method: event.type, state, onChange: () => ending.lateUse('change its state') });
+    seal();
     return { returned, storedState };
   } catch (thrown) {
     ending.how = 'thrown';

@@ -149,8 +149,8 @@ export interface CommonOptions<
    */
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /**
-   * Troupe deletes an actor when the time `idle` has passed since its last call or write. `idle` can be a function of
-   * `{ state, id }`. By default, actors never expire.
+   * Troupe deletes an actor when the time `idle` has passed since its last call or write, and it has no handler, timer
+   * or delayed send left. `idle` can be a function of `{ state, id }`. By default, actors never expire.
    */
   readonly expireAfter?: LifecycleOptions<
     UserState<undefined, AnyStateMachine> & QueryContext<NoInfer<State>>
@@ -174,7 +174,7 @@ export interface CommonOptions<
   readonly retry?: RetryPolicy;
   /**
    * Sets how long a repeat with the same `requestId` gets the first outcome, instead of running again.
-   * Default: two minutes.
+   * Default: 24 hours.
    */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
   /**

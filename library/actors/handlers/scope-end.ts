@@ -14,7 +14,7 @@ export class ScopeEnd {
     this.report = report;
   }
 
-  /** Reports a use after the end, and returns that error. No code would catch it, so it is not thrown. */
+  /** Reports a use after the end, and returns that error. */
   lateUse(what: string): TroupeError | undefined {
     if (!this.how) return undefined;
     const text =

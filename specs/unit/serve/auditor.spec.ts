@@ -186,7 +186,7 @@ test("a client's repeat runs on a later actor only if no call was applied", asyn
   expect(violatedRules(journal)).toContain(OTHER_STATE);
 });
 
-test('a handler without a state or a call is left undone after a deletion, but not after an expiry', async () => {
+test('a handler without a state or a call is left undone only after a deletion', async () => {
   const journal = await cleanRun(['expireAfter'], {
     0: work('t1', 'send', { conduct: 'slow' }),
     5: work('t2', 'delete'),

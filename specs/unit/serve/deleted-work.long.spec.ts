@@ -6,9 +6,9 @@ const debit = ({ call }: any) => call(Wallet, 'ada').debit(30);
 
 describe('a handler whose actor goes away', () => {
   const starts = ['send', 'client', 'timer', 'actor'];
-  const cells = starts.flatMap((start) => ['expiry', 'delete', 'forceDelete'].map((end) => [start, end]));
+  const cells = starts.flatMap((start) => ['delete', 'forceDelete'].map((end) => [start, end]));
   test.each(cells.slice(0, -1))('is kept with its calls and its key: %s, %s', async (start, end) => {
-    const bank = await sagaBank({ expireAfter: { idle: ({ id }: any) => (id === 'a' ? '30s' : undefined) } });
+    const bank = await sagaBank();
     const keys: string[] = [];
     bank.code.note = ({ timers }) => timers.set('t', 0).pay();
     bank.code.order = ({ call }) => call(bank.Saga, 'a').pay();
@@ -18,7 +18,7 @@ describe('a handler whose actor goes away', () => {
     };
     if (start === 'client') await bank.ask('pay', { withinMs: 200 });
     else await (start === 'actor' ? bank.send('order', 'b') : bank.send(start === 'timer' ? 'note' : 'pay'));
-    await (end === 'expiry' ? bank.clock.advance(35_000) : bank.run(bank.actor()[end]()));
+    await bank.run(bank.actor()[end]());
     await expect(bank.run(bank.actor().get())).rejects.toThrow('not found');
     expect((await bank.failures()).filter(({ name }) => name === 'pay')).toMatchObject([
       { calls: [named('debit')] },
@@ -28,9 +28,8 @@ describe('a handler whose actor goes away', () => {
   });
 
   test.each([
-    ...['expiry', 'delete', 'forceDelete'].flatMap((end) =>
-      ['hangs', 'throws'].map((how) => ['send', how, end]),
-    ),
+    ...['delete', 'forceDelete'].flatMap((end) => ['hangs', 'throws'].map((how) => ['send', how, end])),
+    ['send', 'throws', 'expiry'],
     ['actor', 'hangs', 'delete'],
     ['actor', 'throws', 'expiry'],
     ['webhook', 'throws', 'expiry'],
@@ -105,17 +104,14 @@ describe('a handler whose actor goes away', () => {
     expect([await bank.entries(), await bank.failures()]).toMatchObject([[-30], [{ needsReview: true }]]);
   });
 
-  test.each([
-    ['delete', [], [{ needsReview: true }]],
-    ['expiry', [-30], []],
-  ])('before any call is cancelled only by a deletion: %s', async (end, entries, listed) => {
-    const bank = await sagaBank({ state: { at: new Date(0) }, expireAfter: { idle: '30s' } });
+  test('before any call is cancelled by a deletion', async () => {
+    const bank = await sagaBank({ state: { at: new Date(0) } });
     bank.code.pay = () => new Promise(() => {});
     await bank.send();
-    await (end === 'expiry' ? bank.clock.advance(35_000) : bank.run(bank.actor().delete()));
+    await bank.run(bank.actor().delete());
     bank.code.pay = debit;
     await bank.retry();
-    expect([await bank.entries(), await bank.failures()]).toMatchObject([entries, listed]);
+    expect([await bank.entries(), await bank.failures()]).toMatchObject([[], [{ needsReview: true }]]);
   });
 
   test.each(['catches', 'throws'])('is listed without any call, if its caller %s', async (caller) => {

@@ -15,27 +15,98 @@ test('the error of a late use can be caught, and does not end the process otherw
   expect(runProgram()).toMatchObject({ status: 0, stdout: 'caught GONE\nUnawaitedCall, 0 listeners\n' });
 });
 
-test('another unhandled rejection at the same moment still ends the process', () => {
-  expect(runProgram('a bug')).toMatchObject({ status: 1, stderr: expect.stringContaining('Error: a bug') });
+test.each(['a rejection', 'an exception'])('%s of a bug at the same moment still ends the process', (bug) => {
+  expect(runProgram(bug)).toMatchObject({ status: 1, stderr: expect.stringContaining(`Error: ${bug}`) });
 });
 
-test.each(['handlers', 'mutations'])('a late write to the state of %s is reported', async (sort) => {
-  const lists: unknown[][] = [];
-  const pay = ({ state }: any) => void lists.push(state.paid);
-  const Shop: any = defineHandlers({ kind: 'Shop', state: { paid: [] }, [sort]: { pay } } as any);
-  const onError = jest.fn();
-  await using app = await serve({ kinds: [Shop], time: 'virtual', logger, onError });
-  const report = [{ code: 'GONE', message: expect.stringMatching(/^"pay" cannot change/) }, { name: 'pay' }];
-  for (const [runs, delayMs, added, reports] of [
-    [1, 1, [], 0],
-    [20, 1, [1], 4],
-    [1, 5_000, [NaN], 1],
-  ] as const) {
-    for (let run = 0; run < runs; run += 1) await Shop.of(app, 'a').pay();
-    await app.advance(delayMs);
-    for (const list of lists.splice(0)) list.push(...added);
-    await app.advance('11s');
-    expect(onError.mock.calls.splice(0)).toMatchObject(Array(reports).fill(report));
-  }
-  expect(await app.actor(Shop, 'a').get()).toMatchObject({ status: { state: { paid: [] } } });
+describe.each(['handlers', 'mutations'])('a late write to the state of %s', (sort) => {
+  const initial = {
+    sum: 0,
+    paid: [{ cents: 1 }],
+    byId: new Map([['a', { n: 1 }]]),
+    at: new Date(0),
+    tags: new Set(),
+  };
+  const DEFAULTS = { limits: [1] };
+  /** Each takes what a callback would keep, and returns its write. */
+  const WRITES: Record<string, (state: any) => () => unknown> = {
+    'a field': (state) => () => (state.sum += 1),
+    'a new field': (state) => () => (state.receipt = 'r'),
+    'a list':
+      ({ paid }) =>
+      () =>
+        paid.pop(),
+    'an item':
+      ({ paid: [item] }) =>
+      () =>
+        (item.cents = 2),
+    'a new item':
+      ({ paid }) =>
+      () =>
+        (paid[1] = {}),
+    'a Map':
+      ({ byId }) =>
+      () =>
+        byId.delete('a'),
+    'a value of a Map':
+      ({ byId }) =>
+      () =>
+        (byId.get('a').n += 1),
+    'a Set':
+      ({ tags }) =>
+      () =>
+        tags.add(1),
+    'a Date':
+      ({ at }) =>
+      () =>
+        at.setTime(1),
+    'an assigned object': (state) => () => state.settings.limits.push(2),
+  };
+
+  test('throws also in a large state', async () => {
+    let late: any;
+    const state = { items: Array.from({ length: 500 }, () => ({ isDone: false })) };
+    const pay = (scope: any) => {
+      late = scope.state.items;
+    };
+    const Shop: any = defineHandlers({ kind: 'Shop', state, [sort]: { pay } } as any);
+    await using app = await serve({ kinds: [Shop], time: 'virtual', logger });
+    await Shop.of(app, 'a').pay();
+    expect(() => late.push({})).toThrow('cannot change its state');
+    expect(() => Object.assign(late[499], { isDone: true })).toThrow('read only');
+  });
+
+  test('throws and is reported in every run, and a late read still works', async () => {
+    const states: any[] = [];
+    const writes: (() => unknown)[] = [];
+    const pay = ({ state, timers }: any, name: string) => {
+      state.settings = DEFAULTS;
+      timers.cancel('none');
+      states.push(state);
+      writes.push(WRITES[name]!(state));
+    };
+    const read = ({ state }: any) => state;
+    const Shop: any = defineHandlers({
+      kind: 'Shop',
+      state: initial,
+      [sort]: { pay },
+      queries: { read },
+    } as any);
+    const onError = jest.fn();
+    await using app = await serve({ kinds: [Shop], time: 'virtual', logger, onError });
+    for (const name of Object.keys(WRITES)) await Shop.of(app, 'a').pay(name);
+    const stored = await Shop.of(app, 'a').read();
+    for (const write of writes) expect(write).toThrow('"pay" cannot change its state after it has returned');
+    await app.advance('1s');
+    expect(onError.mock.calls).toMatchObject(writes.map(() => [{ code: 'GONE' }, { name: 'pay' }]));
+    expect(await Shop.of(app, 'a').read()).toEqual(stored);
+    expect(structuredClone(states[0])).toEqual(structuredClone({ ...initial, settings: DEFAULTS }));
+    expect(states[0].paid.map(({ cents }: any) => cents)).toEqual([1]);
+    // The program's own objects stay as they were.
+    expect([DEFAULTS.limits.push(2), DEFAULTS.limits.pop(), Object.isFrozen(initial.paid)]).toEqual([
+      2,
+      2,
+      false,
+    ]);
+  });
 });
