@@ -1,4 +1,5 @@
 // The program that `versus-restate` runs in its network namespace. It prints each figure as soon as it has it.
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
 import { cpuSeconds } from '../process-usage.ts';
@@ -26,6 +27,10 @@ interface Load {
   readonly actors?: 'pages' | 'chats';
   /** All rounds continue on the actors of the warm-up, so there is no cold figure. */
   readonly isCumulative?: true;
+  /** Each call has its own request ID. Only for mutations. */
+  readonly hasIds?: true;
+  /** The row takes minutes, so it runs only if `BENCH_ROWS` names it. */
+  readonly isOptional?: true;
   readonly counters: number;
   readonly inFlight: number;
   /** Operations on each side before the warm rounds, in addition to the earlier loads. */
@@ -54,6 +59,14 @@ const COUNTERS: Load = {
 };
 const HOT: Load = { ...BASE, name: 'counter-hot', counters: 1, setups: FORMS };
 const SEQUENTIAL: Load = { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 };
+const OWN_IDS: Load = {
+  ...HOT,
+  name: 'own-ids-few',
+  hasIds: true,
+  isOptional: true,
+  warmUp: 5_000,
+  setups: ['mutations'],
+};
 const SAGA: Load = {
   ...BASE,
   name: 'saga',
@@ -76,13 +89,15 @@ const ALL_LOADS: readonly Load[] = [
     inFlight: 4,
     warmUp: 12_000,
   },
+  OWN_IDS,
+  { ...OWN_IDS, name: 'own-ids-100k', isCumulative: true, warmUp: 100_000 },
 ];
 
 const LOADS = selected(SERVERS > 1 ? [COUNTERS, SAGA] : ALL_LOADS, process.env.BENCH_ROWS?.split(','));
 
-/** A row is named as in the output, without `-warm` or `-cold`. Default: all. */
+/** A row is named as in the output, without `-warm` or `-cold`. Default: all but the optional ones. */
 function selected(loads: readonly Load[], rows: readonly string[] | undefined): readonly Load[] {
-  if (!rows) return loads;
+  if (!rows) return loads.filter(({ isOptional }) => !isOptional);
   const all = loads.flatMap(({ name, setups }) => setups.map((setup) => `${name}-${setup}`));
   const unknown = rows.find((row) => !all.includes(row));
   if (unknown !== undefined) throw new Error(`no row is called "${unknown}"; there are: ${all.join(', ')}`);
@@ -192,7 +207,9 @@ async function perSecond(
   const caller = async (): Promise<void> => {
     while (sent < operations && performance.now() - since < ms) {
       const name = nameOf(sent++);
-      await (load.unit === 'sagas/s' ? order(name, sent) : actors.add(name));
+      const isFirst = sent === 1 && (round === 0 || !load.isCumulative);
+      const id = load.hasIds && (isFirst ? `first-${name}` : randomUUID());
+      await (load.unit === 'sagas/s' ? order(name, sent) : actors.add(name, id));
       acknowledged.set(name, (acknowledged.get(name) ?? 0) + 1);
     }
   };
@@ -203,6 +220,8 @@ async function perSecond(
     const count = await actors.count(name);
     if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
   };
+  // A repeat of the actor's first request must not count.
+  if (load.hasIds) await actors.add(nameOf(0), `first-${nameOf(0)}`);
   await Promise.all([...acknowledged].map(check));
   const restSeconds = await untilIdle(side);
   account?.addRest(restSeconds);

@@ -11,7 +11,7 @@ const ROOT = join(import.meta.dirname, '../../..');
 const SERVER = '@restatedev/restate-server-linux-x64';
 const SDK = '@restatedev/restate-sdk';
 const VERSIONS = { [SERVER]: '1.8.1', [SDK]: '1.17.2' };
-const RUN_MS = 1_200_000;
+const RUN_MS = 3_600_000;
 
 /** The child process prints the figures. */
 export async function versusRestate(servers: 1 | 3): Promise<Figure[]> {

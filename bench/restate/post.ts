@@ -2,8 +2,11 @@
 import { type Agent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 
-export function post(agent: Agent, port: number, path: string, body?: object): Promise<string> {
-  const headers = body && { 'content-type': 'application/json' };
+export function post(agent: Agent, port: number, path: string, body?: object, key?: string): Promise<string> {
+  const headers = {
+    ...(body && { 'content-type': 'application/json' }),
+    ...(key && { 'idempotency-key': key }),
+  };
   return new Promise((resolve, reject) => {
     request({ agent, host: '127.0.0.1', port, path, method: 'POST', headers }, (response) => {
       const isOk = response.statusCode! < 300;

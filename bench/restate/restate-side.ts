@@ -64,9 +64,10 @@ export async function startRestate(
   process.once('exit', stop);
   let calls = 0;
   /** The servers take turns, as behind a load balancer. */
-  const call = (path: string, body?: object) => post(agent, INGRESS_PORT + (calls++ % count), path, body);
+  const call = (path: string, body?: object, key?: string) =>
+    post(agent, INGRESS_PORT + (calls++ % count), path, body, key);
   const counters = (object: string, body?: object): Counters => ({
-    add: (name) => call(`/${object}/${name}/add`, body),
+    add: (name, requestId) => call(`/${object}/${name}/add`, body, requestId),
     count: async (name) => Number(await call(`/${object}/${name}/count`)),
   });
   await untilAccepted(() =>

@@ -11,8 +11,8 @@ export interface OrderRequest {
 }
 
 export interface Counters {
-  /** Resolves when the increment is durable. */
-  add(name: string): Promise<unknown>;
+  /** Resolves when the increment is durable. A plain counter applies it once for each `requestId`. */
+  add(name: string, requestId?: string): Promise<unknown>;
   count(name: string): Promise<number>;
 }
 

@@ -55,8 +55,10 @@ export async function startTroupe(setup: Setup, servers: number): Promise<Side> 
     count: async (name) => (await client.actor(Tally, name).get()).status.state.count,
   };
   const mutations: Counters = {
-    add: (name) =>
-      port ? post(agent, port, `/actors/${pluralOf(Score)}/${name}/ask`, ADD) : Score.of(client, name).add(),
+    add: (name, requestId) =>
+      port
+        ? post(agent, port, `/actors/${pluralOf(Score)}/${name}/ask`, ADD, requestId)
+        : Score.of(client, name).add(undefined, requestId ? { requestId } : undefined),
     count: async (name) => (await client.actor(Score, name).get()).status.state.count,
   };
   const machines: Counters = {
