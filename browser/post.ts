@@ -3,7 +3,7 @@ import { type CarriedResponse, PAGE } from '../schemas/custom/page-protocol.ts';
 import { type Endpoint, JSON_TYPE, runChannel } from './connection.ts';
 import { asRemoteError, backOff, check, isTransient, mayBeApplied, outcomes, RemoteError } from './errors.ts';
 
-/** An actor remembers a key for two minutes, so no attempt starts later than this after the first. */
+/** An actor remembers the key of a page for two minutes, so no attempt starts later than this after the first. */
 const RETRY_MS = 90_000;
 /** An attempt that the server does not hold is given up after this long. */
 const ATTEMPT_MS = 10_000;

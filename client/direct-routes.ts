@@ -19,6 +19,7 @@ const ROUTE_MS = 10_000;
 const MAX_EVENT_BYTES = 64 * 1024;
 /** An owner that has crashed delays a wait by at most this time. */
 const WAIT_TIMEOUT_MS = HOLD_MS + 1_000;
+const ROUTED_OPTIONS: ReadonlySet<string> = new Set(['requestId', 'isIdGenerated', 'caller']);
 
 export type RequestBus = Pick<Bus, 'request'>;
 
@@ -41,7 +42,7 @@ interface DirectEvent {
 export function isRoutable({ verb, body: event, options }: DirectEvent, data: Uint8Array): boolean {
   for (const [name, value] of Object.entries(options ?? {})) {
     const isState = name === 'until' && verb === 'ask' && typeof value === 'string' && value !== '';
-    if (!isState && name !== 'requestId' && name !== 'caller' && value !== undefined) return false;
+    if (!isState && !ROUTED_OPTIONS.has(name) && value !== undefined) return false;
   }
   const { type } = (event ?? {}) as { type?: unknown };
   const isNamed = typeof type === 'string' && !RESERVED_EVENT.test(type);
@@ -64,10 +65,11 @@ export class DirectRoutes {
 
   /** Takes the place of the bus for the first copy of an event's API request. */
   busFor({ verb, id, isMinimal, options: asked }: DirectEvent, confirms = false): RequestBus {
-    const { until, caller } = (asked ?? {}) as { until?: string; caller?: string };
+    const { until, caller, isIdGenerated } = (asked ?? {}) as Record<string, unknown>;
     const options = (caller ? asciiJson : JSON.stringify)({
       until,
       caller,
+      isIdGenerated,
       mustHandle: verb === 'ask',
       wants: isMinimal ? 'nothing' : undefined,
       confirms: confirms || undefined,

@@ -129,7 +129,10 @@ async function sendRequest(
 ): Promise<ApiResponse> {
   const { bus, subjects, session } = requester;
   const { verb, id, body } = request;
-  const { requestId, ...options } = (request.options ?? {}) as Record<string, unknown>;
+  const { requestId, isIdGenerated, mustBePublic, ...options } = (request.options ?? {}) as Record<
+    string,
+    unknown
+  >;
   // Any other verb refuses the option.
   const caller = verb === 'send' || verb === 'ask' ? options.caller : undefined;
   if (caller !== undefined) options.caller = undefined;
@@ -137,6 +140,8 @@ async function sendRequest(
   const headers = requestHeaders(requester, options, request.acceptsBatch);
   const uniqueId = headers[HEADER.id]!;
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
+  if (isIdGenerated) headers[HEADER.generatedId] = '1';
+  if (mustBePublic) headers[HEADER.public] = '1';
   if (caller !== undefined) headers[HEADER.caller] = callerHeader(caller);
   const confirms = request.isCall && !mayNotConfirm.has(session);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;

@@ -59,7 +59,7 @@ export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
 export interface RequestIdOption {
   /**
-   * An idempotency key. The object remembers it for two minutes, or as long as its kind's `requestIds` say, and answers
+   * An idempotency key. The object remembers it for 24 hours, or as long as its kind's `requestIds` say, and answers
    * a request with the same key with the first outcome. It is only needed to repeat a call yourself, after a `TIMEOUT`
    * or from another process.
    */

@@ -8,6 +8,10 @@ export const HEADER = {
    * Identifies the request, and is the same in every retry. Without a session, it is the idempotency key of a write.
    */
   id: 'Troupe-Id',
+  /** On an event: Troupe has generated its idempotency key, and repeats it only briefly. */
+  generatedId: 'Troupe-Generated-Id',
+  /** On an event from `app.handler()`: its actor refuses it if it calls an internal method. */
+  public: 'Troupe-Public',
   /** The number of a write in its sender's session; see `session.ts`. */
   session: 'Troupe-Session',
   /** The sender: `host/h1`, `node/n1`, `pods.default.web`. */

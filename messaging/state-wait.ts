@@ -19,6 +19,8 @@ export interface WaitTicket {
   readonly heldMs?: number;
   /** Only if the ask has a request ID: the digest of the event that was applied. A repeat can have another. */
   readonly body?: string;
+  /** Troupe has generated that request ID, so the reply to the wait is kept only briefly. */
+  readonly isIdGenerated?: true;
   /** That event, if it has a declared reply and is small enough to store. */
   readonly event?: { readonly type: string };
 }

@@ -29,6 +29,8 @@ import { checkMayNameCaller } from './service-grant.ts';
 const PASSED_HEADERS = [
   HEADER.options,
   HEADER.session,
+  HEADER.generatedId,
+  HEADER.public,
   HEADER.timeout,
   HEADER.commandTimeout,
   HEADER.dial,

@@ -6,7 +6,7 @@ import type { Headers } from '../../messaging/ports.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { Completion, PendingRequest } from './ledger/pending.ts';
-import type { KeyRetention } from './ledger/receipts.ts';
+import type { KeyRetention, RememberedReply } from './ledger/receipts.ts';
 import type { ActorLimits } from './limits.ts';
 import type { ActorEvent, ActorMessage, ActorReply } from './message.ts';
 import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record.ts';
@@ -55,9 +55,9 @@ export interface Behavior {
   readonly shardGroup?: string;
   readonly limits?: Partial<ActorLimits>;
   readonly codec?: RecordCodec;
-  /** How long callers' keys are remembered, with their replies. Default: for two minutes. */
+  /** How long the keys that callers have chosen are remembered, with their replies. Default: for 24 hours. */
   readonly keyRetention?: KeyRetention;
-  /** Receipts have the event type and reply, also without `keyRetention`. Set it if a reply depends on its event. */
+  /** Receipts have the event type and reply. Set it if a reply depends on its event. */
   readonly keepsReplies?: boolean;
   /** Logs and dead letters omit the text of its errors and the fields of its events. */
   readonly isConfidential?: boolean;
@@ -186,9 +186,9 @@ export interface ActorHandle {
   outcomeOf(name: string, type: string): Promise<ActorReply | undefined>;
   /**
    * Keeps a reply that was computed from a committed record for `outcomeOf`, if it fits. The next commit stores it.
-   * With `keyRetention`, an idle actor makes a commit for it.
+   * An idle actor makes a commit for a lasting one.
    */
-  remember(name: string, type: string, value: unknown, revision?: number): void;
+  remember(name: string, type: string, reply: RememberedReply): void;
   /** Publishes a message that was given up on. */
   deadLetter(to: ActorId, message: Pick<ActorMessage, 'event' | 'id' | 'from'>, error: TroupeError): void;
 }

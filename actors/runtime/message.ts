@@ -46,6 +46,9 @@ type UnawaitedOrigin =
 
 export type Origin = AwaitedOrigin | (UnawaitedOrigin & { readonly identity?: undefined });
 
+/** A key that a user has chosen lasts for its kind's retention. One that Troupe has generated is brief. */
+export type Term = 'lasting' | 'brief';
+
 export interface ActorMessage {
   readonly origin: Origin;
   readonly event: ActorEvent;
@@ -138,6 +141,12 @@ export function hasKey({ type, identity }: Origin): boolean {
   return (
     type === 'request' && (identity === 'key' || (typeof identity === 'object' && identity.hasKey === true))
   );
+}
+
+/** Undefined for a message without a key. A host that writes an object has generated its key. */
+export function termOfKey({ origin, from, event, options }: ActorMessage): Term | undefined {
+  if (!hasKey(origin)) return undefined;
+  return options?.isIdGenerated || (from !== 'api' && verbOf(event)) ? 'brief' : 'lasting';
 }
 
 /** A message from the actor's own host. */

@@ -89,6 +89,5 @@ export const Booking = defineKind({
   kind: 'Booking',
   machine: bookingMachine,
   publicContext: ({ context: { cents, receipt } }) => ({ cents, receipt }),
-  requestIds: { retention: '24h' },
   concurrency: { actors: { charge: 50 } },
 });

@@ -28,7 +28,13 @@ export interface Call {
   /** On the monotonic clock. */
   readonly arrivedAt: number;
   readonly caller?: string | undefined;
-  readonly options: { requestId?: string; until?: string[]; withinMs?: number };
+  readonly options: {
+    requestId?: string;
+    isIdGenerated?: true;
+    mustBePublic?: true;
+    until?: string[];
+    withinMs?: number;
+  };
   /** The caller has asked not to wait for the state. */
   readonly isAsync: boolean;
 }

@@ -133,16 +133,19 @@ class Routes {
         after: lastEventIdIn(request),
         member: definition.presence && boundedCaller(caller),
       });
+    const requestId = requestIdIn(request, event, caller);
+    // Only a call with a key can be repeated in a stream.
+    const page = requestId === undefined ? undefined : pageIn(request);
+    // During a deploy, only the actor may know that a new method is internal.
+    const mustBePublic = definition.kind.functions?.has(event.type) === false || undefined;
     const call: Call = {
       verb: verb as Call['verb'],
       event,
       arrivedAt,
       caller: boundedCaller(caller),
-      options: { requestId: requestIdIn(request, event, caller), ...wait },
+      options: { requestId, isIdGenerated: page && true, mustBePublic, ...wait },
       isAsync: wait.until !== undefined && /\brespond-async\b/i.test(request.headers.get('prefer') ?? ''),
     };
-    // Only a call with a key can be repeated in a stream.
-    const page = call.options.requestId === undefined ? undefined : pageIn(request);
     if (page?.channel !== undefined) return this.#stream(request, target, access, { type: 'call', call });
     return (page ? answerPage : answerCaller)(this.#services, target, call, request.signal);
   }

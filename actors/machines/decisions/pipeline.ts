@@ -8,6 +8,7 @@
 // The runtime then stamps the record and commits it. To check or to add something after every step, add a stage. One
 // that throws fails the message as the machine itself would, and nothing of the step is stored.
 
+import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import {
@@ -31,7 +32,7 @@ import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { cycleError, PROBE } from '../outbox/call-cycles.ts';
 import { READ } from '../outbox/transport.ts';
-import { RUNNING } from '../record/stored-call.ts';
+import { isInternalMethod, RUNNING } from '../record/stored-call.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
 import { memberChangeOf } from '../record/stored-members.ts';
@@ -115,6 +116,8 @@ export function completeDecision(decision: Decision, turn: DurableTurn): Decisio
 function decideInKernel(turn: DurableTurn): Decision | undefined {
   const { message, before, definition, memory } = turn;
   const { origin, event, options } = message;
+  if (options?.mustBePublic && isInternalMethod(definition, event.type))
+    throw new TroupeError('FORBIDDEN', `"${event.type}" is internal, so it cannot be called over HTTP`);
   if (event.type === FORGET || isMark(message) || hasOption(message, CREATE_ONLY)) return noChange();
   if (event.type === PROGRESS) return decideProgress(turn, stepMachine);
   if (event.type === READ) {

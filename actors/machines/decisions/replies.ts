@@ -83,10 +83,11 @@ export function wantsObject(definition: MachineDefinition, { event, options }: R
 
 function appliedEvent(
   definition: MachineDefinition,
-  event: AnyEventObject,
-): Pick<WaitTicket, 'body' | 'event'> {
+  { event, options }: Request,
+): Pick<WaitTicket, 'body' | 'event' | 'isIdGenerated'> {
   const isKept = declaresReply(definition, event) && bytesOf(event) <= MAX_TICKET_EVENT_BYTES;
-  return { body: digestOfJson(event), ...(isKept && { event }) };
+  const isIdGenerated = options?.isIdGenerated === true;
+  return { body: digestOfJson(event), ...(isKept && { event }), ...(isIdGenerated && { isIdGenerated }) };
 }
 
 /**
@@ -114,7 +115,7 @@ export function replyTo(
 ): Reply | undefined {
   if (wantsObject(definition, { event, options })) return undefined;
   if (options?.until) {
-    const applied = origin && hasKey(origin) && appliedEvent(definition, event);
+    const applied = origin && hasKey(origin) && appliedEvent(definition, { event, options });
     return { kind: 'Reply', value: { ...ticketOf(record, options), ...applied }, isTicket: true };
   }
   if (options?.wants === 'nothing' || !declaresReply(definition, event)) return { kind: 'Reply' };

@@ -78,7 +78,7 @@ export function completionsOf(running: RunningCall, end: CallEnd, issued?: WaitT
     completions.push({ request, result: { value } });
   } else if (request) completions.push({ request, result });
   if (!issued) return completions;
-  const isNameRetained = !request || request.hasKey;
+  const isNameRetained = !request || (request.hasKey && !request.isKeyBrief) || undefined;
   return [...completions, { request: { id: '', type, name: nameOf(issued), isNameRetained }, result }];
 }
 

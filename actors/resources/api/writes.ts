@@ -114,6 +114,8 @@ function eventOptionsOf({ headers }: Message, hostConfirms: boolean): object {
     ...(HEADER.caller in headers && { caller: callerIn(headers) }),
     ...((hostConfirms || headers[HEADER.prefer] === CONFIRMS_ERROR) && { confirms: true }),
     ...(headers[HEADER.prefer] === MINIMAL_REPLY && { wants: 'nothing' }),
+    ...(HEADER.generatedId in headers && { isIdGenerated: true }),
+    ...(HEADER.public in headers && { mustBePublic: true }),
   };
 }
 

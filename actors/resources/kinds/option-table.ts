@@ -93,7 +93,7 @@ export const KIND_OPTIONS = fields<Options>({
     (value) => Number(retentionMsOf(value)) >= 3_600_000,
   ),
   requestIds: fields<RequestIdOptions>({
-    retention: mandatory(checkedLater('a duration')),
+    retention: checkedLater('a duration'),
     maxBytes: checkedLater('a whole number'),
     rerunFailed: ofType('boolean'),
   }),

@@ -4,11 +4,14 @@ import { daysAdvice, parseDuration } from '../../../schemas/time.ts';
 import { DEFAULT_KEY_RETENTION, type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
 
 export interface RequestIdOptions {
-  /** An actor remembers each ID for this long. Pass milliseconds or a text such as `24h`, of at least two minutes. */
-  readonly retention: number | string;
   /**
-   * When one actor's IDs and replies reach this size, it answers new IDs with 429 rather than forget one early. The
-   * range is 16 KiB to 64 MiB. Default: 8 MiB.
+   * An actor remembers each ID for this long. Pass milliseconds or a text such as `72h`, of at least two minutes.
+   * Default: 24 hours.
+   */
+  readonly retention?: number | string;
+  /**
+   * When one actor's IDs reach this size, it answers new IDs with 429 rather than forget one early. Their replies can
+   * take as much again. The range is 16 KiB to 64 MiB. Default: 32 MiB.
    */
   readonly maxBytes?: number;
   /**
@@ -26,7 +29,7 @@ export function keyRetentionOf(
   refuse: (text: string) => Error,
 ): KeyRetention | undefined {
   if (given === undefined) return undefined;
-  const { retention, maxBytes = DEFAULT_KEY_RETENTION.maxBytes } = given;
+  const { retention = DEFAULT_KEY_RETENTION.retentionMs, maxBytes = DEFAULT_KEY_RETENTION.maxBytes } = given;
   const retentionMs = typeof retention === 'string' ? parseDuration(retention) : retention;
   if (retentionMs === undefined || !Number.isFinite(retentionMs) || retentionMs < OUTCOME_WINDOW_MS)
     throw refuse(

@@ -216,7 +216,7 @@ export interface UserKindOptions<
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /**
    * Sets how long an actor remembers the `requestId` of a call and its reply, so that a repeat is not applied
-   * again. Default: two minutes.
+   * again. Default: 24 hours.
    */
   readonly requestIds?: RequestIdOptions;
   /**

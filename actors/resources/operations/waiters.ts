@@ -192,7 +192,11 @@ export class Waiters {
     const declared = replyToWait(this.owner.definition, wait, record, callerOf(waiter));
     const value = declared ?? presentRecord(record, revision);
     if (wait.ticket.body)
-      this.owner.actor.remember(...nameOf(wait, callerOf(waiter)), value, declared ? undefined : revision);
+      this.owner.actor.remember(...nameOf(wait, callerOf(waiter)), {
+        value,
+        revision: declared ? undefined : revision,
+        term: wait.ticket.isIdGenerated ? 'brief' : 'lasting',
+      });
     return { ok: true, value, headers: declared ? undefined : { [HEADER.revision]: `${revision}` } };
   }
 

@@ -34,6 +34,7 @@ import type { Behavior, Decider, Decision } from '../behavior.ts';
 import { ANNOUNCE } from '../facts/facts.ts';
 import { withFacts } from '../facts/stored-facts.ts';
 import { type PendingRequest, pendingRequestOf } from '../ledger/pending.ts';
+import type { RememberedReply } from '../ledger/receipts.ts';
 import {
   type ActorEvent,
   type ActorMessage,
@@ -152,8 +153,8 @@ export class Activation implements GroupingActor {
     return this.requests.receipts.outcomeOf(name, type);
   }
 
-  remember(name: string, type: string, value: unknown, revision?: number): void {
-    if (!this.requests.receipts.remember(name, type, value, revision) || !this.behavior.keyRetention) return;
+  remember(name: string, type: string, reply: RememberedReply): void {
+    if (!this.requests.receipts.remember(name, type, reply) || reply.term === 'brief') return;
     this.hasRemembered = true;
     if (!this.isProcessing) void this.drainMailbox();
   }

@@ -1,8 +1,7 @@
 // The receipts of one activation: decides what each one keeps, and answers repeated requests from them.
 
-import { asTroupeError, HEADER, isReply, type Reply, statusOf } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER, isReply, statusOf } from '../../../messaging/envelope.ts';
 import { asFinal, withoutRun } from '../../../messaging/outcome.ts';
-import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { busyError, fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';
 import type { Result } from '../ledger/ledger.ts';
@@ -10,6 +9,7 @@ import {
   type CurrentRequest,
   DEFAULT_KEY_RETENTION,
   type GroupedRequest,
+  OUTCOME_WINDOW_MS,
   stopsCopies,
 } from '../ledger/outcomes.ts';
 import type { Completion } from '../ledger/pending.ts';
@@ -19,6 +19,7 @@ import {
   MAX_REPLY_BYTES,
   type NewReceipt,
   type Receipt,
+  type RememberedReply,
   receiptsAfter,
   type StoredReply,
   storedReplyOf,
@@ -32,22 +33,20 @@ import {
   SENT,
   storedTypeOf,
 } from '../ledger/request-shape.ts';
-import { type ActorMessage, type ActorReply, REFUSED } from '../message.ts';
+import { type ActorMessage, type ActorReply, DELETE, REFUSED, type Term, termOfKey } from '../message.ts';
 import { type AnyObject, objectRevisionOf } from '../store/record.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { ReceiptPages } from './receipt-pages.ts';
 import { completionInVersion, repeatedReply } from './repeated-requests.ts';
 
-/** A kind with the default retention rebuilds a larger object from history, to avoid writing it a second time. */
-const MAX_OBJECT_BYTES = 2 * 1024;
+/** History outlasts a brief key, so a larger object is rebuilt from there, and not written a second time. */
+const MAX_OBJECT_BYTES: Readonly<Record<Term, number>> = { brief: 2 * 1024, lasting: MAX_REPLY_BYTES };
 /** The share of a NATS message that one reply may take. */
 const MAX_REPLY_SHARE = 0.3;
 
 export class ReceiptBook {
   private readonly actor: ActiveActor;
   private readonly retention: KeyRetention;
-  /** The kind has chosen its retention, so a request is refused rather than stored without a receipt. */
-  private readonly isChosen: boolean;
   private readonly pages: ReceiptPages;
   private hasMoveFailed = false;
   /** By key, the receipts of {@link remember} that the next message adds to the table. */
@@ -56,44 +55,45 @@ export class ReceiptBook {
   private addedAtRevision: number | undefined;
 
   constructor(actor: ActiveActor) {
-    const { keyRetention } = actor.kind.behavior;
     this.actor = actor;
-    this.retention = keyRetention ?? DEFAULT_KEY_RETENTION;
-    this.isChosen = keyRetention !== undefined;
+    this.retention = actor.kind.behavior.keyRetention ?? DEFAULT_KEY_RETENTION;
     this.pages = new ReceiptPages(actor);
   }
 
   /** Precedes each message. Errors, only for one with a key: `UNAVAILABLE`. */
-  prepare(hasKey: boolean): Promise<void> | undefined {
+  prepare(message?: ActorMessage): Promise<void> | undefined {
     const { pages } = this;
+    const term = message && termOfKey(message);
     if (this.remembered.size > 0) this.addRemembered();
     this.hasMoveFailed = false;
-    if (!pages.mustMove && (pages.isIndexed || !hasKey)) return undefined;
+    if (!pages.mustMove && (pages.isIndexed || !term)) return undefined;
     return pages.update().catch((cause: unknown) => {
       this.hasMoveFailed = true;
       const text = `the request IDs of "${this.actor.key}" are not available: ${asTroupeError(cause).message}`;
-      if (hasKey && (this.isChosen || !pages.isIndexed))
-        throw new TroupeError('UNAVAILABLE', text, { cause });
+      // Lasting receipts would pile up in the record. A deletion may have to free a full store.
+      const needsPage = term === 'lasting' && message!.event.type !== DELETE;
+      if (needsPage || (term && !pages.isIndexed)) throw new TroupeError('UNAVAILABLE', text, { cause });
     });
   }
 
   /** False if the key of the message is certain to have no receipt. It needs no {@link prepare}. */
   mayHave({ id }: ActorMessage): boolean {
-    return !this.pages.isIndexed || this.pages.find(digestOf(id)) !== undefined;
+    return this.hasMoveFailed || !this.pages.isIndexed || this.pages.find(digestOf(id)) !== undefined;
   }
 
   /** Errors: `TOO_MANY_REQUESTS`. No receipt is ever dropped to make room. */
-  checkRoom(): void {
-    const { maxBytes, retentionMs } = this.retention;
-    const { bytes } = this.pages.usage();
-    if (bytes < maxBytes) return;
-    const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs and replies`;
-    const advice = this.keepsReplies ? ', or raise requestIds.maxBytes' : '';
-    throw busyError(`${text} from the last ${retentionMs / 1_000} s; try again later${advice}`);
+  checkRoom(message: ActorMessage): void {
+    const term = termOfKey(message)!;
+    const { bytes } = this.pages.usage(this.expiry(term));
+    if (bytes < this.retention.maxBytes) return;
+    const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs`;
+    const options = term === 'lasting' ? ', or shorten requestIds.retention' : '';
+    const advice = this.keepsReplies ? `, raise requestIds.maxBytes of its kind${options}` : '';
+    throw busyError(`${text} from the last ${this.retentionMs(term) / 1_000} s; try again later${advice}`);
   }
 
   private get keepsReplies(): boolean {
-    return this.isChosen || this.actor.kind.behavior.keepsReplies === true;
+    return this.actor.kind.behavior.keepsReplies === true;
   }
 
   /** Replaces the key in the entry of a request with its receipt. */
@@ -103,82 +103,81 @@ export class ReceiptBook {
     result: Result & Partial<Decision>,
   ): CurrentRequest {
     const { cache } = this.actor;
+    const term = termOfKey(message)!;
     const type = this.keepsReplies ? storedTypeOf(message.event) : undefined;
     const described =
       type === undefined ? entry : { ...entry, type, body: type ? digestOfJson(message.event) : undefined };
     // The key stays while pages cannot be written, as in a full store.
-    if (!this.isChosen && this.hasMoveFailed) return described;
-    const head = [entry.key!, this.expiry(this.retention)] as const;
+    if (this.hasMoveFailed && term === 'brief') return described;
+    const head = [entry.key!, this.expiry(term)] as const;
     if (type === undefined) return { ...entry, key: undefined, receipt: [...head, null] };
     const objectRevision = result.record
       ? result.record.actor.objectRevision
       : cache.current && objectRevisionOf(cache.current);
     const [reply, ...extra] = result.isPending
       ? ([null] as const)
-      : this.kept(storedReplyOf(result, objectRevision), this.isChosen);
+      : this.kept(storedReplyOf(result, objectRevision), term);
     return { ...described, key: undefined, receipt: [...head, reply, type, formOf(message), ...extra] };
   }
 
   /** Adds the receipts of a completion to its entry. That of a name needs an entry of its own. */
   completionWith(entry: GroupedRequest, { request, result }: Completion): GroupedRequest[] {
-    const { id, name, type, hasKey, stamp, isNameRetained } = request;
+    const { id, name, type, hasKey, isKeyBrief, stamp, isNameRetained } = request;
     const refusal = 'error' in result ? statusOf(result.error) : undefined;
     const reply = 'value' in result ? result.value : undefined;
-    const stored = (key: string, retention: KeyRetention) => {
-      const receipt = this.completedReceipt(key, type, { value: reply, refusal }, retention);
+    const stored = (key: string, term: Term) => {
+      const receipt = this.completedReceipt(key, type, { value: reply, refusal }, term);
       return { receipt, refusal, value: receipt[2] ? undefined : reply?.value };
     };
-    const own = hasKey ? [{ ...entry, ...stored(digestOf(id), this.retention) }] : stamp ? [entry] : [];
+    const term = isKeyBrief ? 'brief' : 'lasting';
+    const own = hasKey ? [{ ...entry, ...stored(digestOf(id), term) }] : stamp ? [entry] : [];
     if (name === undefined) return own;
-    const named = stored(keyOfName(name, type), isNameRetained ? this.retention : DEFAULT_KEY_RETENTION);
+    // No request is refused for a name, so only the extra room limits how many there are.
+    const isLasting = isNameRetained && this.hasExtraRoom(0, 'lasting');
+    const named = stored(keyOfName(name, type), isLasting ? 'lasting' : 'brief');
     const receipt = asExtra(named.receipt, this.actor.cache.revision);
     return [...own, { id: '', isCompletion: true, ...named, receipt }];
   }
 
-  private completedReceipt(key: string, type: string, result: Result, retention: KeyRetention): NewReceipt {
-    const [reply, ...extra] = this.kept(storedReplyOf(result, undefined), false);
-    return [key, this.expiry(retention), reply, storedTypeOf({ type }), COMPLETED, ...extra];
+  private completedReceipt(key: string, type: string, result: Result, term: Term): NewReceipt {
+    const [reply, ...extra] = this.kept(storedReplyOf(result, undefined), term);
+    return [key, this.expiry(term), reply, storedTypeOf({ type }), COMPLETED, ...extra];
   }
 
-  private expiry({ retentionMs }: KeyRetention): number {
-    return Math.ceil(this.actor.host.world.clock.now() + retentionMs);
+  private retentionMs(term: Term): number {
+    return term === 'lasting' ? this.retention.retentionMs : OUTCOME_WINDOW_MS;
+  }
+
+  private expiry(term: Term): number {
+    return Math.ceil(this.actor.host.world.clock.now() + this.retentionMs(term));
   }
 
   /** Returns a copy, because the kind's code may modify the reply later; null if there is no room for it. */
-  private kept(reply: StoredReply, isCounted: boolean): readonly [StoredReply | null, extraBytes?: number] {
-    if (isCounted && isReply(reply.value) && reply.value.isTicket) return this.keptTicket(reply, reply.value);
+  private kept(reply: StoredReply, term: Term): readonly [StoredReply | null, extraBytes?: number] {
     const text = JSON.stringify(reply);
+    if (text === '{}') return [{}];
     const bytes = Buffer.byteLength(text);
-    if (text === '{}' || (isCounted && bytes <= MAX_REPLY_BYTES)) return [JSON.parse(text)];
     const maxBytes = reply.object
-      ? MAX_OBJECT_BYTES
+      ? MAX_OBJECT_BYTES[term]
       : this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE;
-    return bytes <= maxBytes && this.hasExtraRoom(bytes) ? [JSON.parse(text), bytes] : [null];
+    const fits = bytes <= maxBytes && !this.hasMoveFailed && this.hasExtraRoom(bytes, term);
+    return fits ? [JSON.parse(text), bytes] : [null];
   }
 
-  /** The event in a ticket is extra. Without room, its digest still tells a repeat with another body apart. */
-  private keptTicket(reply: StoredReply, value: Reply): readonly [StoredReply, extraBytes: number] {
-    const { body, event, ...counted } = value.value as WaitTicket;
-    const sizeOf = (json: unknown) => Buffer.byteLength(JSON.stringify(json));
-    const ticket = { ...counted, body, ...(event && this.hasExtraRoom(sizeOf(event)) && { event }) };
-    const text = JSON.stringify({ ...reply, value: { ...value, value: ticket } });
-    return [JSON.parse(text), sizeOf(ticket) - sizeOf(counted)];
-  }
-
-  private hasExtraRoom(bytes: number): boolean {
-    const usedBytes = this.pages.usage().extraBytes + this.rememberedBytes;
-    return usedBytes + bytes <= this.retention.maxBytes && !this.hasMoveFailed;
+  private hasExtraRoom(bytes: number, term: Term): boolean {
+    const usedBytes = this.pages.usage(this.expiry(term)).extraBytes + this.rememberedBytes;
+    return usedBytes + bytes <= this.retention.maxBytes;
   }
 
   /** Returns true if it has taken the reply. A commit may be in flight, so the table cannot change now. */
-  remember(name: string, type: string, value: unknown, revision?: number): boolean {
+  remember(name: string, type: string, { value, revision, term }: RememberedReply): boolean {
     const key = keyOfName(name, type);
     if (this.remembered.has(key) || this.pages.find(key) !== undefined) return false;
-    const [, until, kept, stored, form] = this.completedReceipt(key, type, { value }, this.retention);
+    const [, until, kept, stored, form] = this.completedReceipt(key, type, { value }, term);
     const reply = kept && revision ? { ...kept, revision } : kept;
     const receipt = asExtra([key, until, reply, stored, form], this.actor.cache.revision);
     const bytes = receipt[5]!;
-    const maxBytes = isReply(value) || this.isChosen ? MAX_REPLY_BYTES : MAX_OBJECT_BYTES;
+    const maxBytes = isReply(value) ? MAX_REPLY_BYTES : MAX_OBJECT_BYTES[term];
     const roomBytes = this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE - this.rememberedBytes;
     if (!reply || bytes > Math.min(maxBytes, roomBytes)) return false;
     this.remembered.set(key, receipt);
@@ -249,8 +248,8 @@ export class ReceiptBook {
     const wanted = formOf(message);
     const suits =
       !form || form === wanted || form === COMPLETED || wanted === SENT || message.event.type === REFUSED;
-    // A chosen retention outlasts history, and the answer should not change when history ends.
-    if (reply && (suits || signed < 0 || (this.isChosen && form !== SENT)))
+    // A lasting key outlasts history, and the answer should not change when history ends.
+    if (reply && (suits || signed < 0 || (termOfKey(message) === 'lasting' && form !== SENT)))
       return this.replyIn(reply, signed);
     const rebuilt = await repeatedReply(this.actor, message, {
       in: 'version',

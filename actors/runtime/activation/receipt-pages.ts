@@ -3,29 +3,38 @@
 // A receipt leaves the record only in a commit that follows the write of its page, so it is always in one of the two.
 // Only committed receipts are moved, and a write keeps all that its page has, so a former owner that still moves some
 // does no harm. The keys of all pages are in memory, so a new request costs no read.
+//
+// Brief and lasting receipts have separate pages, since a page stays until its last receipt expires. Lasting ones are
+// appended. Brief ones reuse the numbers of expired pages, so the range that the next owner reads stays short.
 
 import { updateWithRetry } from '../../../messaging/retry.ts';
-import { bytesOf, type Receipt, type Receipts, supersedes, type Usage, usageOf } from '../ledger/receipts.ts';
+import {
+  bytesOf,
+  type Receipt,
+  type Receipts,
+  rankOf,
+  supersedes,
+  type Usage,
+  usageOf,
+} from '../ledger/receipts.ts';
+import type { Term } from '../message.ts';
 import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
 import { pageId, receiptPage } from '../store/request-pages.ts';
 import type { ActiveActor } from './cached-record.ts';
+import { ReceiptIndex, termOf } from './receipt-index.ts';
 
 /** Receipts are moved when they take more than `recentBytes` in the record. */
 export const RECEIPT_LIMITS = { recentBytes: 4 * 1024, pageBytes: 64 * 1024 };
-/** Each move writes its page again. A kind with the default retention has few pages, so they can be smaller. */
-const BRIEF_PAGE_SHARE = 0.25;
+/** Each move writes its page again. Brief receipts need few pages, so those can be smaller. */
+const PAGE_SHARES: Readonly<Record<Term, number>> = { lasting: 1, brief: 0.25 };
 const PARALLEL_READS = 16;
-
-interface PageIndex extends Readonly<Usage> {
-  /** By key, when its receipt expires. */
-  readonly keys: ReadonlyMap<string, number>;
-  readonly until: number;
-}
 
 export class ReceiptPages {
   private readonly actor: ActiveActor;
-  /** By number, the pages that have not expired. They have every receipt up to `through`. */
-  private readonly pages = new Map<number, PageIndex>();
+  /** Of the pages that have not expired. They have every receipt up to `through`. */
+  private index = new ReceiptIndex();
+  /** The last page that brief receipts were added to. */
+  private briefPage = -1;
   private through: string | undefined;
   private reading: Promise<void> | undefined;
 
@@ -35,6 +44,10 @@ export class ReceiptPages {
 
   private get receipts(): Receipts | undefined {
     return this.actor.cache.outcomes?.receipts;
+  }
+
+  private get nowMs(): number {
+    return this.actor.host.world.clock.now();
   }
 
   /** True if the keys in memory are those of the cached record's pages. */
@@ -64,13 +77,14 @@ export class ReceiptPages {
 
   private async readAll(): Promise<void> {
     const { first = 0, last = -1, through } = this.receipts?.pages ?? {};
-    this.pages.clear();
+    this.index = new ReceiptIndex();
     this.through = '';
     for (let from = first; from <= last; from += PARALLEL_READS) {
       const numbers = Array.from({ length: Math.min(PARALLEL_READS, last - from + 1) }, (_, at) => from + at);
       const pages = await Promise.all(numbers.map((page) => this.read(page)));
-      for (const [at, { receipts }] of pages.entries()) this.index(from + at, receipts);
+      for (const [at, { receipts }] of pages.entries()) this.index.set(from + at, receipts, this.nowMs);
     }
+    this.briefPage = Math.max(-1, ...this.index.numbers('brief'));
     this.through = through;
   }
 
@@ -84,46 +98,67 @@ export class ReceiptPages {
     return { receipts, revision: stored?.revision ?? 0 };
   }
 
-  private index(page: number, receipts: readonly Receipt[]): void {
-    const keys = new Map(receipts.map(([key, until]) => [key, until]));
-    this.pages.set(page, {
-      keys,
-      until: Math.max(0, ...keys.values()),
-      ...usageOf(receipts, bytesOf(receipts)),
-    });
-  }
-
   /** The next commit stores the shorter table. If none follows, the next owner moves the same receipts again. */
   private async move({ recent, until, pages }: Receipts): Promise<void> {
-    const nowMs = this.actor.host.world.clock.now();
-    let last = pages?.last ?? 0;
-    let left: readonly Receipt[] = recent.filter(([, expiry]) => expiry > nowMs);
-    while (left.length > 0) {
-      left = await this.fill(last, left);
-      if (left.length > 0) last += 1;
-    }
-    for (const [page, index] of this.pages) if (index.until <= nowMs) this.pages.delete(page);
+    const { nowMs } = this;
+    const withTerm = (term: Term) =>
+      recent.filter(([, expiry]) => expiry > nowMs && termOf(expiry, nowMs) === term);
+    this.index.expire(nowMs);
+    const range = { first: pages?.first ?? 0, last: pages?.last ?? -1 };
+    range.last = await this.moveLasting(withTerm('lasting'), range.last);
+    const last = Math.max(0, await this.moveBrief(withTerm('brief'), range));
     const [key, , revision] = recent.at(-1)!;
     this.through = `${key}:${revision}`;
-    const moved = { first: Math.min(last, ...this.pages.keys()), last, through: this.through };
+    const moved = { first: Math.min(last, ...this.index.numbers()), last, through: this.through };
     this.actor.cache.outcomes = {
       ...this.actor.cache.outcomes,
       receipts: { recent: [], bytes: 0, until, pages: moved },
     };
   }
 
+  /** Resolves to the new end of the range. */
+  private async moveLasting(receipts: readonly Receipt[], last: number): Promise<number> {
+    let page = Math.max(-1, ...this.index.numbers('lasting'));
+    for (let left = receipts; left.length > 0; page = -1) {
+      if (page < 0) page = ++last;
+      left = await this.fill(page, 'lasting', left);
+    }
+    return last;
+  }
+
+  /** The same. It leaves the pages before the first lasting one, so that the start of the range can advance. */
+  private async moveBrief(
+    receipts: readonly Receipt[],
+    { first, last }: { first: number; last: number },
+  ): Promise<number> {
+    const lasting = this.index.numbers('lasting');
+    const lowest = lasting.length > 0 ? Math.min(...lasting) : first;
+    let isOpen =
+      this.briefPage >= lowest && this.index.has(this.briefPage) && !lasting.includes(this.briefPage);
+    for (let left = receipts; left.length > 0; isOpen = false) {
+      if (!isOpen) {
+        let free = last;
+        while (free >= lowest && this.index.has(free)) free -= 1;
+        this.briefPage = free >= lowest ? free : ++last;
+      }
+      left = await this.fill(this.briefPage, 'brief', left);
+    }
+    return last;
+  }
+
   /** Adds as many receipts as fit, and resolves to the others. */
-  private fill(page: number, receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
+  private fill(page: number, term: Term, receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
     const { bucket, limits, world } = this.actor.host;
-    const share = this.actor.kind.behavior.keyRetention ? 1 : BRIEF_PAGE_SHARE;
-    const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes * share, world.bus.maxPayloadBytes / 2);
+    const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes * PAGE_SHARES[term], world.bus.maxPayloadBytes / 2);
     const id = pageId(this.actor.id, page);
     return updateWithRetry(
       { maxAttempts: limits.commitAttempts, conflicts: ['STALE_REVISION'] },
       async () => {
         const { receipts: stored, revision } = await this.read(page);
         const byKey = new Map(stored.map((receipt) => [receipt[0], receipt]));
-        const left = receipts.filter((one) => !byKey.has(one[0]) || supersedes(one, byKey.get(one[0])!));
+        const left = receipts.filter(
+          (one) => !byKey.has(one[0]) || supersedes(rankOf(one), rankOf(byKey.get(one[0])!)),
+        );
         const missing = left.length;
         let bytes = bytesOf(stored);
         while (left.length > 0) {
@@ -133,7 +168,7 @@ export class ReceiptPages {
         }
         const all = [...byKey.values()];
         if (left.length < missing) await writePlainRecord(bucket, id, receiptPage(id, all), revision);
-        this.index(page, all);
+        this.index.set(page, all, this.nowMs);
         return left;
       },
     );
@@ -141,15 +176,11 @@ export class ReceiptPages {
 
   /** The last receipt for a key, or the number of its page. It needs {@link isIndexed}. */
   find(key: string): Receipt | number | undefined {
-    const nowMs = this.actor.host.world.clock.now();
+    const { nowMs } = this;
     let recent: Receipt | undefined;
     for (const receipt of this.receipts?.recent ?? [])
       if (receipt[0] === key && receipt[1] > nowMs) recent = receipt;
-    if (recent) return recent;
-    let last: number | undefined;
-    for (const [page, { keys }] of this.pages)
-      if ((keys.get(key) ?? 0) > nowMs) last = Math.max(page, last ?? 0);
-    return last;
+    return recent ?? this.index.pageOf(key, nowMs);
   }
 
   /** Like {@link find}, and reads the page. */
@@ -160,14 +191,12 @@ export class ReceiptPages {
       : found;
   }
 
-  usage(): Usage {
-    const nowMs = this.actor.host.world.clock.now();
-    const total = usageOf(this.receipts?.recent ?? [], this.receipts?.bytes ?? 0);
-    for (const page of this.pages.values()) {
-      if (page.until <= nowMs) continue;
-      total.bytes += page.bytes;
-      total.extraBytes += page.extraBytes;
-    }
-    return total;
+  /** Of the receipts that have the same term as one with this expiry. Those in the record count for both terms. */
+  usage(until: number): Usage {
+    const { nowMs } = this;
+    this.index.expire(nowMs);
+    const paged = this.index.usage(termOf(until, nowMs));
+    const recent = usageOf(this.receipts?.recent ?? [], this.receipts?.bytes ?? 0);
+    return { bytes: paged.bytes + recent.bytes, extraBytes: paged.extraBytes + recent.extraBytes };
   }
 }

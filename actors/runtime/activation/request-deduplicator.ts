@@ -126,10 +126,9 @@ export class RequestDeduplicator {
   }
 
   /** Precedes {@link earlierReply}. Returns a promise only if it needs the store. Errors: `UNAVAILABLE`. */
-  prepare({ origin }: ActorMessage): Promise<void> | undefined {
-    const isKeyed = hasKey(origin);
-    return isKeyed || this.book || this.actor.cache.outcomes?.receipts
-      ? this.receipts.prepare(isKeyed)
+  prepare(message: ActorMessage): Promise<void> | undefined {
+    return hasKey(message.origin) || this.book || this.actor.cache.outcomes?.receipts
+      ? this.receipts.prepare(message)
       : undefined;
   }
 
@@ -236,7 +235,7 @@ export class RequestDeduplicator {
     if (wasSkipped || (isFirstAttempt(origin.identity) && unstoredByHost.get(host)?.has(id)))
       throw new TroupeError('TIMEOUT', `this request to "${key}" was answered already`);
     if (this.mayRepeatFormerRefusal(message)) throw staleStamp(key, revision);
-    if (this.book && hasKey(origin)) this.book.checkRoom();
+    if (this.book && hasKey(origin)) this.book.checkRoom(message);
     return undefined;
   }
 
@@ -353,7 +352,7 @@ export class RequestDeduplicator {
     const { actor, receipts } = this;
     if (!actor.cache.isLoaded || actor.closed) return;
     try {
-      await receipts.prepare(false);
+      await receipts.prepare();
       if (receipts.hasUnstored) await actor.write(() => this.commitTable(actor.host.nextId()));
     } catch (error) {
       actor.host.world.trace.log('debug', 'failed to store a reply', {

@@ -29,9 +29,9 @@ import {
 import { digestOf } from './request-shape.ts';
 import { type MarkChange, marksAfter, type StreamMarks } from './stream-marks.ts';
 
-/** How long a caller's key, or an idle session, is remembered. Tombstones are kept for longer. */
+/** How long a brief key, or an idle session, is remembered. Tombstones are kept for longer. */
 export const OUTCOME_WINDOW_MS = 120_000;
-export const DEFAULT_KEY_RETENTION: KeyRetention = { retentionMs: OUTCOME_WINDOW_MS, maxBytes: 8 * 2 ** 20 };
+export const DEFAULT_KEY_RETENTION: KeyRetention = { retentionMs: 24 * 3_600_000, maxBytes: 32 * 2 ** 20 };
 /**
  * How long a create request from an effect is deduplicated. An actor repeats the request after any outage of its host,
  * and must not recreate an object that was deleted meanwhile.

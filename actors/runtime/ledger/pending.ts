@@ -5,7 +5,7 @@
 
 import { type Reply, statusOf } from '../../../messaging/envelope.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
-import { type ActorMessage, hasKey } from '../message.ts';
+import { type ActorMessage, hasKey, termOfKey } from '../message.ts';
 import { named } from './deliveries.ts';
 import { type GroupedRequest, OUTCOME_WINDOW_MS, type Outcomes } from './outcomes.ts';
 import { storedTypeOf } from './request-shape.ts';
@@ -18,9 +18,10 @@ export interface PendingRequest {
   readonly stamp?: readonly [session: string, sequence: number, floor: number];
   readonly isFromOutbox?: true;
   readonly hasKey?: true;
+  readonly isKeyBrief?: true;
   /** The outcome is also stored under this name. */
   readonly name?: string;
-  /** The name is kept for as long as a caller's key. Default: for two minutes. */
+  /** The name is kept for as long as a lasting key. Default: for two minutes. */
   readonly isNameRetained?: true;
 }
 
@@ -30,19 +31,18 @@ export interface Completion {
 }
 
 /** `joins` is false if the sender is answered when the request is accepted. */
-export function pendingRequestOf(
-  { id, event, origin }: ActorMessage,
-  joins: boolean,
-  name?: string,
-): PendingRequest {
+export function pendingRequestOf(message: ActorMessage, joins: boolean, name?: string): PendingRequest {
+  const { id, event, origin } = message;
+  const term = termOfKey(message);
   const stamp = joins && origin.type !== 'stream' && typeof origin.identity === 'object' && origin.identity;
   return {
     id,
     type: event.type,
     ...(stamp && { stamp: [stamp.session, stamp.sequence, stamp.floor] }),
     ...(stamp && origin.type === 'outbox' && { isFromOutbox: true }),
-    ...(joins && hasKey(origin) && { hasKey: true }),
-    ...(name !== undefined && { name, ...(hasKey(origin) && { isNameRetained: true }) }),
+    ...(joins && term && { hasKey: true }),
+    ...(joins && term === 'brief' && { isKeyBrief: true }),
+    ...(name !== undefined && { name, ...(term === 'lasting' && { isNameRetained: true }) }),
   };
 }
 

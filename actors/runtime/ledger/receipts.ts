@@ -5,18 +5,28 @@
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import type { Status } from '../../../schemas/errors.ts';
+import type { Term } from '../message.ts';
 import type { Result } from './ledger.ts';
 import { COMPLETED } from './request-shape.ts';
 
-/** A kind that has chosen its retention keeps every reply up to this size, and counts it towards `maxBytes`. */
+/** The receipt of a lasting key keeps an object, or the reply to a wait, up to this size. */
 export const MAX_REPLY_BYTES = 16 * 1024;
 
 export interface KeyRetention {
+  /** Of the lasting keys. */
   readonly retentionMs: number;
-  /** The size of one actor's receipts at which it refuses new keys. Its extra replies may take as much again. */
+  /** The size of one actor's keys of one term at which it refuses new ones. Their replies may take as much again. */
   readonly maxBytes: number;
   /** A repeat of a request that has thrown is decided again. */
   readonly rerunFailed?: boolean;
+}
+
+/** A reply that was computed from a committed record, such as that to a wait. */
+export interface RememberedReply {
+  readonly value: unknown;
+  /** That of the record, if the reply is its object. */
+  readonly revision?: number;
+  readonly term: Term;
 }
 
 /** Empty for the usual reply to an event that needs no body. */
@@ -93,10 +103,21 @@ export function asExtra([key, until, reply, type, form]: NewReceipt, revision: n
   return [key, until, reply, type, form, bytesOf([[key, until, revision, reply]])];
 }
 
-/** For two receipts with one key. A completion replaces that of its pending request, whatever the clocks say. */
-export function supersedes(receipt: Receipt, other: Receipt): boolean {
-  if (receipt[5] !== COMPLETED) return false;
-  return other[5] !== COMPLETED || (receipt[1] - other[1] || Math.abs(receipt[2]) - Math.abs(other[2])) > 0;
+/** What orders the receipts of one key. */
+export interface Rank {
+  readonly until: number;
+  readonly revision: number;
+  readonly isCompleted: boolean;
+}
+
+export function rankOf(receipt: Receipt): Rank {
+  return { until: receipt[1], revision: Math.abs(receipt[2]), isCompleted: receipt[5] === COMPLETED };
+}
+
+/** A completion replaces the receipt of its pending request, whatever the clocks say. Otherwise the later counts. */
+export function supersedes(rank: Rank, other: Rank): boolean {
+  if (rank.isCompleted !== other.isCompleted) return rank.isCompleted;
+  return (rank.until - other.until || rank.revision - other.revision) > 0;
 }
 
 export function bytesOf(receipts: readonly Receipt[]): number {

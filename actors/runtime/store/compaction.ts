@@ -19,6 +19,7 @@ import { expireMarks } from './expired-marks.ts';
 import { HistoryIndex, logWrite, type ObsoleteEntry } from './history-index.ts';
 import type { Checkpoint, CompactionCursor } from './index-checkpoint.ts';
 import { ackInTombstone } from './lost-acks.ts';
+import { pageKindOf } from './pages.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
 import {
   batchOf,
@@ -330,9 +331,9 @@ export class Compaction {
     if (batch.length === 0) return 0;
     await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
     const unneeded = new Set(batch);
-    const custom = batch.filter(({ key }) => isCustomPlural(pluralOf(key)));
-    const read = await this.readIfDense(custom);
-    await inParallel(custom, PARALLEL_KEYS, async (entry) => {
+    const ofActors = batch.filter(({ key }) => !pageKindOf(pluralOf(key)));
+    const read = await this.readIfDense(ofActors);
+    await inParallel(ofActors, PARALLEL_KEYS, async (entry) => {
       this.stopping.signal.throwIfAborted();
       const stored = read.get(entry.revision) ?? (await this.bucket.getRevision(entry.key, entry.revision));
       if (stored && (await this.isTombstoneNeeded(stored))) unneeded.delete(entry);
@@ -359,9 +360,11 @@ export class Compaction {
   /** A tombstone with outcomes stays until a newer one drops them. */
   private async isTombstoneNeeded({ key, revision, value }: Entry): Promise<boolean> {
     const table = outcomesAtRevision(decodeTombstone(value).outcomes, revision);
-    if (table?.marks) await expireMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
-    else if (table?.deliveries) await ackInTombstone(this.bucket, { key, revision }, table);
-    if (table?.marks ?? table?.deliveries?.senders) return true;
+    if (isCustomPlural(pluralOf(key))) {
+      if (table?.marks) await expireMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
+      else if (table?.deliveries) await ackInTombstone(this.bucket, { key, revision }, table);
+      if (table?.marks ?? table?.deliveries?.senders) return true;
+    }
     const hasReceipts = (table?.receipts?.until ?? 0) > this.clock.now();
     if (hasReceipts) await this.renewTombstone(key, revision, table!);
     return hasReceipts;

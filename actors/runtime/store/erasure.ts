@@ -98,7 +98,7 @@ async function eraseLog(erasure: Erasure, head: string): Promise<void> {
   await eraseKeys(all, [head]);
 }
 
-/** Pages are numbered in the order in which they expire, and the numbers start again when all have. */
+/** A page outside the stored ranges is next to one, or in the recent log. Numbers start again when all have expired. */
 async function requestPages(bucket: Bucket, id: ActorId, holders: readonly Tombstone[]): Promise<string[]> {
   const keyAt = (page: number) => keyOf(pageId(id, page));
   const found = new Set<number>();

@@ -13,6 +13,8 @@ import { type EntryOf, readEntry } from './view-entry.ts';
 
 /** A page is removed this long after it expires, since the clocks of hosts and replicas differ. */
 const GRACE_MS = 600_000;
+/** For this long after its grace period could have ended, a page may be one of brief receipts that has expired. */
+const BRIEF_CHECK_MS = 1_200_000;
 const MAX_REMOVALS = 1_000;
 
 declare module './record.ts' {
@@ -56,8 +58,8 @@ function expiredInView(view: View, untilMs: number): Page[] {
 }
 
 /**
- * The pages of a kind expire in about the order in which they were written, so only their headers are read after the
- * first one that has not expired. A page that expires out of turn is removed late.
+ * The lasting pages of a kind expire in about the order in which they were written, so after the first one that has not
+ * expired, only those are read that may be brief. Any other page that expires out of turn is removed late.
  */
 async function expiredInStore(bucket: Bucket, signal: AbortSignal, untilMs: number): Promise<Page[]> {
   const expired: Page[] = [];
@@ -66,13 +68,15 @@ async function expiredInStore(bucket: Bucket, signal: AbortSignal, untilMs: numb
   const options = { filter: `${PAGES}.>`, headersOnly: true, signal };
   for await (const event of bucket.watch(options)) {
     if (event.type === 'current' || expired.length > MAX_REMOVALS) break;
-    const { key, revision, operation } = asVersion(event.entry);
+    const { key, revision, operation, createdAt } = asVersion(event.entry);
     const [kind] = key.split(toToken('/'));
-    const mayBeExpired = operation === 'put' && revision < (unexpired.get(kind!) ?? Infinity);
+    const isOldest = revision < (unexpired.get(kind!) ?? Infinity);
+    const mayBeBrief = createdAt < untilMs && createdAt > untilMs - BRIEF_CHECK_MS;
+    const mayBeExpired = operation === 'put' && (isOldest || mayBeBrief);
     const entry = mayBeExpired && (await bucket.getRevision(key, event.entry.revision));
     const page = entry && (readEntry(entry) as EntryOf<typeof PAGES> | undefined);
     if (page && expiryOf(page) < untilMs) expired.push({ key, revision });
-    else if (page) unexpired.set(kind!, revision);
+    else if (page && isOldest) unexpired.set(kind!, revision);
   }
   return expired;
 }

@@ -195,6 +195,7 @@ async function send(
   const messageId = messageIdOf(plan, target);
   const headers = {
     [HEADER.id]: messageId,
+    ...(isCall && { [HEADER.generatedId]: '1' }),
     [HEADER.session]: stampHeader({
       session,
       sequence,

@@ -95,17 +95,11 @@ export function audit(journal: Journal): { rule: string; detail: string }[] {
     );
   }
 
-  /** A request ID is forgotten after two minutes by default, and with an erasure. Its repeat is then new work. */
+  /** A request ID is forgotten with an erasure. Its repeat is then new work. */
   function mayRepeat({ work, parent, startedAt }: Piece): boolean {
     const sender = parent && journal.find(parent.token, parent.to);
     if (sender && (mayRepeat(sender) || isForgotten(sender))) return true;
-    return (
-      (hasId(work) && operated(['erase'], work.to, startedAt).length > 0) ||
-      (work.via === "app's handle" &&
-        !has('requestIds') &&
-        !has('rerunFailed') &&
-        runsOf(parent!).at(-1)! - runsOf(parent!)[0]! > MINUTE_MS)
-    );
+    return hasId(work) && operated(['erase'], work.to, startedAt).length > 0;
   }
 
   /** An erasure also removes what a failed call has done, so the retry of its caller makes a new one. */

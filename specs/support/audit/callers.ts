@@ -10,6 +10,8 @@ type Caller = (service: Service, work: Work, piece: Piece) => Promise<Answer>;
 
 /** The default timeout of the library's requests. */
 const REQUEST_MS = 10_000;
+/** Longer than an actor remembers an ID that Troupe has generated. */
+const LATE_MS = 150_000;
 
 const pluralOf = (id: string) => `${kindOf(id).toLowerCase()}s`;
 /** The host names the user. Each run has its own, since the handles of one host share a stream. */
@@ -42,8 +44,8 @@ export function leaving({ site }: Service, { delayMs }: Work): AbortSignal {
   return controller.signal;
 }
 
-async function post({ fetch }: Service, work: Work, signal?: AbortSignal): Promise<Answer> {
-  const headers = { 'content-type': 'application/json' };
+async function post({ fetch }: Service, work: Work, signal?: AbortSignal, key?: string): Promise<Answer> {
+  const headers = { 'content-type': 'application/json', ...(key && { 'idempotency-key': key }) };
   const body = JSON.stringify(eventOf(work));
   const response = await fetch(`${urlOf(work)}/ask`, { method: 'POST', headers, body, signal });
   if (!response.ok) throw await response.json();
@@ -57,6 +59,45 @@ const patient =
     piece.patienceMs = REQUEST_MS;
     return caller(service, work, piece);
   };
+
+const withId = (service: Service, work: Work) =>
+  untilDone(service, work, { requestId: work.token, withinMs: 20_000 });
+
+/** A caller that sends its work twice, with the same ID. */
+function repeated(pauseMs: number, send: typeof withId): Caller {
+  return async (service, work, piece) => {
+    // A 429 or a 503 says nothing about the other attempt.
+    function failed(error: any): Answer {
+      if (/TOO_MANY|UNAVAILABLE|NO_HOST/.test(error.code)) return 'unknown';
+      if (answerOf(error) === 'declined') piece.wasErrorSeen = true;
+      return answerOf(error);
+    }
+    async function attempt() {
+      const from = service.journal.now();
+      const answer = await send(service, work).catch(failed);
+      return { answer, from, to: service.journal.now() };
+    }
+    const attempts = await Promise.all([
+      attempt(),
+      service.site.clock.sleep(pauseMs + work.delayMs).then(attempt),
+    ]);
+    const told = (answer: Answer) => attempts.find((one) => one.answer === answer);
+    const isRerun = service.web.program.has('rerunFailed');
+    const [accepted, declined] = [told('accepted'), told('declined')];
+    if (isRerun && accepted && declined && kindOf(work.to) === 'Wallet') {
+      // An error ends the work that was accepted before it, and a repeat after it starts that work again.
+      if (accepted.to < declined.to) return 'declined';
+      if (accepted.from > declined.to || !piece.wasErrorSeen) return 'accepted';
+      // The attempt that was waiting may have lost the same error, or may have been accepted as a rerun.
+      piece.excuse = 'overlapping repeats';
+      return 'unknown';
+    }
+    const order: Answer[] = isRerun
+      ? ['applied', 'unknown', 'accepted', 'declined']
+      : ['declined', 'applied', 'accepted'];
+    return order.find(told) ?? 'unknown';
+  };
+}
 
 export const CALLERS: Record<string, Caller> = {
   ask: patient((service, work) =>
@@ -82,37 +123,11 @@ export const CALLERS: Record<string, Caller> = {
   },
   'short wait': (service, work) => untilDone(service, work, { withinMs: work.delayMs }),
   'aborted wait': (service, work) => untilDone(service, work, { signal: leaving(service, work) }),
-  async 'repeated request ID'(service, work, piece) {
-    // A 429 or a 503 says nothing about the other attempt.
-    function failed(error: any): Answer {
-      if (/TOO_MANY|UNAVAILABLE|NO_HOST/.test(error.code)) return 'unknown';
-      if (answerOf(error) === 'declined') piece.wasErrorSeen = true;
-      return answerOf(error);
-    }
-    async function attempt() {
-      const from = service.journal.now();
-      const answer = await untilDone(service, work, { requestId: work.token, withinMs: 20_000 }).catch(
-        failed,
-      );
-      return { answer, from, to: service.journal.now() };
-    }
-    const attempts = await Promise.all([attempt(), service.site.clock.sleep(work.delayMs).then(attempt)]);
-    const told = (answer: Answer) => attempts.find((one) => one.answer === answer);
-    const isRerun = service.web.program.has('rerunFailed');
-    const [accepted, declined] = [told('accepted'), told('declined')];
-    if (isRerun && accepted && declined && kindOf(work.to) === 'Wallet') {
-      // An error ends the work that was accepted before it, and a repeat after it starts that work again.
-      if (accepted.to < declined.to) return 'declined';
-      if (accepted.from > declined.to || !piece.wasErrorSeen) return 'accepted';
-      // The attempt that was waiting may have lost the same error, or may have been accepted as a rerun.
-      piece.excuse = 'overlapping repeats';
-      return 'unknown';
-    }
-    const order: Answer[] = isRerun
-      ? ['applied', 'unknown', 'accepted', 'declined']
-      : ['declined', 'applied', 'accepted'];
-    return order.find(told) ?? 'unknown';
-  },
+  'repeated request ID': repeated(0, withId),
+  'late request ID': repeated(LATE_MS, withId),
+  'late request ID over HTTP': repeated(LATE_MS, (service, work) =>
+    post(service, work, undefined, work.token),
+  ),
   async NATS({ site }, work) {
     const subject = `troupe.dev.api.ask.${pluralOf(work.to)}.default.${work.to}`;
     decodeReply(await site.tool.bus.request(subject, encode(eventOf(work)), { timeoutMs: 90_000 }));

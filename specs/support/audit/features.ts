@@ -35,6 +35,8 @@ const GROUPS = {
     until: { callers: ['methods'] },
     'from a replica': { callers: ['own replica', 'another replica'] },
     ...plain('new client', 'dying client', 'short wait', 'aborted wait', 'repeated request ID'),
+    'late request ID': VIRTUAL,
+    'late request ID over HTTP': VIRTUAL,
     NATS: { callers: ['NATS'] },
     HTTP: { callers: ['HTTP', 'HTTP of a web tier'] },
     'closed HTTP request': {},

@@ -199,7 +199,7 @@ const CASTS = [
   ['w1', 'w2', 'j1', 'j2'],
 ];
 
-/** Steps come in bursts. A pause outlasts a request ID, or the time after which work counts as stuck. */
+/** Steps come in bursts. A pause outlasts the request ID of a page, or the time after which work counts as stuck. */
 function gapOf(random: Random, pauses: number): number {
   if (random.next() < pauses) return pick(random, [20_000, 65_000, 130_000, 320_000]);
   return random.below(pick(random, [1, 4, 4, 20, 20, 100, 400, 2_000]));

@@ -124,9 +124,7 @@ export class Program {
       }),
       // The audit's kills are not the fault of an invocation.
       crashLimit: Infinity,
-      requestIds:
-        when('rerunFailed', { retention: '24h', rerunFailed: true }) ??
-        when('requestIds', { retention: '24h' }),
+      requestIds: when('rerunFailed', { rerunFailed: true }) ?? when('requestIds', { retention: '72h' }),
       admission: when('admission', {
         operations: ['CREATE', 'UPDATE', 'DELETE'],
         validate: () => this.clock.sleep(20),

@@ -63,6 +63,8 @@ export async function run(site: Site, journal: Journal, coverage: Coverage): Pro
     journal.note(fault ? step.name : describe(step));
     for (const id of fault ? plan.actors : [step.work.to]) coverage.met(id, [step.name]);
     if (fault) faults.push(disturb(journal, fault).catch(unexpected));
+    // The run must not end before a late repeat.
+    else if (step.name.startsWith('late request')) faults.push(take(service, step).catch(unexpected));
     else take(service, step).catch(unexpected);
   }
   await Promise.all(faults);

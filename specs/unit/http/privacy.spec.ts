@@ -201,6 +201,20 @@ describe('internal methods', () => {
     await expect(Usher.of(app, 'u').release(1 as never)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
+  test('are refused through a web tier whose older kind lacks them', async () => {
+    const service = meteredService();
+    await service.run(service.start([Seat]));
+    const web = webProcess(service, 'web', [
+      defineHandlers({ kind: 'Seat', state: {}, mutations: { hold() {} } }),
+    ]);
+    const post = (path: string, type: string) => service.run(web.post(`seats/s/${path}`, 'ada', { type }));
+    for (const path of ['send', 'ask', 'ask?until=returned'])
+      expect(await post(path, 'release')).toMatchObject({ code: 'FORBIDDEN' });
+    expect(await post('ask', 'releases')).toMatchObject({ code: 'FORBIDDEN' });
+    expect(await post('send', 'hold')).toEqual({ handled: true });
+    await service.run(service.stop());
+  });
+
   test('OpenAPI and the clients of explore omit them', async () => {
     for (const kind of [Seat, Usher]) {
       const document = await (await call(handlerWith({ kinds: [kind] }), 'openapi.json')).text();

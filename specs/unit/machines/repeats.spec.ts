@@ -46,12 +46,9 @@ async function start(requestIds?: any) {
 
 const APPLIED = { code: 'TIMEOUT', details: { applied: true } };
 
-describe.each([
-  ['the default retention', undefined],
-  ['a retention of 24 hours', { retention: '24h' }],
-])('with %s', (_name, requestIds) => {
+describe('a request ID', () => {
   test('a repeat with another body gets the first reply, also without history and after a deletion', async () => {
-    const { host, bill, ask, age } = await start(requestIds);
+    const { host, bill, ask, age } = await start();
     const requests = [
       ['read'],
       ['pay'],
@@ -76,7 +73,7 @@ describe.each([
   });
 
   test('an ID is refused for another event type, and keeps its own outcome', async () => {
-    const { ask } = await start(requestIds);
+    const { ask } = await start();
     await ask({ type: 'pay', cents: 5 }, 'paid');
     const { code, message } = await ask({ type: 'veto' }, 'vetoed');
     for (const id of ['paid', 'vetoed'])
@@ -91,7 +88,7 @@ describe.each([
   });
 
   test('an ask that repeats a send gets a reply only for the same body', async () => {
-    const { host, bill, ask } = await start(requestIds);
+    const { host, bill, ask } = await start();
     await host.run(bill.send({ type: 'pay', cents: 1 }, { requestId: 'sent' }));
     for (const until of [undefined, 'paid']) {
       expect(await ask({ cents: 1, type: 'pay' }, 'sent', until)).toEqual({ cents: 1, total: 1 });
@@ -100,8 +97,8 @@ describe.each([
   });
 });
 
-test('with a chosen retention, the reply after a wait outlives an owner that gets no further event', async () => {
-  const { host, ask, age } = await start({ retention: '24h' });
+test('the reply after a wait outlives an owner that gets no further event', async () => {
+  const { host, ask, age } = await start();
   const first = await ask({ type: 'pay', cents: 1 }, 'one', 'paid');
   await host.crash();
   await age();
@@ -121,10 +118,11 @@ test('replies beyond the limit are left to history, and refuse no request', asyn
 });
 
 test.each([
-  ['send', undefined, 420],
-  ['ask with until', 'paid', 90],
-])('[long] maxBytes holds as many IDs of %s as in 0.4.0', async (_, until, count) => {
-  const { host, bill, ask } = await start({ retention: '24h', maxBytes: 16_384 });
+  ['send', undefined],
+  ['ask with until', 'paid'],
+])('[long] maxBytes holds an ID of %s in 45 bytes, whatever its reply', async (_, until) => {
+  const { host, bill, ask } = await start({ maxBytes: 16_384 });
+  const count = Math.floor(16_384 / 45);
   const event = { type: 'pay', cents: 1, note: 'n'.repeat(1_000) };
   const pay = (requestId: string) =>
     until ? bill.ask(event, { requestId, until }) : bill.send(event, { requestId });
@@ -132,17 +130,23 @@ test.each([
     for (let id = from; id < to; id += 1) await pay(`id-${id}`);
   };
   await host.run(payAll(0, count));
-  await expect(host.run(payAll(count, count * 1.3))).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
-  if (!until) return;
-  // The extra room was full before the last ID.
-  expect(await ask({ ...event, cents: 9 }, 'id-0', until)).toMatchObject({ cents: 1, total: 1 });
-  expect(await ask(event, `id-${count - 1}`, until)).toMatchObject({ cents: 1, total: count });
-  expect(await ask({ ...event, cents: 9 }, `id-${count - 1}`, until)).toBeInstanceOf(Error);
+  if (until) {
+    // The extra room was full before the last ID.
+    expect(await ask({ ...event, cents: 9 }, 'id-0', until)).toMatchObject({ cents: 1, total: 1 });
+    expect(await ask(event, `id-${count - 1}`, until)).toMatchObject({ cents: 1, total: count });
+    expect(await ask({ ...event, cents: 9 }, `id-${count - 1}`, until)).toBeInstanceOf(Error);
+  }
+  await expect(host.run(payAll(count, count * 1.3))).rejects.toMatchObject({
+    code: 'TOO_MANY_REQUESTS',
+    message: expect.stringContaining('raise requestIds.maxBytes'),
+  });
 });
 
-test('IDs with the default retention stay in the record while no page can be written', async () => {
+test('generated IDs stay in the record while no page can be written', async () => {
   injectLimits(RECEIPT_LIMITS, { recentBytes: 50 });
-  const { host, ask, newest } = await start();
+  const { host, bill, newest } = await start();
+  const ask = (event: object, requestId?: string) =>
+    host.run(bill.ask(event, { requestId, isIdGenerated: true }).catch((error: unknown) => error));
   host.world.network.faults = {
     onWrite: (_client, _bucket, key) => (key.startsWith('requestids.') ? 'loseRequest' : 'ok'),
   };

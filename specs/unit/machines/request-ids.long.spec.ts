@@ -12,7 +12,6 @@ test('IDs outlive their actor for 24 hours, and no longer', async () => {
       on: { add: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
     }),
     replies: { add: ({ context }) => context.count },
-    requestIds: { retention: '24h' },
   });
   await using cluster = await startCluster({ definitions: [Counter], nodes: 0, time: 'virtual' });
   const counter = cluster.actor(Counter, 'c');

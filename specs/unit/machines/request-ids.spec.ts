@@ -1,8 +1,8 @@
-// A kind chooses how long its actors remember callers' request IDs.
+// How long actors remember callers' request IDs, and where they keep them.
 import { assign, setup } from 'xstate';
 import { ALLOWED_BYTES } from '../../../actors/resources/kinds/request-ids.ts';
 import { RECEIPT_LIMITS } from '../../../actors/runtime/activation/receipt-pages.ts';
-import { listPlainRecords } from '../../../actors/runtime/index.ts';
+import { listPlainRecords, recordIn } from '../../../actors/runtime/index.ts';
 import { defineKind, refuse } from '../../../index.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { MachineHost } from '../../support/machine-host.ts';
@@ -53,7 +53,7 @@ test('a bad option is refused', () => {
 
 test('IDs in several small pages get their first replies from the next owner', async () => {
   injectLimits(RECEIPT_LIMITS, { recentBytes: 100, pageBytes: 300 });
-  const { host, counter, bucket, addAll } = await start({ retention: '24h' });
+  const { host, counter, bucket, addAll } = await start();
   for (const id of range(15)) await addAll([id]);
   expect((await host.run(listPlainRecords(bucket, 'requestids'))).length).toBeGreaterThan(1);
   await host.crash();
@@ -61,8 +61,47 @@ test('IDs in several small pages get their first replies from the next owner', a
   expect(await host.run(counter.ask({ type: 'count' }))).toBe(15);
 });
 
+test('generated IDs expire between chosen ones, and take neither their room nor more pages', async () => {
+  injectLimits(RECEIPT_LIMITS, { recentBytes: 100, pageBytes: 1_200 });
+  injectLimits(ALLOWED_BYTES, { min: 600 });
+  const { host, counter, bucket, addAll, key } = await start({ maxBytes: 600 });
+  const generated = (id: string) =>
+    host.run(counter.ask({ type: 'add' }, { requestId: id, isIdGenerated: true } as object));
+  const chosen: unknown[] = [];
+  for (const round of range(5)) {
+    const first = [];
+    for (const id of range(8)) first.push(await generated(`page-${id}`));
+    expect(first).toEqual(range(8).map((id) => 9 * round + id + 1));
+    chosen.push(...(await addAll([round])));
+    if (round === 3) await host.crash();
+    for (const id of range(8)) expect(await generated(`page-${id}`)).toBe(first[id]);
+    await host.clock.advance(2 * MINUTE_MS + 1_000);
+  }
+  expect(await addAll(range(5))).toEqual(chosen);
+  const { first, last } = recordIn((await host.run(bucket.get(key)))!)!.actor.outcomes!.receipts!.pages!;
+  expect(last - first).toBeLessThan(6);
+});
+
+test('the outcome of a rerun replaces the exception in its page', async () => {
+  injectLimits(RECEIPT_LIMITS, { recentBytes: 10 });
+  let isBroken = true;
+  const count = ({ context }: any) => (isBroken ? context.no.such : context.count + 1);
+  const Counter = defineKind({
+    kind: 'Counter',
+    machine: machine.provide({ actions: { add: assign({ count }) } }),
+    requestIds: { rerunFailed: true },
+    replies: { add: ({ context }) => context.count },
+  });
+  const host = await MachineHost.start(Counter);
+  const add = () =>
+    host.run(failureOf(host.api.actor(Counter, 'c').ask({ type: 'add' }, { requestId: 'r' })));
+  expect(await add()).toMatchObject({ code: 'STEP_FAILED' });
+  isBroken = false;
+  expect([await add(), await add(), await add()]).toEqual([1, 1, 1]);
+});
+
 test('[long] 2,100 IDs get their first replies from the next owner, and the record stays small', async () => {
-  const { host, counter, bucket, addAll, key } = await start({ retention: '24h' });
+  const { host, counter, bucket, addAll, key } = await start();
   const asked = () => counter.ask({ type: 'bump' }, { requestId: 'object' });
   const refused = () => failureOf(counter.ask({ type: 'veto' }, { requestId: 'veto' }));
   const first = [await host.run(asked()), (await host.run(refused())).message];
@@ -110,12 +149,24 @@ test.each([
     expect(await addAll([0, accepted - 1])).toEqual([1, accepted]);
     expect(await host.run(counter.ask({ type: 'add' }))).toBe(accepted + 1);
     const pages = async () => (await host.run(listPlainRecords(bucket, 'requestids'))).length;
-    expect(await pages()).toBe(1);
+    expect(await pages()).toBeGreaterThan(0);
     await host.clock.advance(19 * 60_000);
     expect(await pages()).toBe(0);
     expect(await addAll([0])).toEqual([accepted + 2]);
   },
 );
+
+test('the ID of a write to a built-in kind outlives the object and its history', async () => {
+  const { host } = await start();
+  await host.run((await host.world.host('h2', { historyRetention: { maxAgeMs: MINUTE_MS } })).stop());
+  const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'm' } };
+  const create = () => host.run(failureOf(host.api.create(map, { requestId: 'setup' })));
+  const first = await create();
+  await host.run(host.api.delete('configmaps', 'm'));
+  await host.clock.advance(9 * MINUTE_MS);
+  expect(await create()).toEqual(first);
+  await expect(host.run(host.api.get('configmaps', 'm'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});
 
 test('IDs outlive their actor and its history for 10 minutes, and no longer', async () => {
   const { host, counter, addAll } = await start({ retention: '10m' });

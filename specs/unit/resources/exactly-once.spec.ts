@@ -237,7 +237,8 @@ test('200 concurrent JSON and strategic patches each take one request', async ()
 });
 
 describe('a caller-supplied request ID', () => {
-  test('returns the first outcome to another client for two minutes, also after a deletion', async () => {
+  test('returns the first outcome to another client until it expires, also after a deletion', async () => {
+    injectLimits(DEFAULT_KEY_RETENTION, { retentionMs: OUTCOME_WINDOW_MS });
     const { world, client, other, run, replaceHost } = await started();
     const created = await run(client.create(map('m'), { requestId: 'create-1' }));
     await run(

@@ -1,9 +1,10 @@
 // Each request has exactly one outcome, even if its attempts are lost, delayed or duplicated.
-import { OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
+import { DEFAULT_KEY_RETENTION, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { DELETE } from '../../../actors/runtime/message.ts';
 import type { Sender } from '../../../actors/runtime/sharding/router.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { idOf, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
 const KEY = 'counters.default.c';
@@ -151,7 +152,8 @@ test('a record keeps one outcome entry per sender, and drops it when the sender 
 describe('a caller-supplied request ID', () => {
   const keyed = { id: 'k', identity: 'key' } as const;
 
-  test('returns the first outcome to another sender for two minutes, also after a deletion', async () => {
+  test('returns the first outcome to another sender until it expires, also after a deletion', async () => {
+    injectLimits(DEFAULT_KEY_RETENTION, { retentionMs: OUTCOME_WINDOW_MS });
     const { world, client, other, run, replaceHost, count } = await started();
     await run(client(ADD));
     await run(client(ADD, keyed));
