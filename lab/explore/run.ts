@@ -26,7 +26,7 @@ import { ExploreWorld } from './world.ts';
 
 /** The actors have settled if nothing is in progress, and nothing has changed for this long. */
 const QUIET_MS = 10;
-/** A message that stays undelivered for this long waits for its receiver. Less than the timeout of `askActor`. */
+/** A message that stays undelivered for this long waits for its receiver. */
 const BLOCKED_MS = 20_000;
 /** A run ends if this many commits follow one step. */
 const MAX_COMMITS = 2_000;
