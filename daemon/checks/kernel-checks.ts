@@ -6,7 +6,7 @@ export async function bridgeFilterCheck(probe: ComputerProbe): Promise<Check> {
   if ((await probe.read(BRIDGE_NETFILTER_SYSCTL)) !== undefined)
     return ok('bridge-nf', 'br_netfilter is loaded');
   if ((await probe.run('modprobe', ['-n', '-q', 'br_netfilter'])).exitCode === 0)
-    return ok('bridge-nf', 'br_netfilter is not loaded; troupe up loads it');
+    return ok('bridge-nf', 'br_netfilter is not loaded; a node loads it when it starts');
   return warning(
     'bridge-nf',
     'br_netfilter is not loaded, and modprobe does not find it: pods with a NetworkPolicy cannot start',

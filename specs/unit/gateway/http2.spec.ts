@@ -2,9 +2,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
-import { type AddressInfo, connect as connectTcp } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { Client } from '../../../client/index.ts';
+import { dialAddress } from '../../../actors/node/drivers/runtime/cri/pod-connection.ts';
+import { SimulatedRuntime } from '../../../actors/node/drivers/simulated/runtime.ts';
 import { newClientCertificate } from '../../../daemon/nats-server/certificate.ts';
 import type { GatewayLimits } from '../../../gateway/limits.ts';
 import { type ClusterGateway, gatewayOf, type SpecGateway, startSpecGateway } from '../../support/gateway.ts';
@@ -209,15 +210,9 @@ test('the proxy frames a body without a length, and resets a truncated response'
   const spec = { containers: [{ name: 'main', image: 'web:1' }] };
   await api.cluster.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec });
   await api.cluster.pod('web').until(({ status }) => status?.phase === 'Running');
-  jest.spyOn(Client.prototype, 'portForward').mockImplementation(async () => {
-    const socket = connectTcp((pod.address() as AddressInfo).port, '127.0.0.1');
-    return {
-      [Symbol.asyncIterator]: () => socket[Symbol.asyncIterator](),
-      write: async (bytes: Uint8Array) => void socket.write(bytes),
-      end: async () => void socket.end(),
-      close: async () => socket.destroy(),
-    } as never;
-  });
+  jest
+    .spyOn(SimulatedRuntime.prototype, 'portForward')
+    .mockImplementation(() => dialAddress('127.0.0.1', (pod.address() as AddressInfo).port));
   const [session, path] = [open(), '/api/v1/namespaces/default/pods/web:80/proxy/'];
   expect((await send(session, { ':method': 'DELETE', ':path': path }, 'body')).body).toMatch(
     /^DELETE [\d.:]+ body$/,
