@@ -1,6 +1,7 @@
 // The consumers of a real nats-server go back with a volume, or the restore says what their stream has lost.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { supports } from '../../messaging/nats/features.ts';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass } from '../support/storage-world.ts';
@@ -97,6 +98,9 @@ test('a rollback delivers the later messages again, and counts those that are go
     ]);
     expect(await take(name, 4)).toBe('cdef');
   }
+  const { deliver_policy, metadata } = (await apps.consumers.info('plain', 'plain')).config;
+  const isReset = supports(metadata?.['_nats.ver'] ?? '2.10.0', 'consumerReset');
+  expect(deliver_policy).toBe(isReset ? 'all' : 'by_start_sequence');
   expect(await take('purged', 2)).toBe('df');
   expect((await cluster.troupe('get', 'events')).stdout).not.toContain('DataLost');
 });
