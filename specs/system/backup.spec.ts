@@ -194,7 +194,7 @@ test("backup and restore work on the user's replicated NATS", async () => {
     await succeeds(run(...UP));
     expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).toBe('secret/kept\n');
     await succeeds(run('down', '--keep-data'));
-    await succeeds(remote(.../^ {2}troupe (restore .*)/m.exec(said)![1]!.split(' ')));
+    await succeeds(remote(.../^ {2}troupe (restore .*)/m.exec(said)![1]!.split(' '), '--yes'));
     await succeeds(run(...UP));
     expect(await succeeds(remote('get', 'secrets', '-o', 'name'))).not.toContain('kept');
   } finally {
