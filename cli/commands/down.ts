@@ -2,7 +2,7 @@
 // is given.
 
 import { existsSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
@@ -15,12 +15,15 @@ import {
   type StateDirectory,
   statePaths,
 } from '../../daemon/state/state-directory.ts';
-import { stateFiles } from '../../daemon/state/state-files.ts';
+import { DEFAULT_BACKUPS, namesIn, stateFiles } from '../../daemon/state/state-files.ts';
+import { streamsOnDisk } from '../../daemon/store/copy.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf, factStreamOf, imageStreamOf } from '../../messaging/subjects.ts';
+import { orElse } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { confirm, isInteractive } from '../confirm.ts';
+import { requireConsent } from '../confirm.ts';
+import { describeErasure } from '../erasure.ts';
 import { parseGracePeriod } from '../up/grace-period-flag.ts';
 import { Progress } from '../up/progress.ts';
 import { withInterrupt } from '../up/signals.ts';
@@ -44,7 +47,7 @@ export const command: CommandDefinition<DownFlags> = {
         '--grace-period <seconds>',
         'maximum seconds for each pod to terminate (default: 5, or its own setting with --keep-data)',
       )
-      .option('-y, --yes', 'do not ask for confirmation on a terminal')
+      .option('-y, --yes', 'do not ask for confirmation; required without a terminal')
       .option('--directory <path>', DIRECTORY_HELP),
   run: async ({ io, clock, globals }, _args, flags) => {
     const maxGraceSeconds = parseGracePeriod(flags.gracePeriod, 'down');
@@ -58,12 +61,17 @@ export const command: CommandDefinition<DownFlags> = {
     const keepVolumes = keepData || flags.volumes !== true;
     const location = directoryFlag(directory, io.env);
     const erased = keepData ? '' : dataToErase(paths, plan, keepVolumes).join(', ');
-    if (erased && !flags.yes && isInteractive(io)) {
-      progress.log(`This erases from ${directory}: ${erased}. "troupe stop${location}" keeps the data.`);
-      if (!(await confirm(io, `Erase cluster "${name}"?`))) {
-        progress.log('nothing was changed');
-        return 1;
-      }
+    if (erased) {
+      // A damaged disk must not keep a cluster from being erased.
+      const streams = orElse([], () => streamsOnDisk(paths.nats).map((stream) => stream.name));
+      const volumes = keepVolumes ? [] : persistentVolumes(paths.node).map((path) => basename(path));
+      const advice = `This erases from ${directory}: ${erased}. "troupe stop${location}" keeps the data.`;
+      await requireConsent(io, {
+        command: 'down',
+        yes: flags.yes,
+        details: [...(flags.yes ? [] : [advice]), ...describeErasure(streams, volumes)],
+        effect: `this erases cluster "${name}"`,
+      });
     }
     const existed = await withInterrupt(clock, io.signal, (interrupt) =>
       takeDown({ directory, clock, progress, keepData, keepVolumes, maxGraceSeconds, interrupt }),
@@ -89,6 +97,7 @@ function dataToErase(paths: StateDirectory, plan: ClusterPlan | undefined, keepV
         ? "this member's copy of the store"
         : 'the store with all objects',
     );
+  if (plan && namesIn(join(paths.directory, DEFAULT_BACKUPS)).length > 0) data.push('its default backups');
   if (plan?.runtime === 'containerd') data.push(plan.criSocket ? 'containers' : 'containers, images');
   if (plan || roleProcesses(paths.directory).length > 0) data.push('credentials, settings, logs');
   const volumes = keepVolumes ? undefined : volumeCount(paths);

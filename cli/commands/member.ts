@@ -24,7 +24,7 @@ interface MemberFlags extends InviteFlags {
 const FLAGS_OF_ACTION: Readonly<Record<string, readonly string[]>> = {
   invite: ['listen', 'ttl', 'uses'],
   list: ['output'],
-  remove: [],
+  remove: ['yes'],
   reset: ['yes'],
 };
 
@@ -41,7 +41,7 @@ export const command: CommandDefinition<MemberFlags> = {
       .option('--ttl <duration>', 'invite: how long the command can be used (default: 1h)')
       .option('--uses <number>', 'invite: number of machines that can join (default: 2)')
       .option('-o, --output <format>', 'list: output format: json')
-      .option('-y, --yes', 'reset: do not ask for confirmation'),
+      .option('-y, --yes', 'remove, reset: do not ask for confirmation before data is lost'),
   run: async (session, [action = '', name], flags): Promise<number> => {
     if (!Object.hasOwn(FLAGS_OF_ACTION, action))
       throw new UsageError(`unknown action "${action}": use invite, list, remove or reset`, 'member', {
@@ -66,7 +66,7 @@ export const command: CommandDefinition<MemberFlags> = {
           `add others with "troupe member invite${directoryFlag(local.paths.directory, session.io.env)}"`,
       );
     if (action === 'list') return list(session, local, membership, asJson);
-    if (action === 'remove') await remove(session, local, membership, name!);
+    if (action === 'remove') await remove(session, local, membership, name!, flags.yes === true);
     else await reset(session, local, membership, flags.yes === true);
     return 0;
   },

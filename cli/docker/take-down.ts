@@ -3,7 +3,8 @@
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { confirm, isInteractive } from '../confirm.ts';
+import { requireConsent } from '../confirm.ts';
+import { describeErasure } from '../erasure.ts';
 import { AlreadyReportedError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { parseGracePeriod } from '../up/grace-period-flag.ts';
@@ -24,6 +25,11 @@ const UNLINK_VOLUMES = '[ ! -d "$0" ] || find "$0" -mindepth 2 -maxdepth 2 -type
 /** A character device records that a file of the image was deleted. */
 const FIND_HOST_PATH_DATA =
   '[ ! -d "$0" ] || { find "$0" -type c -delete; rm -rf "$0/work"; find "$0" ! -type d -print -quit; }';
+/** Print one name on each line. The image may be of a release whose `down` names nothing. */
+const FIND_STREAMS =
+  '[ ! -d "$0" ] || find "$0" -path "*/streams/*/msgs/*.blk" -size +0c | sed "s|/msgs/[^/]*$||; s|.*/||" | uniq';
+const FIND_VOLUMES =
+  '[ ! -d "$0" ] || find "$0" -mindepth 2 -maxdepth 2 -type d ! -name ".*" -printf "%f\\n"';
 
 export function stop(session: Session, line: DockerInvocation): Promise<number> {
   const maxSeconds = parseGracePeriod(line.options.gracePeriod as string | undefined, line.command);
@@ -47,21 +53,24 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
   return withCluster(session, line, async (cluster) => {
     const { name, record, location } = cluster;
     const { progress } = cluster.options;
-    if (!options.yes && isInteractive(io)) {
-      const volumes = options.volumes ? ', persistent volumes, hostPath volumes' : '';
-      const erased = `the store, containers, images, credentials${volumes}`;
-      progress.log(
-        `This erases from the volume ${name}: ${erased}. "troupe stop${location}" keeps the data.`,
-      );
-      if (!(await confirm(io, `Erase cluster "${record.cluster}"?`))) {
-        progress.log('nothing was changed');
-        return 1;
-      }
-    }
     const hasVolume = await cluster.hasVolume();
+    const hasImage = (await cluster.engine.inspect('image', record.image)) !== undefined;
+    // With --yes, the command in the container names what it erases.
+    if (!options.yes) {
+      const volumes = options.volumes ? ', persistent volumes, hostPath volumes' : '';
+      const erased = `the store with its streams and default backups, containers, images, credentials${volumes}`;
+      await requireConsent(io, {
+        command: 'down',
+        yes: false,
+        details: [
+          `This erases from the volume ${name}: ${erased}. "troupe stop${location}" keeps the data.`,
+          ...(hasVolume && hasImage ? await findUserData(cluster, options.volumes) : []),
+        ],
+        effect: `this erases cluster "${record.cluster}"`,
+      });
+    }
     if (maxSeconds !== undefined) await stopGracefully(cluster, maxSeconds);
     await (options.volumes || !hasVolume ? cluster.removeContainer() : removeContainerKeepingFiles(cluster));
-    const hasImage = (await cluster.engine.inspect('image', record.image)) !== undefined;
     if (hasVolume && !(await (hasImage ? erase : eraseWithoutImage)(session, cluster, options.volumes))) {
       await cluster.removeNetwork();
       await removeCredentials(directory);
@@ -82,6 +91,14 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
   });
 }
 
+async function findUserData(cluster: DockerCluster, withVolumes: unknown): Promise<string[]> {
+  await using task = await Task.open(cluster);
+  const find = async (script: string, folder: string) =>
+    (await task.shell(script, `${cluster.innerDirectory}/${folder}`)).match(/.+/g) ?? [];
+  const volumes = withVolumes ? await find(FIND_VOLUMES, 'node/persistent') : [];
+  return describeErasure(await find(FIND_STREAMS, 'nats/jetstream'), volumes);
+}
+
 function stopGracefully(cluster: DockerCluster, maxSeconds: number | undefined): Promise<void> {
   const { clock, signal } = cluster.options;
   return withInterrupt(clock, signal, (interrupt) => cluster.stop({ maxSeconds, interrupt }));
@@ -97,7 +114,8 @@ async function erase({ io }: Session, cluster: DockerCluster, volumes: unknown):
     : '';
   for (const path of mounted.match(/.+/g) ?? [])
     progress.log(`kept the mounted volume ${localPathOf(path, cluster.record.mounts ?? []) ?? path}`);
-  if ((await task.run('down', innerFlags({ volumes }), output)) !== 0) throw new AlreadyReportedError();
+  if ((await task.run('down', innerFlags({ volumes, yes: true }), output)) !== 0)
+    throw new AlreadyReportedError();
   if (await task.shell(volumes ? 'rm -rf "$0"' : FIND_HOST_PATH_DATA, NODE_ROOT))
     progress.log(`kept the data of hostPath volumes; erase with "troupe down --volumes${cluster.location}"`);
   return (await task.shell('find "$0" ! -type d -print -quit', VOLUME_PATH)) === '';

@@ -36,19 +36,27 @@ export async function remove(
   local: LocalMember,
   membership: Membership,
   name: string,
+  yes: boolean,
 ): Promise<void> {
-  const step = new Progress(session.io.stderr, session.clock).step(`removing member "${name}"`);
-  let list: MemberList;
-  try {
-    for (const stream of await removeMember(local.store, membership, name))
-      session.warn(
-        `Warning: no running member had a replica of ${stream}. If "${name}" had the only one, its messages are lost.`,
-      );
-    step.update('revoking its credentials');
-    list = await revokeAndDeleteNodes(session, local, [name]);
-  } finally {
-    step.done();
-  }
+  const progress = new Progress(session.io.stderr, session.clock);
+  const during = <T>(text: string, work: Promise<T>) => {
+    const step = progress.step(text);
+    return work.finally(() => step.done());
+  };
+  const attempt = (accepted?: readonly string[]) =>
+    during(`removing member "${name}"`, removeMember(local.store, membership, name, accepted));
+  // Not retry(): it repeats only if another stream has gone offline since the answer.
+  for (let losses = await attempt(); losses.length > 0; losses = await attempt(losses))
+    await requireConsent(session.io, {
+      command: 'member',
+      yes,
+      details: [
+        ...losses.map((stream) => `No running member has a replica of ${stream}.`),
+        `To keep the messages, start "${name}" before you remove it.`,
+      ],
+      effect: `this destroys the streams of which only "${name}" has a replica`,
+    });
+  const list = await during('revoking its credentials', revokeAndDeleteNodes(session, local, [name]));
   session.print(`member "${name}" removed`);
   reportCredentials(session, local, list, [name]);
 }

@@ -17,17 +17,20 @@ const ELECTION_MS = 20_000;
 const REMOVAL_MS = 60_000;
 
 /**
- * Can be repeated after an interruption. Resolves to the streams that were offline, if the member did not respond.
+ * Can be repeated after an interruption. A member that does not respond may have the only replica of the streams that
+ * are offline. Unless `acceptedLosses` has them all, this changes nothing, and resolves to them.
  * Errors: `NOT_FOUND`; `SETUP` if the cluster would lose its quorum, or a stream cannot be handed over.
  */
 export async function removeMember(
   store: PrivateStore & { readonly signal: AbortSignal },
   membership: Membership,
   name: string,
+  acceptedLosses: readonly string[] = [],
 ): Promise<string[]> {
   const { cluster } = store;
   let offline: string[] = [];
   const list = await retry(unlessRefused(store.clock, ELECTION_MS), store.signal, async () => {
+    offline = [];
     await checkQuorum(store, membership);
     await using admin = await connectAdmin(store, serverUrls(membership));
     const stored = (await readList(admin, cluster))!;
@@ -40,10 +43,12 @@ export async function removeMember(
     if (running.includes(member)) await handOver(store, accounts, member, running.length);
     else
       offline = (await accounts.offlineStreams(await accounts.inventory(running.length))).map(describeStream);
+    if (offline.some((stream) => !acceptedLosses.includes(stream))) return undefined;
     const without = withRemoved(stored.list, [member.server], 'it was removed');
     await writeList(admin, cluster, { ...stored, list: without });
     return without;
   });
+  if (!list) return offline;
   await retry(unlessRefused(store.clock, REMOVAL_MS), store.signal, async () => {
     // One more reply than expected, so that a removed server that still runs is seen.
     await using system = await connectAdmin(store, list.members.map(urlOf), 'system');
@@ -55,7 +60,7 @@ export async function removeMember(
         `the NATS servers have not removed "${name}" yet: run this command again`,
       );
   });
-  return offline;
+  return [];
 }
 
 async function checkRemoval(

@@ -255,7 +255,7 @@ step('the machine with the database and the address loses power, and `why` names
 });
 
 step('an empty machine replaces it', async () => {
-  await lab.onMember(survivor, `member remove ${lost}`);
+  await lab.onMember(survivor, `member remove ${lost} --yes`);
   await lab.lab('start', lost);
   await lab.onMember(lost, 'down --volumes --yes');
   writeFileSync(

@@ -25,6 +25,8 @@ function unusedOptions(): string {
       .map((name) => `\`${name}\``)
       .join(', ');
   return [
+    '### Confirmation\n',
+    'A command that asks for confirmation first names what it would destroy or change. Without a terminal, it then fails, unless you pass `--yes`.\n',
     '### Options that a command does not use\n',
     'A command warns about a global option that it does not use, and continues. Some commands that never connect with the NATS options,',
     'such as `--creds`, refuse those. Only options on the command line count, not environment variables or the settings of a context.\n',

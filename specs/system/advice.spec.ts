@@ -219,7 +219,7 @@ test(
       await printed(`member list ${on(m1)}`),
     );
     const { stderr } = await m2.join(/^TROUPE_TOKEN.*/m.exec(invitation)![0], [], env);
-    await follow('daemon/members/join.ts: down', stderr);
+    await follow('daemon/members/join.ts: down', stderr, '--yes');
     await joins(m2, invitation);
 
     const doctor = await printed(`doctor ${on(m1)}`);
@@ -254,7 +254,7 @@ test(
     expect(await succeeds(`credential list ${on(m1)}`)).not.toMatch(/m3\S* +good/);
     const refusal = await printed(`up --detach ${WAIT.join(' ')} ${on(m3)}`);
     expect([refusal, await ofThird()]).toEqual([expect.stringContaining('it was removed'), []]);
-    await follow('daemon/members/list.ts: down', refusal);
+    await follow('daemon/members/list.ts: down', refusal, '--yes');
     expect([existsSync(m3.directory), isRunning(m2)]).toEqual([false, true]);
 
     await follow('cli/access/rotation-advice.ts: keys rotate all', removed);
@@ -280,7 +280,7 @@ test(
 
     expect(await ofThird()).toEqual([]);
     await until('it has exited', () => !isRunning(m3) || undefined);
-    await follow('cli/members/credentials.ts: down', removed, on(m3));
+    await follow('cli/members/credentials.ts: down', removed, `--yes ${on(m3)}`);
   },
   TEST_MS,
 );
@@ -361,7 +361,11 @@ test(
     await m1.must(['stop']);
     mkdirSync(join(m1.directory, 'node/persistent/local-path/pvc-1'), { recursive: true });
     const refusal = await printed(`up --detach --api-only --forget runtime --forget listen ${on(m1)}`);
-    await follow('cli/commands/down.ts: down --volumes', await follow('daemon/start.ts: down', refusal));
+    await follow(
+      'cli/commands/down.ts: down --volumes',
+      await follow('daemon/start.ts: down', refusal, '--yes'),
+      '--yes',
+    );
     expect([existsSync(m1.directory), existsSync(m2.directory)]).toEqual([false, true]);
   },
   TEST_MS,

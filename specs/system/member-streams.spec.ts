@@ -217,12 +217,14 @@ test('a leaving member hands over the streams and consumers that only it has', a
     if (name !== 'three') await user.api(`CONSUMER.DELETE.declared.${name}`);
 });
 
-test('the removal of a member that is down names the stream that it loses, which reports DataLost', async () => {
+test('the removal of a member that is down needs consent to lose a stream, which reports DataLost', async () => {
   await place('single', m4);
   await m4.stop();
-  expect(await removeMember({ ...m1.store, signal }, m1.membership, 'm4')).toEqual([
-    'stream "single" of the Application account',
-  ]);
+  const remove = (accepted?: string[]) =>
+    removeMember({ ...m1.store, signal }, m1.membership, 'm4', accepted);
+  const losses = ['stream "single" of the Application account'];
+  // A member that was removed by the first call would have no losses at the second.
+  expect([await remove(), await remove(), await remove(losses)]).toEqual([losses, losses, []]);
   expect(await eventually('the loss is reported', () => lossOf('single'))).toMatch(/has lost .*sequence 6/);
 });
 

@@ -47,7 +47,7 @@ const files = () =>
     .filter((name) => fs.statSync(join(directory, name)).isFile())
     .sort();
 
-/** With `typed`, the command runs on a terminal and reads that input. */
+/** With `typed`, the command runs on a terminal and reads that input. Otherwise, a plain `down` gets `--yes`. */
 async function troupe(line: string, typed?: string): Promise<string> {
   const printed: string[] = [];
   const isTty = typed !== undefined;
@@ -60,7 +60,8 @@ async function troupe(line: string, typed?: string): Promise<string> {
     env: { HOME: directory },
     signal: new AbortController().signal,
   };
-  const code = await run([...line.split(' '), '--directory', directory], {
+  const yes = !isTty && /^down( --volumes)?$/.test(line) ? ['--yes'] : [];
+  const code = await run([...line.split(' '), ...yes, '--directory', directory], {
     io,
     clock: systemClock(),
   } as unknown as CliWorld);
@@ -158,6 +159,25 @@ test('down keeps a kubeconfig that was copied to a joined node', async () => {
   write('kubeconfig', 'node.creds', 'context.json');
   await troupe('down');
   expect(files()).toEqual(['kubeconfig']);
+});
+
+test('down names the streams and volumes first, and without a terminal needs --yes', async () => {
+  const streams = ['ORDERS', 'KV_carts', 'KV_troupe_dev'].map(
+    (name) => `nats/jetstream/jetstream/A/streams/${name}/msgs/1.blk`,
+  );
+  writePlan();
+  write(...streams, VOLUME, 'default-backups/a.backup', 'backups/b.backup');
+  const before = files();
+  const names = 'with their messages: "KV_carts", "ORDERS"\nPersistent volumes to erase: "pvc-1"\n';
+  expect(await troupe('down --volumes --grace-period 0')).toMatch(
+    new RegExp(`its default backups.*${names}error: this erases cluster "dev": pass --yes\n.*exit 1$`, 's'),
+  );
+  expect(await troupe('down --volumes', 'n\n')).toContain(
+    `${names}Warning: this erases cluster "dev". Continue?`,
+  );
+  expect(files()).toEqual(before);
+  expect(await troupe('down --volumes --yes')).toContain(`${names}erased from`);
+  expect(files()).toEqual(['backups/b.backup']);
 });
 
 test.each([
