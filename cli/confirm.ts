@@ -28,7 +28,7 @@ export interface ConsentRequest {
 
 /**
  * Returns only if the user has passed `--yes` or answers yes, so a command without a terminal needs the flag. Call it
- * before the first change. Resolves to true if it has asked, which uses up the standard input.
+ * before the first change. Resolves to true if it has asked.
  * Errors: a UsageError without a terminal; `SETUP` for a no.
  */
 export async function requireConsent(io: Io, request: ConsentRequest): Promise<boolean> {

@@ -11,7 +11,7 @@ export interface TerminalSize {
 export interface Input {
   /** True if the input is a terminal. */
   readonly isTty: boolean;
-  /** Yields the input until it ends or `signal` is aborted. Can be read only once. */
+  /** Yields the input until it ends or `signal` is aborted. Only a terminal can be read again. */
   read(signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Sets raw mode, in which the reader receives every key, including Ctrl-C. Applies only to a terminal. */
   setRawMode(isRaw: boolean): void;

@@ -21,18 +21,20 @@ export function processInput(): Input {
   };
 }
 
-/** Destroys the stream when reading stops, so that it does not keep the process alive. */
+/** When reading stops, the stream no longer keeps the process alive. A terminal stays open for the next question. */
 async function* read(signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const { stdin } = process;
   const stop = () => stdin.destroy();
   if (signal.aborted) return stop();
   signal.addEventListener('abort', stop);
+  if (stdin.isTTY) stdin.ref();
   try {
-    for await (const chunk of stdin) yield chunk as Buffer;
+    for await (const chunk of stdin.iterator({ destroyOnReturn: false })) yield chunk as Buffer;
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
     signal.removeEventListener('abort', stop);
-    stop();
+    if (stdin.isTTY) stdin.unref();
+    else stop();
   }
 }

@@ -62,7 +62,7 @@ export class Replacement {
     this.#key = target.storeKey ?? options.key;
   }
 
-  /** Resolves to true if it has asked, which uses up the standard input. Errors: `SETUP` for a no; a UsageError. */
+  /** Resolves to true if it has asked. Errors: `SETUP` for a no; a UsageError. */
   async confirm(): Promise<boolean> {
     const { yes, replaceStreams } = this.#options;
     if ((yes && !replaceStreams) || (await this.#target.isEmpty())) return false;
