@@ -27,7 +27,7 @@ export const command: CommandDefinition<DoctorFlags> = {
     on
       .option('-o, --output <format>', 'output format: json')
       .option('--fix', 'first get the current nats-server, and as root install missing programs with apt-get')
-      .option('-y, --yes', 'with --fix: do not ask for confirmation on a terminal')
+      .option('-y, --yes', 'with --fix: do not ask for confirmation; required without a terminal')
       .option(
         '--directory <path>',
         'state directory or local store (default for root: /var/lib/troupe/<cluster>)',

@@ -6,7 +6,7 @@ import { isDebianFamily, isInstalled, missingPackages } from '../../daemon/check
 import { findServer, installedVersion } from '../../messaging/nats-server/binary.ts';
 import { DOWNLOAD } from '../../messaging/nats-server/install-advice.ts';
 import { orElse, TroupeError } from '../../schemas/errors.ts';
-import { confirm, isInteractive } from '../confirm.ts';
+import { requireConsent } from '../confirm.ts';
 import type { Io } from '../io.ts';
 import { unpackServerPackage } from './server-package.ts';
 import { releasesUrl, releaseTarget, saveRelease } from './server-release.ts';
@@ -25,7 +25,7 @@ export interface FixOptions {
   readonly run?: ComputerProbe['run'];
 }
 
-/** Writes to standard error. Resolves to false if it was declined or a required package failed. Errors: `SETUP`. */
+/** Writes to standard error. Resolves to false if a required package failed. Errors: `SETUP`; a UsageError. */
 export async function installMissingPackages(options: FixOptions): Promise<boolean> {
   const { probe, io, uid } = options;
   const log = (line: string) => io.stderr.write(`${line}\n`);
@@ -33,7 +33,7 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   if (target) {
     log(`This downloads nats-server to ${target} from ${releasesUrl(io.env)},`);
     log("and uses the distribution's if that fails.");
-    if (!(await isAccepted(options, 'Continue?'))) return false;
+    await consentTo(options, 'this installs nats-server');
     await saveRelease(target, io);
   }
   const hasServer = (await installedVersion(io.env)) !== undefined;
@@ -73,17 +73,15 @@ export async function installMissingPackages(options: FixOptions): Promise<boole
   }
   log('These commands install the missing programs:');
   for (const command of groups.flat()) log(`  ${command.join(' ')}`);
-  if (!(await isAccepted(options, 'Run them?'))) return false;
+  await consentTo(options, 'this runs these commands');
   const results: boolean[] = [];
   for (const group of groups) results.push(!io.signal.aborted && (await runUntilFailure(group, options)));
   // One broken package source fails the update, but not the installation.
   return results.slice(1).every((succeeded, index) => succeeded || packages[index]!.optional);
 }
 
-async function isAccepted({ io, yes }: FixOptions, question: string): Promise<boolean> {
-  if (yes || !isInteractive(io) || (await confirm(io, question))) return true;
-  io.stderr.write('cancelled\n');
-  return false;
+function consentTo({ io, yes }: FixOptions, effect: string): Promise<boolean> {
+  return requireConsent(io, { command: 'doctor', yes, effect, declined: 'cancelled' });
 }
 
 async function cachePackage({ probe, io }: FixOptions, target: string | undefined): Promise<void> {

@@ -92,7 +92,7 @@ test('--fix replaces a broken program in the cache, once, and root does not use 
   const fixed = await shell('install -D /dev/null .cache/troupe/nats-server; troupe doctor --fix --yes');
   expect(fixed).toContain(`at ${root}/home/.cache/troupe/nats-server`);
   expect(cached()).toEqual(['nats-server']);
-  expect(await shell('troupe doctor --fix 2>&1')).not.toContain('apt-get');
+  expect(await shell('troupe doctor --fix --yes 2>&1')).not.toContain('apt-get');
   expect(() => findServer({ HOME: join(root, 'home') }, [])).toThrow('is not on this machine');
 }, 60_000);
 

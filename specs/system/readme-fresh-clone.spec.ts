@@ -61,7 +61,9 @@ function shell(script: string, expected = 0): Promise<string> {
   const env = { ...npmSettings, NODE_EXTRA_CA_CERTS, TROUPE_NATS_RELEASES, HOME: home, PATH };
   const options = { cwd: join(home, 'troupe'), env, uid: NOBODY, gid: NOBODY, maxBuffer: 2 ** 26 };
   // With -e, a failure before && would not end the script.
-  const commands = script.replaceAll(' && ', '\n');
+  const lines = script.replaceAll(' && ', '\n');
+  // A reader answers on a terminal.
+  const commands = lines.replace('doctor --fix', '$& --yes');
   return new Promise((done, fail) => {
     const child = execFile('/bin/sh', ['-ec', commands], options, (_, stdout, stderr) => {
       if (child.exitCode === expected) done(stdout);

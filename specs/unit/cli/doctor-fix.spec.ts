@@ -28,6 +28,8 @@ interface Machine {
   readonly spawns?: boolean;
   /** What the user types. Without it there is no terminal. */
   readonly answer?: string;
+  /** Default: true without a terminal. */
+  readonly yes?: boolean;
 }
 
 async function fix(machine: Machine) {
@@ -65,7 +67,7 @@ async function fix(machine: Machine) {
     probe,
     io,
     uid,
-    yes: false,
+    yes: machine.yes ?? !isTty,
     run: machine.spawns ? undefined : run,
   }).catch((error) => error.message);
   return { result, ran, output, shownFirst };
@@ -84,7 +86,8 @@ test.each([
   [{ absent: [] }, true],
   [{ absent: ['restic'], uid: 1000, server: process.execPath }, true],
   [{ absent: ['restic', 'ssh'], release: 'ID=fedora\n' }, true],
-  [{ answer: '\n' }, false],
+  [{ answer: '\n' }, 'cancelled'],
+  [{ yes: false }, 'this runs these commands: pass --yes'],
   [{ uid: 1000, server: process.execPath }, true],
   [{ uid: 1000, server: '/none' }, '/none is not a working nats-server: correct or unset NATS_SERVER'],
   [
