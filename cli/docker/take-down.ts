@@ -1,5 +1,6 @@
 // `troupe stop` and `troupe down` for a cluster in Docker.
 
+import { REMOVAL_GRACE_SECONDS } from '../../actors/node/agent/pod/node-shutdown.ts';
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -69,7 +70,7 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
         effect: `this erases cluster "${record.cluster}"`,
       });
     }
-    if (maxSeconds !== undefined) await stopGracefully(cluster, maxSeconds);
+    await stopGracefully(cluster, maxSeconds ?? REMOVAL_GRACE_SECONDS);
     await (options.volumes || !hasVolume ? cluster.removeContainer() : removeContainerKeepingFiles(cluster));
     if (hasVolume && !(await (hasImage ? erase : eraseWithoutImage)(session, cluster, options.volumes))) {
       await cluster.removeNetwork();
