@@ -41,7 +41,12 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'the object',
     OBJECT,
   ),
-  row('replace', 'Replaces the object; a `resourceVersion` is a precondition.', 'the object', OBJECT),
+  row(
+    'replace',
+    'Replaces the object. A `resourceVersion` is a precondition, which some kinds require.',
+    'the object',
+    OBJECT,
+  ),
   row(
     'patch',
     'Applies an RFC 7386 merge patch. `resourceVersion`, `subresource: status`.',
