@@ -212,7 +212,7 @@ export class DockerCluster {
     const ended = new AbortController();
     try {
       if (status === 'paused') await this.engine.call(['unpause', this.name]);
-      if (grace && status !== 'restarting') {
+      if (grace && (status === 'running' || status === 'paused')) {
         await this.setRestartPolicy('no');
         await this.engine.call(['kill', '--signal=INT', this.name]);
         const limitMs = Math.min((grace.maxSeconds ?? Number.POSITIVE_INFINITY) * 1_000, MAX_TIMER_MS);
