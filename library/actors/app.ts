@@ -227,9 +227,11 @@ export class App implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * const states = new Map<string, unknown>();
-   * const projection = await app.project(Booking, { name: 'states' }, (changes) => {
-   *   for (const { id, state, deleted } of changes) deleted ? states.delete(id) : states.set(id, state);
+   * const rows = new Map<string, { state: unknown; sequence: number }>();
+   * const prune = (below: number) => rows.forEach((row, id) => row.sequence < below && rows.delete(id));
+   * const projection = await app.project(Booking, { name: 'states', prune }, (changes) => {
+   *   for (const { id, state, sequence, deleted } of changes)
+   *     deleted ? rows.delete(id) : rows.set(id, { state, sequence });
    * });
    * await projection.caughtUp();
    * ```

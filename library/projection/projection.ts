@@ -208,19 +208,13 @@ export class Projection implements AsyncDisposable {
   }
 
   #logRebuild(stored: StoredPosition | undefined, { epoch, version }: Position): void {
-    const { world, prune } = this.#parts;
     if (!stored) return;
     const { position } = stored;
     let reason = position.staleBecause ?? 'the store has removed deletions that were not delivered';
     if (this.#wasConverted(position)) reason = 'another release has delivered actors with its own status';
     if (position.version !== version) reason = 'the kind has another version';
     if (position.epoch !== epoch) reason = 'the store has gone back';
-    if (prune) world.trace.log('info', 'a projection delivers every actor again', { reason });
-    else {
-      const message =
-        'a projection delivers every actor again; without "prune", deleted actors can stay in it';
-      world.trace.log('warn', message, { reason });
-    }
+    this.#parts.world.trace.log('info', 'a projection delivers every actor again', { reason });
   }
 
   /**

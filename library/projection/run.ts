@@ -148,7 +148,7 @@ export class Run {
       const mayPrune = rebuild && !this.#isPruned && !this.#refused.oldest;
       if (mayPrune && this.#delivered >= (this.#rebuildEnd ?? Infinity)) {
         await this.#readOwnPosition();
-        await this.#call(() => prune?.(rebuild.sequence, { signal }));
+        await this.#call(() => prune(rebuild.sequence, { signal }));
         this.#isPruned = true;
         continue;
       }

@@ -14,10 +14,10 @@ export interface ProjectionOptions {
   readonly batchSize?: number;
   /**
    * Called when every actor has been delivered. Remove what you have stored with a lower `sequence`, because
-   * those actors no longer exist. By default nothing is pruned, so you miss the deletions of a restore, and of an
-   * outage that is longer than the history.
+   * those actors no longer exist. After a restore, or an outage that is longer than the history, nothing else reports
+   * their deletion.
    */
-  readonly prune?: (sequence: number, scope: ProjectionScope) => unknown;
+  readonly prune: (sequence: number, scope: ProjectionScope) => unknown;
 }
 
 export const PROJECTION_OPTIONS = fields<ProjectionOptions>({
@@ -28,7 +28,7 @@ export const PROJECTION_OPTIONS = fields<ProjectionOptions>({
     ),
   ),
   batchSize: integer(1, 10_000),
-  prune: ofType('function'),
+  prune: mandatory(ofType('function')),
 });
 
 export interface ProjectionScope {

@@ -48,7 +48,9 @@ test('each alert fires for its sort of failure, and none for a healthy app', asy
   await run(start([release({ cents: 0 })]));
   const options = { world: world('projector'), cluster: 'dev', credential: undefined };
   const projections = new Projections({ ...options, inTime: (work) => work });
-  await run((await projections.start(release({ cents: 0 }), { name: 'sql' }, () => {})).caughtUp());
+  await run(
+    (await projections.start(release({ cents: 0 }), { name: 'sql', prune() {} }, () => {})).caughtUp(),
+  );
   const text = await run(
     metricsOf([replicas[0]!.replica, projections], Promise.resolve({ live: true, ready: true })),
   );

@@ -56,7 +56,7 @@ test('0.6.0 delivers an actor that a projection of this release has set aside', 
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   await using app = await serve({ nats: nats.url, kinds: [Tally], logger });
   for (const id of ['odd', 'plain']) await app.actor(Tally, id).apply({} as never);
-  const projection = await app.project(Tally, { name: 'ids' }, (changes) => {
+  const projection = await app.project(Tally, { name: 'ids', prune() {} }, (changes) => {
     if (changes.some(({ id }) => id === 'odd')) throw new Error('not this one');
   });
   await until('it is listed', async () => (await app.failures())[0]);
@@ -68,14 +68,14 @@ test('0.6.0 delivers an actor that a projection of this release has set aside', 
     import { createMachine } from 'xstate';
     const Tally = defineKind({ kind: 'Tally', machine: createMachine({}) });
     const app = await connectApp({ nats: process.argv[1], kinds: [Tally] });
-    const ids = await app.project(Tally, { name: 'ids' }, (all) => all.map(({ id }) => console.log(id)));
+    const ids = await app.project(Tally, { name: 'ids', prune() {} }, (all) => all.map(({ id }) => console.log(id)));
     await ids.caughtUp();
     await app.close();`;
   const args = ['--input-type=module', '-e', program, nats.url];
   expect((await promisify(execFile)(process.execPath, args, { cwd: built('0.6.0') })).stdout).toContain(
     'odd\n',
   );
-  const next = await app.project(Tally, { name: 'ids' }, () => {});
+  const next = await app.project(Tally, { name: 'ids', prune() {} }, () => {});
   expect(await app.actor(Tally, 'odd').retry()).toMatchObject({ work: 1 });
   await next.caughtUp();
   expect(await app.failures()).toEqual([]);

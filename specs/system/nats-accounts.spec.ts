@@ -110,7 +110,7 @@ async function expectWorks(hosted: HostedNats, kindCount = 2, more = {}, then = 
   const ids = [...'abcd'];
   for (const Counter of counters) {
     const projected = new Set<string>();
-    await first.project(Counter, { name: Counter.kind.kind.toLowerCase() }, (changes) => {
+    await first.project(Counter, { name: Counter.kind.kind.toLowerCase(), prune() {} }, (changes) => {
       for (const { id } of changes) projected.add(id);
     });
     expect(await Promise.all(ids.map((id) => Counter.of(web, id).add()))).toEqual([1, 1, 1, 1]);

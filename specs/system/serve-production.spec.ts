@@ -132,7 +132,7 @@ test('hot reload replaces a replica that another copy of the package has started
 test("Prometheus scrapes a replica, and the checklist's alert follows a stalled NATS server", async () => {
   await using app = await serve(optionsOf('scraped'));
   await using web = await connectApp(optionsOf('scraped'));
-  await app.project(Counter, { name: 'counts' }, () => {});
+  await app.project(Counter, { name: 'counts', prune() {} }, () => {});
   await Counter.of(app, 'a').add();
   for (const one of [app, web])
     execFileSync('promtool', ['check', 'metrics'], { input: await one.metrics() });

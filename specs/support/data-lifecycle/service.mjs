@@ -282,7 +282,7 @@ async function project(table) {
 
 /** A projection refuses the account `main`, which is then set aside. */
 async function setAside() {
-  const projection = await app.project(Account, { name: 'picky' }, (changes) => {
+  const projection = await app.project(Account, { name: 'picky', prune() {} }, (changes) => {
     if (changes.some(({ id }) => id === 'main')) throw new Error('not this one');
   });
   while (!(await app.failures(Account)).some(({ name }) => name === 'picky'))

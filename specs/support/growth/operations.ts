@@ -38,7 +38,7 @@ async function firstSnapshot({ body }: Response) {
 function startProjection({ world }: Application, apply: (ids: string[]) => unknown) {
   const options = { world: world('projector'), cluster: 'dev', credential: undefined };
   const projections = new Projections({ ...options, inTime: (work) => work });
-  return projections.start(Note, { name: 'ids' }, (all) => apply(all.map(({ id }) => id)));
+  return projections.start(Note, { name: 'ids', prune() {} }, (all) => apply(all.map(({ id }) => id)));
 }
 
 /** The IDs that a projection of the notes delivers until it has caught up. */

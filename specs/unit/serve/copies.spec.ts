@@ -56,7 +56,11 @@ test('no watch, follower or projection sees it', async () => {
   });
   const project = async (name: string) =>
     (
-      await projections.start(Cart, { name }, (changes) => void seen.push(...changes.map(() => name)))
+      await projections.start(
+        Cart,
+        { name, prune() {} },
+        (changes) => void seen.push(...changes.map(() => name)),
+      )
     ).caughtUp();
   await run(project('first'));
   void (async () => {

@@ -51,7 +51,7 @@ async function fixture(maxAgeMs = 30_000) {
   };
 
   /** A process that only projects. After `crash`, its function has no effect. */
-  async function startProjector(kind = Counter, withPrune = true) {
+  async function startProjector(kind = Counter) {
     const name = `p${++started}`;
     const warnings: string[] = [];
     const trace: any = { log: (level: string, text: string) => level === 'warn' && warnings.push(text) };
@@ -68,7 +68,7 @@ async function fixture(maxAgeMs = 30_000) {
       for (const [id, { sequence }] of table) if (sequence < below) table.delete(id);
     };
     const projections = new Projections({ ...options, inTime: (work) => work });
-    const settings = { name: 'sql', batchSize: 7, prune: withPrune ? prune : undefined };
+    const settings = { name: 'sql', batchSize: 7, prune };
     const projection = await projections.start(kind, settings, async (changes: any[]) => {
       await connect();
       const bad = changes.find(({ id }) => database.refused.has(id));
@@ -234,19 +234,6 @@ test.each(['no process', 'no database'])(
     expect(database.rebuilds).toBe(2);
   },
 );
-
-test('without prune, a rebuild warns that deleted actors can stay', async () => {
-  const { clock, startProjector, actor, send, expectEqual } = await fixture();
-  const first = await startProjector(Counter, false);
-  await send('gone');
-  await expectEqual(first);
-  await clock.until(first.projection.close());
-  await clock.until(actor('gone').delete());
-  await clock.advance(180_000);
-  const { projection, warnings } = await startProjector(Counter, false);
-  await clock.until(projection.caughtUp());
-  expect([first.warnings, warnings]).toEqual([[], [expect.stringContaining('without "prune"')]]);
-});
 
 test('a projection starts again when the store goes back', async () => {
   const { clock, network, startProjector, send, counts, expectEqual } = await fixture();

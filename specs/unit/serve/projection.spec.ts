@@ -60,7 +60,7 @@ test('a projection gets every actor, and then each change and deletion', async (
 test("a machine's change has its state and whole context, whatever its status shows", async () => {
   await using app = await start();
   const apply = jest.fn();
-  const doors = await app.project(Door, { name: 'doors' }, ([change]) => {
+  const doors = await app.project(Door, { name: 'doors', prune() {} }, ([change]) => {
     apply(change!.state, change!.context?.opened satisfies number | undefined, change);
   });
   await app.actor(Door, 'front').send({ type: 'open' });
@@ -76,7 +76,7 @@ test('a function that throws is logged and reported as lag, and gets the newest 
   await using app = await start();
   const seen: unknown[] = [];
   let isDown = false;
-  const orders = await app.project(Order, { name: 'sql' }, (changes) => {
+  const orders = await app.project(Order, { name: 'sql', prune() {} }, (changes) => {
     if (isDown) throw new Error('the database is down');
     seen.push(...changes.map(({ state }) => state?.cents));
   });
@@ -101,7 +101,11 @@ test('a function that throws is logged and reported as lag, and gets the newest 
 test('a function that hangs holds up no actor, is logged, and does not keep the app from closing', async () => {
   const app = await start();
   const signals: AbortSignal[] = [];
-  await app.project(Order, { name: 'sql' }, (_, { signal }) => new Promise(() => signals.push(signal)));
+  await app.project(
+    Order,
+    { name: 'sql', prune() {} },
+    (_, { signal }) => new Promise(() => signals.push(signal)),
+  );
   for (let count = 1; count <= 5; count++) expect(await Order.of(app, 'a').add(1)).toBe(count);
   await app.advance('2m');
   expect(JSON.stringify(app.logger.warn.mock.calls)).toContain('a projection has waited a minute');
@@ -111,12 +115,14 @@ test('a function that hangs holds up no actor, is logged, and does not keep the 
 
 test('wrong arguments are refused, and a name is free again after close', async () => {
   await using app = await start();
-  const project = (options: any, apply: any = () => {}) => app.project(Order, options, apply);
+  const project = (options: any, apply: any = () => {}) =>
+    app.project(Order, { prune() {}, ...options }, apply);
+  await expect(project({ name: 'a', prune: undefined })).rejects.toThrow('options.prune: is required');
   await expect(project({})).rejects.toThrow('name');
   await expect(project({ name: 'a.b' })).rejects.toThrow('letters, digits');
   await expect(project({ name: 'a', batchsize: 1 })).rejects.toThrow('batchsize');
   await expect(project({ name: 'a' }, null)).rejects.toThrow('a function');
-  await expect(app.project({} as any, { name: 'a' }, () => {})).rejects.toThrow('defineKind');
+  await expect(app.project({} as any, { name: 'a', prune() {} }, () => {})).rejects.toThrow('defineKind');
   const first = await project({ name: 'a' });
   await expect(project({ name: 'a' })).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
   await first.close();
