@@ -7,7 +7,7 @@ import type { Clock } from '../messaging/ports.ts';
 import { Session } from '../messaging/session.ts';
 import { ABORTED, sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
-import { checkedOptions } from '../messaging/verb-options.ts';
+import { checkEncodable, checkedOptions } from '../messaging/verb-options.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, UntypedObject } from '../schemas/object.ts';
@@ -160,6 +160,7 @@ export class Client implements AsyncDisposable {
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
     const id = parseObjectId(await this.kinds.named(kind), name);
+    checkEncodable(options);
     const { dryRun, requestId, ...rest } = options;
     const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...rest };
     return (await callApi(this.#requester, { verb: 'delete', id, body, options: { dryRun, requestId } }))
@@ -172,6 +173,7 @@ export class Client implements AsyncDisposable {
    */
   async evict(name: string, options: EvictOptions = {}): Promise<void> {
     const id = parseObjectId(kindNamed('pods'), name);
+    checkEncodable(options);
     const { dryRun, requestId, ...deleteOptions } = options;
     const body = evictionOf(id, deleteOptions, dryRun);
     await callApi(this.#requester, { verb: 'evict', id, body, options: { requestId } });
@@ -201,6 +203,7 @@ export class Client implements AsyncDisposable {
   /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */
   async scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
     const id = parseObjectId(await this.kinds.named(kind), name);
+    checkEncodable(options);
     return requestScale(this.#requester, id, replicas, options);
   }
 

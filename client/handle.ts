@@ -17,13 +17,12 @@ import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
 import { waitForActor } from '../messaging/system/waiter.ts';
-import { requestsDryRun } from '../messaging/verb-options.ts';
+import { checkedOptions } from '../messaging/verb-options.ts';
 import { retryWarnings } from '../schemas/custom/failure-text.ts';
 import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
 import { isOrdinary } from '../schemas/json.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
-import { refuse } from '../schemas/options.ts';
 import { askUntil } from './ask-until.ts';
 import { callerError } from './caller-error.ts';
 import { confirmedError } from './confirm-error.ts';
@@ -177,14 +176,14 @@ export class ActorRef<
    */
   pause(): Promise<Own>;
   async pause(options?: object): Promise<Own> {
-    refuseDryRun('pause', options);
+    checkedOptions('pause', options);
     return (await this.#rawClient.ask('pause', this.id)).value as Own;
   }
 
   /** Continues a paused actor. Errors: `NOT_FOUND`. */
   resume(): Promise<Own>;
   async resume(options?: object): Promise<Own> {
-    refuseDryRun('resume', options);
+    checkedOptions('resume', options);
     return (await this.#rawClient.ask('resume', this.id)).value as Own;
   }
 
@@ -228,7 +227,7 @@ export class ActorRef<
   /** Removes the actor at once, without its machine, finalizers, admission or outbox. Errors: `NOT_FOUND`. */
   forceDelete(): Promise<void>;
   async forceDelete(options?: object): Promise<void> {
-    refuseDryRun('forceDelete', options);
+    checkedOptions('forceDelete', options);
     await this.#rawClient.ask('forcedelete', this.id);
   }
 
@@ -241,11 +240,6 @@ export class ActorRef<
     const { headers } = await this.#rawClient.ask('erase', this.id, { options });
     return headers[HEADER.result] !== 'unchanged';
   }
-}
-
-/** The method of an `ActorSet` with this name has a dry run, so an untyped caller may expect one here. */
-function refuseDryRun(method: string, options: object | undefined): void {
-  if (requestsDryRun(options)) refuse(method, 'has no dry run for one actor');
 }
 
 /** A Standard Schema may fill in defaults, so `defineKind` adds its input type to the object's, without a value. */

@@ -3,6 +3,7 @@
 import type { ActorId } from '../messaging/identity.ts';
 import type { Headers } from '../messaging/ports.ts';
 import type { ByteStream, StreamVerb } from '../messaging/stream/index.ts';
+import { checkEncodable } from '../messaging/verb-options.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { containerNamesOf } from './inputs.ts';
 import { takeLogWindow } from './log-windows.ts';
@@ -56,6 +57,7 @@ export class PodStreams {
     signal: AbortSignal | undefined,
     headers?: Headers,
   ): Promise<ByteStream> {
+    checkEncodable(body);
     const combined = combineSignals(this.#requester.signal, signal);
     const window = verb === 'logs' ? takeLogWindow(this.#requester.bus) : undefined;
     const release = () => {

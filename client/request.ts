@@ -14,7 +14,7 @@ import type { Session } from '../messaging/session.ts';
 import { ABORTED } from '../messaging/shared-abort.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { userHeader } from '../messaging/user-header.ts';
-import { isMutation } from '../messaging/verb-options.ts';
+import { checkEncodable, isMutation } from '../messaging/verb-options.ts';
 import type { UserInfo } from '../schemas/access/user.ts';
 import { backOff } from '../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -90,6 +90,7 @@ export function requestHeaders(
   const traceparent = requester.traceparent?.();
   if (traceparent) headers[HEADER.traceparent] = traceparent;
   if (acceptsBatch) headers[HEADER.batch] = '1';
+  if (options) checkEncodable(options);
   if (options && ('asOf' in options || 'since' in options)) checkPoint(options);
   const text = options && JSON.stringify(options);
   if (text && text !== '{}') headers[HEADER.options] = text;

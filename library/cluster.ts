@@ -22,6 +22,8 @@ import { scrape } from '../messaging/telemetry/scrape.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
+import { isPlainObject } from '../schemas/json.ts';
+import { checkArgument, fields, ofType } from '../schemas/options.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterOptions, checkedClusterOptions, nodeConfigOf } from './cluster-options.ts';
@@ -143,7 +145,7 @@ export class Cluster extends DashboardClient {
 
   /**
    * Stops nodes, hosts and connections in reverse start order. Only the first call's options apply.
-   * Errors: `BAD_REQUEST` for an invalid `keepContainers`, which leaves the cluster running.
+   * Errors: `BAD_REQUEST` for an invalid or unknown option, which leaves the cluster running.
    */
   override close(options: CloseOptions | undefined): Promise<void>;
   override close(): Promise<void>;
@@ -157,14 +159,13 @@ export class Cluster extends DashboardClient {
   }
 }
 
-/** As a listener, `close` gets any argument, so it refuses only a mistake that would remove the containers. */
+const CLOSE_OPTIONS = fields<CloseOptions>({ keepContainers: ofType('boolean') });
+
+/** As a listener, `close` can get a signal's name, an event or an error, which are no options. */
 function keepsContainers(options: CloseOptions | undefined): boolean {
-  const { keepContainers = false } = options ?? {};
-  const isMisspelled = Object.keys(options ?? {}).some(
-    (name) => /^keep.?(cont|pod)/i.test(name) && name !== 'keepContainers',
-  );
-  if (typeof keepContainers === 'boolean' && !isMisspelled) return keepContainers;
-  throw new TroupeError('BAD_REQUEST', 'the only option of close is keepContainers, which is true or false');
+  const isLiteral = isPlainObject(options) && options.constructor?.name === 'Object';
+  if (isLiteral) checkArgument(CLOSE_OPTIONS, options, 'close: options');
+  return options?.keepContainers === true;
 }
 
 /** Runs every closer, even after one has failed, and throws the first error. */

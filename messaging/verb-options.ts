@@ -110,6 +110,8 @@ const RULES: Readonly<Record<string, Rule>> = {
   timeoutSeconds: WHOLE,
   orphanDependents: FLAG,
   uid: TEXT,
+  namespace: TEXT,
+  signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
   until: must('a state, or a list of states', (value) => {
     const states = [value].flat();
     return states.length > 0 && states.every((state) => typeof state === 'string' && state !== '');
@@ -153,6 +155,12 @@ export function checkedOptions(what: string, given: unknown, known: readonly str
     if (options[name] !== undefined && Object.hasOwn(RULES, name))
       RULES[name]!(options[name], name, findings);
   return options;
+}
+
+/** JSON has null for NaN, so a host would see no option, and skip a precondition. Errors: `BAD_REQUEST`. */
+export function checkEncodable(options: object): void {
+  for (const name in options)
+    if (Number.isNaN((options as Options)[name])) refuse(name, 'Invalid value: NaN');
 }
 
 /** True for a dry run. Errors: `BAD_REQUEST` for an unknown value, because the client may have intended a dry run. */

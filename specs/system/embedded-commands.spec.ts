@@ -55,6 +55,6 @@ test('a copy has a store of its own beside the running original', async () => {
   await expect(startNatsServer({ directory: `${home}/b` })).rejects.toThrow('address already in use');
   await using copy = await start('b');
   await write(copy, 'copy');
-  await expect(copy.close({ keepContainer: true } as object)).rejects.toThrow('the only option');
+  await expect(copy.close({ keepContainer: true } as object)).rejects.toThrow('keepContainer: unknown');
   expect([await read(original), await read(copy)]).toEqual(['original', 'copy']);
 }, 120_000);

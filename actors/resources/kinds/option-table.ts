@@ -74,7 +74,7 @@ export const KIND_OPTIONS = fields<Options>({
   events: codec,
   createOnMessage: ofType('boolean', 'function'),
   effects: byName(callback),
-  status: when(Boolean, callback),
+  status: nullable(callback),
   publicContext: callback,
   publicLog: ofType('function'),
   publicProgress: ofType('boolean'),

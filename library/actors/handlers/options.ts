@@ -17,7 +17,6 @@ import { isPlainObject } from '../../../schemas/json.ts';
 import {
   arrayOf,
   checkDefinition,
-  checkedLater,
   fields,
   mandatory,
   mapOf,
@@ -79,7 +78,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   schedules: KIND_OPTIONS.fields.schedules,
   presence: KIND_OPTIONS.fields.presence,
   createOnMessage: ofType('boolean'),
-  retry: checkedLater('the options of withRetry'),
+  retry: must('the options of withRetry', isPlainObject),
   publicState: ofType('function'),
   ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
 });
