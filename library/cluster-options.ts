@@ -203,7 +203,7 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
     Array.isArray(value) ? checkNodeGroups(value, path) : integer(0)(value, path, findings),
   ),
   hosts: integer(1),
-  runtime: oneOf('simulated', 'containerd'),
+  runtime: target(oneOf('simulated', 'containerd')),
   registryMirrors: mapOf(
     must('an http or https URL', (url) => /^https?:\/\//.test(String(url)) && URL.canParse(String(url))),
     must('a registry name', (name) => /^\w[\w.:-]*$/.test(String(name))),

@@ -54,7 +54,7 @@ An invalid or unknown option fails with an error that names it. The code is \`IN
 \`BAD_REQUEST\` elsewhere.
 
 An option that is \`undefined\` counts as absent, unless it chooses a store or a cluster. \`nats\`, \`directory\`, \`cluster\`,
-\`servers\`, \`context\`, \`contextFile\`, \`connection\`, \`jsDomain\` and \`jsApiPrefix\` must have a value if they are present, so that
+\`runtime\`, \`servers\`, \`context\`, \`contextFile\`, \`connection\`, \`jsDomain\` and \`jsApiPrefix\` must have a value if they are present, so that
 an unset environment variable never selects the default.
 `;
 

@@ -62,6 +62,7 @@ await cluster.close();`;
 /** One process runs them all, since loading the library takes longer than most of them. */
 const RUNNER = `
 const tests = [];
+process.env.NATS_URL = 'memory';
 globalThis.test = (title, body) => tests.push(body().then(() => console.log('passed:', title)));
 const programs = process.argv.splice(2, Infinity, '1');
 for (const program of programs) {

@@ -201,7 +201,7 @@ describe.each([undefined, ''])('a variable that is %j', (unset) => {
     ['serve with nats', TARGET, (nats) => actors.serve({ kinds, nats })],
     ['connectApp', STORE, (options) => actors.connectApp({ kinds, ...options })],
     ['connectApp with nats', TARGET, (nats) => actors.connectApp({ kinds, nats })],
-    ['startCluster', STORE, troupe.startCluster],
+    ['startCluster', [...STORE, 'runtime'], troupe.startCluster],
     ['startCluster with nats', TARGET, (nats) => troupe.startCluster({ nats })],
     ['connect', [...TARGET, 'nats', 'cluster', 'contextFile'], troupe.connect],
     [
