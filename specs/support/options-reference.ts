@@ -53,9 +53,9 @@ API](subjects.md).
 An invalid or unknown option fails with an error that names it. The code is \`INVALID\` in the definition of a kind, and
 \`BAD_REQUEST\` elsewhere.
 
-An option that is \`undefined\` counts as absent, unless it chooses a store or a cluster. \`nats\`, \`directory\`, \`cluster\`,
-\`runtime\`, \`servers\`, \`context\`, \`contextFile\`, \`connection\`, \`jsDomain\` and \`jsApiPrefix\` must have a value if they are present, so that
-an unset environment variable never selects the default.
+An option that is \`undefined\` counts as absent, unless it chooses a store or a cluster. These must have a value if
+they are present, so that an unset environment variable never selects the default: \`nats\`, \`directory\`, \`cluster\`,
+\`runtime\`, \`servers\`, \`context\`, \`contextFile\`, \`connection\`, \`jsDomain\` and \`jsApiPrefix\`.
 `;
 
 interface Section {

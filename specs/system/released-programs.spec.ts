@@ -100,7 +100,8 @@ test('the programs of every release print what they did then', async () => {
 }, 240_000);
 
 test('the tutorial of 0.4.0 prints what it did then', async () => {
-  expect(await node('0.4.0/main.js', 'add', '500')).toBe('500 cents in the cart\n');
+  const inMemory = '--import=data:text/javascript,process.env.NATS_URL="memory"';
+  expect(await node(inMemory, '0.4.0/main.js', 'add', '500')).toBe('500 cents in the cart\n');
 });
 
 const FAULTS = '--idle 500ms --settle 1s --only lost-response:create:configmaps:1';
