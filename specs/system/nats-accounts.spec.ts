@@ -13,6 +13,7 @@ import { JetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.
 import { Link } from '../../messaging/nats/link.ts';
 import { StreamApi } from '../../messaging/nats/stream-api.ts';
 import { noResponders } from '../../messaging/no-responders.ts';
+import { createExistingBucket } from '../support/existing-bucket.ts';
 import { type HostedLimits, type HostedNats, hostedNats } from '../support/hosted-nats.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
 import { newerServer } from '../support/newer-server.ts';
@@ -266,6 +267,7 @@ describe.each(SERVERS)('the %s server', (_, environment) => {
     { account: { disk_storage: 3 * MIB, disk_max_stream_bytes: 2 * MIB } },
   ])('accepts as many bytes as a replicated bucket reports free with %j', async (limits) => {
     await using hosted = await hostedNats(limits, 3, environment);
+    await createExistingBucket(hosted.request, 'b');
     await using world = await open(hosted);
     const bucket = await world.store.bucket('b');
     const { freeBytes = 0 } = await bucket.usage();
