@@ -39,5 +39,6 @@ async function checkKinds(options: CheckOptions): Promise<void> {
     view.stop();
   }
   if (options.storesFacts) return;
-  for (const one of definitions) await checkSubscriptions(jetStreamOf(world.store), { cluster, bucket }, one);
+  for (const one of definitions)
+    await checkSubscriptions(jetStreamOf(world.store), { cluster, bucket, view }, one);
 }

@@ -7,7 +7,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime } from '../../runtime/index.ts';
 import { asDurable, type MachineDefinition } from '../definition/definition.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
-import { passOnEvent } from '../releases/kind-releases.ts';
+import { passOnEvent, releasesIn } from '../releases/kind-releases.ts';
 import { STREAMS } from '../xstate/handlers.ts';
 import { handoverTo, type SubscribingKind } from './handover.ts';
 import { Reader } from './reader.ts';
@@ -23,13 +23,15 @@ const MAX_RETRY_MS = 5_000;
  */
 export async function checkSubscriptions(
   consumers: Consumers,
-  { cluster, bucket }: Pick<SubscribingKind, 'cluster' | 'bucket'>,
+  { cluster, bucket, view }: Pick<SubscribingKind, 'cluster' | 'bucket'> & Pick<Runtime, 'view'>,
   { kind, subscribes = [] }: MachineDefinition,
 ): Promise<void> {
+  // A limited credential cannot read the positions of a kind that is not registered yet.
+  const hasRun = releasesIn(view, { kind }).checked !== undefined;
   for (const subscription of subscribes) {
     const options = consumerOf(cluster, kind, subscription);
     try {
-      await handoverTo({ cluster, bucket, consumers, kind, subscribes }, subscription);
+      if (hasRun) await handoverTo({ cluster, bucket, consumers, kind, subscribes }, subscription);
       await consumers.position(await consumers.open(options));
       await consumers.read(options.stream, options.subject, Number.MAX_SAFE_INTEGER);
     } catch (cause) {
