@@ -1,6 +1,6 @@
 // `expireAfter` deletes no actor whose work is unfinished, and deletes it once that work has ended.
 import { actorOf, askActor, defineHandlers, defineKind, serve, withRetry } from 'troupe/actors';
-import { createMachine, fromPromise, sendTo } from 'xstate';
+import { createMachine, fromPromise, raise, sendTo } from 'xstate';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const expireAfter = { idle: '10s' };
@@ -82,6 +82,31 @@ describe('a machine', () => {
       [true, 1],
       [false, 1],
     ]);
+  });
+
+  const onRing = { on: { ring: { actions: sendTo(() => actorOf(Inbox, 'i'), ADD) } } };
+  const later = [{ type: 'ring' }, { delay: 30_000 }] as const;
+
+  test.each([
+    ['itself', { ...onRing, entry: raise(...later) }],
+    [
+      'a child',
+      { invoke: { id: 'bell', src: createMachine(onRing as any) }, entry: sendTo('bell', ...later) },
+    ],
+  ])('stays for a delayed event to %s', async (_receiver, working) => {
+    await using it = await start(kindWith(working));
+    await it.actor.send({ type: 'go' });
+    expect([await it.after('35s'), await it.after('10s')]).toEqual([
+      [true, 1],
+      [false, 1],
+    ]);
+  });
+
+  test("does not stay for its own `after`, or for a child's", async () => {
+    const waiting = { after: { 30000: { actions: [] } } };
+    await using it = await start(kindWith({ ...waiting, invoke: { src: createMachine(waiting) } }));
+    await it.actor.send({ type: 'go' });
+    expect(await it.after('11s')).toEqual([false, 0]);
   });
 
   test('stays while it waits for another actor', async () => {
