@@ -52,12 +52,23 @@ function onRecord(change: FieldChange, owner: string): string[] {
 /** Those of `up`, and those of `down`. */
 function statementsFor(change: FieldChange, root: string, converters: typeof CONVERTERS): string[] {
   const at = ({ names }: Field) => root + accessorOf(names);
+  // An actor can lack the field or its parent, and `String(undefined)` would be stored without an error.
+  const optional = ({ names }: Field) =>
+    root +
+    accessorOf(names.slice(0, 1)) +
+    names
+      .slice(1)
+      .map((name) => `?.${name}`)
+      .join('');
   if ('from' in change) {
     const value = at(change.field);
     const converterTo = (type: string) => converters[type] ?? `TO_${type.toUpperCase()}`;
-    return [change.to, change.from].map((type) => `${value} = ${converterTo(type)}(${value});`);
+    return [change.to, change.from].map(
+      (type) => `if (${optional(change.field)} != null) ${value} = ${converterTo(type)}(${value});`,
+    );
   }
-  const move = (from: Field, to: Field) => `${at(to)} = ${at(from)}; delete ${at(from)};`;
+  const move = (from: Field, to: Field) =>
+    `if (${optional(from)} !== undefined) { ${at(to)} = ${at(from)}; delete ${at(from)}; }`;
   const [former, next] = [change.removed[0]!, change.added[0]!];
   return [move(former, next), move(next, former)];
 }

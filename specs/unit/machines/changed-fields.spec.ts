@@ -162,6 +162,21 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     expect(await apply()).toEqual({ total: 500 });
   });
 
+  test('the upgrade that the error shows converts no missing value', async () => {
+    const { apply, deploy } = await start({ code: 0, last: { code: 0 } });
+    await apply();
+    await apply((data) => Object.assign(data, { code: null, last: null }), 'bob');
+    const upgrades: unknown[] = [];
+    const next = { code: '', last: { code: '' } };
+    for (const _field of ['code', 'last.code'])
+      upgrades.push(upgradeIn(await deploy(next, [...upgrades]).catch((error) => error)));
+    await deploy(next, upgrades);
+    expect([await apply(), await apply(undefined, 'bob')]).toEqual([
+      { code: '0', last: { code: '0' } },
+      { code: null, last: null },
+    ]);
+  });
+
   test('without actors, a renaming is refused only while replicas run', async () => {
     const { add, deploy } = await start({ cents: 0 });
     await expect(add({ total: 0 })).rejects.toThrow('running replicas can still store it');
