@@ -13,6 +13,9 @@ import { rolloutProgress } from './progress.ts';
 import { findRollbackTarget, listRevisions } from './revisions.ts';
 import { rolledBack } from './undo.ts';
 
+/** The stored workload can have unknown fields, which its caller has not written. */
+const LENIENT = { fieldValidation: 'Warn' } as const;
+
 export type Workload = KubeObject<{ readonly template?: PodTemplate; readonly paused?: boolean }>;
 
 export class Rollout<T extends Workload> {
@@ -54,7 +57,7 @@ export class Rollout<T extends Workload> {
     return retryOnConflict(async () => {
       const workload = await this.#unpaused();
       const target = findRollbackTarget(workload, await listRevisions(this.#client, workload), revision);
-      return (await this.#client.replace(rolledBack(workload, target))) as T;
+      return (await this.#client.replace(rolledBack(workload, target), LENIENT)) as T;
     });
   }
 
@@ -68,7 +71,7 @@ export class Rollout<T extends Workload> {
   }
 
   #patchSpec(spec: object): Promise<T> {
-    return this.#workload.patch({ spec } as Patch<T>);
+    return this.#workload.patch({ spec } as Patch<T>, LENIENT);
   }
 
   async #unpaused(): Promise<T> {

@@ -200,6 +200,18 @@ test.each(['deployments', 'statefulsets', 'daemonsets'] as const)(
   },
 );
 
+test('a Deployment that was stored with an unknown field can be rolled back and restarted', async () => {
+  const deployments = cluster.resource('deployments');
+  const { rollout } = deployments.ref('web');
+  for (const image of ['web:1', 'web:2']) {
+    const { spec, ...rest } = workload(image);
+    await deployments.apply({ ...rest, spec: { ...spec, unknown: 1 } } as any, { fieldValidation: 'Ignore' });
+    await rollout.untilComplete();
+  }
+  expect((await rollout.undo()).spec).toMatchObject({ unknown: 1, template: { spec: podSpec('web:1') } });
+  expect((await rollout.restart()).metadata.generation).toBe(4);
+});
+
 test('a Deployment scales, pauses and resumes', async () => {
   await cluster.resource('deployments').create(workload('web') as V1Deployment);
   const web = cluster.resource('deployments').ref('web');
