@@ -13,7 +13,7 @@ const app = await serve({ ...store, kinds: [Counter] });
 const PAGE_METHODS = ['increment', 'decrement'];
 
 const actors = app.handler({
-  // Anyone may use the counter "clicks", but not read its past values. Check your user's session here.
+  // Anyone may use the counter "clicks". Check your user's session here.
   authorize(_request, { id, event }) {
     if (id !== 'clicks') return false;
     return !event || PAGE_METHODS.includes(event.type);
