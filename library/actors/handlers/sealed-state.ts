@@ -25,7 +25,9 @@ function fail(this: Fields): never {
 function guarded(prototype: object, changes: RegExp): object {
   const names = Object.getOwnPropertyNames(prototype).filter((name) => changes.test(name));
   const methods = Object.fromEntries(names.map((name) => [name, { value: fail }]));
-  return new Proxy(Object.create(prototype, methods), {
+  // Node.js 20 otherwise gives `[object Object]` for an array or a date that inherits from a proxy.
+  const tag = { [Symbol.toStringTag]: { value: prototype.constructor.name } };
+  return new Proxy(Object.create(prototype, { ...methods, ...tag }), {
     set: (_target, _name, _value, receiver) => fail.call(receiver),
     // A plain object must still pass for one.
     ...(prototype === Object.prototype && { getPrototypeOf: () => null }),

@@ -76,6 +76,22 @@ describe.each(['handlers', 'mutations'])('a late write to the state of %s', (sor
     expect(() => Object.assign(late[499], { isDone: true })).toThrow('read only');
   });
 
+  test('leaves values that a later call can store', async () => {
+    let kept: any;
+    const pay = ({ state }: any) => {
+      state.former = kept;
+      kept ??= state;
+    };
+    const queries = { read: ({ state }: any) => state };
+    const Shop: any = defineHandlers({ kind: 'Shop', state: initial, [sort]: { pay }, queries } as any);
+    await using app = await serve({ kinds: [Shop], time: 'virtual', logger });
+    await Shop.of(app, 'a').pay();
+    await Shop.of(app, 'a').pay();
+    const { former, ...own } = await Shop.of(app, 'a').read();
+    expect(former).toEqual(own);
+    expect(Object.prototype.toString.call(kept.paid)).toBe('[object Array]');
+  });
+
   test('throws and is reported in every run, and a late read still works', async () => {
     const states: any[] = [];
     const writes: (() => unknown)[] = [];
