@@ -78,9 +78,7 @@ function losableEffectsIn(node: AnyStateNode, effects: ReadonlySet<string>): str
       .map((action) => nameOf(action) ?? '')
       .flatMap((name) => (effects.has(name) ? losableEffect(name, where) : []));
   const transitions = [...node.transitions.values(), node.always ?? []].flat();
-  const { parent, always: [always] = [] } = node;
-  // The final state of a region can stay active.
-  const ends = node.type === 'final' && (!parent?.parent || parent.config.onDone !== undefined);
+  const [always] = node.always ?? [];
   const isInside = (target: AnyStateNode | undefined): boolean =>
     !!target && (target === node || isInside(target.parent));
   const passes = always !== undefined && !always.guard && always.target?.some((target) => !isInside(target));
@@ -90,7 +88,7 @@ function losableEffectsIn(node: AnyStateNode, effects: ReadonlySet<string>): str
       'on a transition',
     ),
     ...among(node.exit, 'on exit'),
-    ...(ends ? among(node.entry, 'on entry to a final state') : []),
+    ...(node.type === 'final' ? among(node.entry, 'on entry to a final state') : []),
     ...(passes ? among(node.entry, 'on entry to a state that `always` leaves at once') : []),
   ];
 }

@@ -177,6 +177,7 @@ test.each<[object, RegExp]>([
   [{ on: { go: { actions: 'light' } } }, /the effect light is requested on a transition/],
   [{ after: { 5: { actions: 'light' } } }, /the effect light is requested on a transition/],
   [{ type: 'final', entry: 'light' }, /the effect light is requested on entry to a final state/],
+  [{ initial: 'a', states: { a: { type: 'final', entry: 'light' } } }, /on entry to a final state/],
   [{ initial: 'a', states: { a: { entry: 'light', always: 'b' }, b: {} } }, /that `always` leaves at once/],
   [{ after: { later: 'off' } }, /the delay later is missing/],
   [{ entry: { type: 'light', params: ({ event }: any) => event.watts } }, /assign the values to the context/],
