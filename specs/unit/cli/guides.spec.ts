@@ -48,6 +48,7 @@ test.each(['pods', 'workloads', 'services', 'pod-network', 'scheduling', 'volume
       world,
       cluster: 'dev',
       node: 'n2',
+      images: { busybox: { run: { exec: () => ({ exitCode: 0 }) } } },
       shards: rig.host.kernel.limits.shards,
     });
     try {

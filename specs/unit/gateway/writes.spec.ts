@@ -137,7 +137,9 @@ test('a dry run allocates no node port, and rejects one that is in use', async (
 });
 
 test('warnings reach the library and HTTPS clients', async () => {
-  await gateway.cluster.apply('{apiVersion: v1, kind: ConfigMap, metadata: {name: a, name: b}, dta: 1}');
+  await gateway.cluster.apply('{apiVersion: v1, kind: ConfigMap, metadata: {name: a, name: b}, dta: 1}', {
+    fieldValidation: 'Warn',
+  });
   expect(warnings).toEqual([
     'manifest:1: duplicate key "name"; the last value is used',
     'unknown field "dta"',
