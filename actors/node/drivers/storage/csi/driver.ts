@@ -16,11 +16,10 @@ import { TroupeError } from '../../../../../schemas/errors.ts';
 import { TOKENS_ATTRIBUTE } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { GRPC, type GrpcFailure, sanitizeRuntimeMessage } from '../../runtime/cri/cri-errors.ts';
+import type { Wire } from '../../runtime/cri/cri-shapes.ts';
 import { KUBELET_ROOT, rebasePath } from '../../volumes/real-kubelet-paths.ts';
 
-/** A decoded message; the loader fills in defaults. */
-// biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
-export type Wire = Record<string, any>;
+export type { Wire };
 
 const CALL_TIMEOUT_MS = 120_000;
 /** Timeout for identifying a driver. It is short, because it blocks the discovery of other drivers. */
