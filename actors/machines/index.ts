@@ -135,9 +135,10 @@ export {
   typeOfValue,
   valueIn,
 } from './upgrades/declared-fields.ts';
-export { keepingValues } from './upgrades/kept-values.ts';
+export { changesNothing, keepingValues } from './upgrades/kept-values.ts';
 export { outlineOf } from './upgrades/outline.ts';
 export { unmatchedInvokes } from './upgrades/possible-states.ts';
+export { checkPlaceholders, PLACEHOLDER } from './upgrades/printed-upgrades.ts';
 export { renameInvokes, renameTimers } from './upgrades/rename-invokes.ts';
 export { formerStates, renameStates } from './upgrades/rename-states.ts';
 export { reachableStates } from './visits/reachable.ts';

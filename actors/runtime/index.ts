@@ -204,8 +204,10 @@ export {
   type StreamPosition,
 } from './store/stream-positions.ts';
 export {
+  downgradeRecord,
   inNewestVersion,
   newestVersion,
+  oldestVersion,
   type RecordCodec,
   type RecordPacking,
   type RecordUpgrade,

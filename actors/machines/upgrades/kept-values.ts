@@ -9,18 +9,22 @@ import { orElse } from '../../../schemas/errors.ts';
 import { isPlainObject, sameJson, stableText } from '../../../schemas/json.ts';
 import type { ActorRecord, KeptValue, RecordUpgrade } from '../../runtime/index.ts';
 import { outboxOf, withFields, withOutbox } from '../record/stored-machine.ts';
+import { checkPlaceholders, isIdentity } from './printed-upgrades.ts';
 
 type Fields = Record<string, unknown>;
 
 /** The first part of a path into the context of a child machine. The child's ref is the second. */
 const CHILDREN = '$troupe.children';
 
-/** Wraps the entry of a user's `upgrades` that has this index. */
+const wrapped = new WeakMap<RecordUpgrade, RecordUpgrade>();
+
+/** Wraps the entry of a user's `upgrades` that has this index. Errors: `INVALID`. */
 export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgrade {
   const { up, down } = upgrade;
+  checkPlaceholders(upgrade, `upgrades[${index}]`);
   // COMPAT(0.4.0): its upgrades can lack `down`.
   if (typeof down !== 'function') return upgrade;
-  return {
+  const wrapper: RecordUpgrade = {
     up(older) {
       const kept = outboxOf(older)?.kept?.[index];
       if (!kept) return up(older);
@@ -36,6 +40,13 @@ export function keepingValues(upgrade: RecordUpgrade, index: number): RecordUpgr
       return withKept(older, index, lostValues(context, derived, []));
     },
   };
+  wrapped.set(wrapper, upgrade);
+  return wrapper;
+}
+
+/** True if the user's entry behind this result of {@link keepingValues} leaves every record as it is. */
+export function changesNothing(upgrade: RecordUpgrade): boolean {
+  return isIdentity(wrapped.get(upgrade) ?? upgrade);
 }
 
 function contextsOf({ actor: { context, machine } }: ActorRecord): Fields {

@@ -28,10 +28,13 @@ import {
   withMoves,
 } from '../../machines/index.ts';
 import {
+  type ActorRecord,
+  downgradeRecord,
   hasHost,
   IndexReader,
   inputPagesOf,
   newestVersion,
+  oldestVersion,
   ShapeSamples,
   upgradeRecord,
   versionOf,
@@ -108,7 +111,7 @@ async function passesSamples(
   return !!samples && [...samples.values()].every(({ shape }) => canUpgradeAll(shape, definition, releases));
 }
 
-/** Upgrades each record without storing the result. */
+/** Upgrades each record, and converts it back, without storing the result. */
 async function storedProblems(
   definition: ActorDefinition & DurableDefinition,
   { world, view, bucket }: CheckHost,
@@ -134,7 +137,10 @@ async function storedProblems(
       const whole = inputPagesOf(record).length > 0 ? await withInputs(bucket, key, record) : record;
       try {
         const moved = withMoves(upgradeRecord(whole, definition, key), releases, definition);
-        upgradeStep(moved, definition, world.clock.now(), { started: own.releases ?? [] });
+        const step = upgradeStep(moved, definition, world.clock.now(), { started: own.releases ?? [] });
+        const { object, context } = definition.layout.split(step, moved.object);
+        const actor = { ...moved.actor, value: step.value, machine: step.machine, context };
+        tryDown({ object, actor }, definition, versionOf(record));
       } catch (error) {
         const state = isRollback && error instanceof UpgradeNeeded ? error.state : undefined;
         const fix = state === undefined ? '' : `; to roll back, run \`${command} --move ${state}=STATE\``;
@@ -143,6 +149,18 @@ async function storedProblems(
     }
   }
   return problems.lines;
+}
+
+/** A replica stores through `down` until it knows that no earlier release runs. */
+function tryDown(upgraded: ActorRecord, definition: DurableDefinition, storedVersion: number): void {
+  const version = Math.max(storedVersion, oldestVersion(definition));
+  if (version === newestVersion(definition)) return;
+  try {
+    // The functions may modify their argument.
+    downgradeRecord(JSON.parse(JSON.stringify(upgraded)), definition, version);
+  } catch (error) {
+    throw new Error(`\`down\` of an entry in \`upgrades\` throws: ${messageOf(error)}`, { cause: error });
+  }
 }
 
 /** While the last release runs, an actor can still enter a state that this one cannot continue. */

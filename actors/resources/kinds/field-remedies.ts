@@ -1,76 +1,117 @@
 // Describes a changed field, with the entry of `upgrades` that converts it. Pure.
+//
+// An entry never guesses. It is complete only if one field has moved, or if a number has become its text or the
+// reverse. Any other has a placeholder for each value. The same text is valid JavaScript and strict TypeScript.
 
-import type { DurableDefinition, Field } from '../../machines/index.ts';
+import { type DurableDefinition, type Field, PLACEHOLDER } from '../../machines/index.ts';
 
-export type FieldChange = (
-  | { readonly removed: readonly Field[]; readonly added: readonly Field[] }
-  | { readonly field: Field; readonly from: string; readonly to: string }
-) & {
+export interface Replacement {
+  readonly removed: readonly Field[];
+  readonly added: readonly Field[];
+  /** The only way in which the value can have moved. Each is the removed or added field, or is inside it. */
+  readonly move?: { readonly from: Field; readonly to: Field };
+  /** The fields may be the initial entries of a map. */
+  readonly mayBeEntries?: boolean;
+}
+
+export interface NewType {
+  readonly field: Field;
+  readonly from: string;
+  readonly to: string;
+  /** A stored string is not the text of a number. */
+  readonly hasOtherText?: boolean;
   /** Only the stored values suggest it. */
   readonly isInferred?: true;
-};
-
-const MAX_LISTED = 5;
-const CONVERTERS: Readonly<Record<string, string>> = {
-  number: 'Number',
-  string: 'String',
-  bigint: 'BigInt',
-  Date: 'new Date',
-  Set: 'new Set',
-  array: 'Array.from',
-};
-
-export function problemText(change: FieldChange, { handlers }: Pick<DurableDefinition, 'handlers'>): string {
-  const isRetyped = 'from' in change;
-  const field = isRetyped ? change.field : change.added[0]!;
-  const problem = isRetyped
-    ? `the field ${listed([field])} has changed its type from ${change.from} to ${change.to}`
-    : `it has ${listed(change.added)} in place of ${listed(change.removed)}`;
-  const [up, down] = (handlers ? onState : onRecord)(change, field.owner);
-  const entry = handlers ? `upgradeState({ up: ${up}, down: ${down} })` : `{ up: ${up}, down: ${down} }`;
-  const remedy = `${problem}; append to \`upgrades\` an entry such as \`${entry}\``;
-  if (change.isInferred && (isRetyped || field.names.length > 1))
-    return `${remedy}, or \`{ up: (record) => record, down: (record) => record }\` if the field has not changed`;
-  return isRetyped ? remedy : `${remedy}, or use two releases if the fields are unrelated`;
 }
 
-function onState(change: FieldChange): string[] {
-  return statementsFor(change, 'state', CONVERTERS).map((body) => `(state) => { ${body} return state; }`);
-}
-
-/** A record has dates, sets and the like in their stored form, so their converters do not apply. */
-function onRecord(change: FieldChange, owner: string): string[] {
-  const isChild = `child.src === ${JSON.stringify(owner.split('/').at(-2))} && child.context`;
-  const inChildren = (body: string) =>
-    `for (const child of Object.values(record.actor.machine?.actors ?? {})) if (${isChild}) { ${body} }`;
-  const root = owner ? 'child.context' : 'record.actor.context';
-  return statementsFor(change, root, { number: 'Number', string: 'String' })
-    .map((body) => (owner ? inChildren(body) : body))
-    .map((body) => `(stored) => { const record = structuredClone(stored); ${body} return record; }`);
-}
+export type FieldChange = Replacement | NewType;
 
 /** Those of `up`, and those of `down`. */
-function statementsFor(change: FieldChange, root: string, converters: typeof CONVERTERS): string[] {
-  const at = ({ names }: Field) => root + accessorOf(names);
-  // An actor can lack the field or its parent, and `String(undefined)` would be stored without an error.
-  const optional = ({ names }: Field) =>
-    root +
-    accessorOf(names.slice(0, 1)) +
-    names
-      .slice(1)
-      .map((name) => `?.${name}`)
-      .join('');
+type Statements = readonly [string, string];
+
+const MAX_LISTED = 5;
+const KEEP = 'append to `upgrades` the entry `{ up: (record) => record, down: (record) => record }`';
+
+export function problemText(change: FieldChange, { handlers }: Pick<DurableDefinition, 'handlers'>): string {
+  const entry = entryFor(change, !!handlers);
+  const append =
+    `append to \`upgrades\` the entry \`${entry}\`` +
+    (entry.includes(PLACEHOLDER) ? `, and replace each ${PLACEHOLDER} by the value for that field` : '');
   if ('from' in change) {
-    const value = at(change.field);
-    const converterTo = (type: string) => converters[type] ?? `TO_${type.toUpperCase()}`;
-    return [change.to, change.from].map(
-      (type) => `if (${optional(change.field)} != null) ${value} = ${converterTo(type)}(${value});`,
-    );
+    const { field, from, to } = change;
+    return change.isInferred
+      ? `the field ${listed([field])} is stored as ${from}, and its initial value is ${to}; ` +
+          `if its type has not changed, ${KEEP}; otherwise ${append}`
+      : `the field ${listed([field])} has changed its type from ${from} to ${to}; ${append}`;
   }
-  const move = (from: Field, to: Field) =>
-    `if (${optional(from)} !== undefined) { ${at(to)} = ${at(from)}; delete ${at(from)}; }`;
-  const [former, next] = [change.removed[0]!, change.added[0]!];
-  return [move(former, next), move(next, former)];
+  const problem = `it has ${listed(change.added)} in place of ${listed(change.removed)}`;
+  return change.mayBeEntries
+    ? `${problem}; if no value has moved, as when the initial entries of a map change, ${KEEP}; otherwise ${append}`
+    : `${problem}; if the fields are unrelated, use two releases; otherwise ${append}`;
+}
+
+/** Whether the printed conversion to a number keeps this text. */
+export function isTextOfNumber(text: unknown): boolean {
+  return JSON.stringify(Number(text) || 0) === text;
+}
+
+function entryFor(change: FieldChange, isState: boolean): string {
+  const { owner } = 'from' in change ? change.field : change.added[0]!;
+  const root = isState ? 'state' : owner ? 'child.context' : 'record.actor.context';
+  const statements = 'from' in change ? conversions(change, root) : replacements(change, root);
+  const [up, down] = statements.map((body) =>
+    isState ? `(state) => { ${body} return state; }` : onRecord(body, owner),
+  );
+  const entry = `{ up: ${up}, down: ${down} }`;
+  return isState ? `upgradeState(${entry})` : entry;
+}
+
+/** `Object` makes TypeScript accept any field. */
+function onRecord(body: string, owner: string): string {
+  const children = 'Object.values(record.actor.machine?.actors ?? {}).map(Object)';
+  const isChild = `child.src === ${JSON.stringify(owner.split('/').at(-2))} && child.context`;
+  const all = owner ? `for (const child of ${children}) if (${isChild}) { ${body} }` : body;
+  return `(stored) => { const record = Object(structuredClone(stored)); ${all} return record; }`;
+}
+
+function conversions({ field, from, to, hasOtherText, isInferred }: NewType, root: string): Statements {
+  const value = pathTo(root, field.names);
+  const optional = optionalPathTo(root, field.names);
+  if (isInferred || hasOtherText || [from, to].sort().join() !== 'number,string') {
+    const open = `if (${optional} != null) ${value} = ${PLACEHOLDER};`;
+    return [open, open];
+  }
+  const toText = `if (typeof ${optional} === 'number') ${value} = String(${value});`;
+  const toNumber = `if (JSON.stringify(Number(${optional}) || 0) === ${optional}) ${value} = Number(${value});`;
+  return to === 'string' ? [toText, toNumber] : [toNumber, toText];
+}
+
+function replacements({ removed, added, move }: Replacement, root: string): Statements {
+  if (!move) return [placeholders(removed, added, root), placeholders(added, removed, root)];
+  return [moved(move.from, move.to, removed[0]!, root), moved(move.to, move.from, added[0]!, root)];
+}
+
+/** A nested field is not deleted, since it may be an entry of a map. */
+function placeholders(former: readonly Field[], next: readonly Field[], root: string): string {
+  const assigned = next.map(({ names }) => {
+    const guard = names.length > 1 ? `if (${optionalPathTo(root, names.slice(0, -1))}) ` : '';
+    return `${guard}${pathTo(root, names)} = ${PLACEHOLDER};`;
+  });
+  const deleted = former.flatMap(({ names }) => (names.length > 1 ? [] : `delete ${pathTo(root, names)};`));
+  return [...assigned, ...deleted].join(' ');
+}
+
+/** `dropped` is `from`, or an object around it, which is deleted once it is empty. */
+function moved(from: Field, to: Field, dropped: Field, root: string): string {
+  const parentsOf = ({ names }: Field) => names.slice(1).map((_, at) => pathTo(root, names.slice(0, at + 1)));
+  const emptied = parentsOf(from).slice(dropped.names.length - 1);
+  const statements = [
+    ...parentsOf(to).map((parent) => `${parent} ??= {};`),
+    `${pathTo(root, to.names)} = ${pathTo(root, from.names)};`,
+    `delete ${pathTo(root, from.names)};`,
+    ...emptied.reverse().map((parent) => `if (Object.keys(${parent}).length === 0) delete ${parent};`),
+  ];
+  return `if (${optionalPathTo(root, from.names)} !== undefined) { ${statements.join(' ')} }`;
 }
 
 function listed(fields: readonly Field[]): string {
@@ -78,8 +119,13 @@ function listed(fields: readonly Field[]): string {
   return paths.join(', ') + (fields.length > MAX_LISTED ? ', …' : '');
 }
 
-function accessorOf(names: readonly string[]): string {
-  return names
-    .map((name) => (/^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`))
-    .join('');
+function pathTo(root: string, names: readonly string[]): string {
+  const accessorOf = (name: string) =>
+    /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`;
+  return root + names.map(accessorOf).join('');
+}
+
+/** An actor can lack the parent of a field. The name of a nested field is an identifier. */
+function optionalPathTo(root: string, [first, ...nested]: readonly string[]): string {
+  return [pathTo(root, [first!]), ...nested].join('?.');
 }

@@ -1,6 +1,9 @@
 // COMPAT(0.11.0): that release does not publish the fields of a kind.
 // Infers the changes of fields from the stored actors. One actor that agrees with a declaration clears it, so the
 // first record usually ends the search.
+//
+// Its digest covers the names at the top, and nothing tells the types or the nested names. An unchanged program must
+// start, so those names are not compared, and a type only where such a program would hardly store it.
 
 import type { CheckedRelease } from '../../../schemas/custom/releases.ts';
 import {
@@ -10,7 +13,6 @@ import {
   type Holder,
   isMissing,
   OPEN,
-  parentIn,
   typeOfValue,
   valueIn,
 } from '../../machines/index.ts';
@@ -29,19 +31,22 @@ interface Finding {
   readonly key: string;
 }
 
+const NUMERIC = ['number', 'bigint', 'string'];
+
 export async function inferChanges(
   definition: DurableDefinition,
   last: CheckedRelease,
   actors: AsyncIterable<StoredActor>,
 ): Promise<Finding[]> {
   const { types, optional } = definition.fields();
-  // Only the names at the top are certain. For the rest, a new entry in `upgrades` is taken at its word.
+  // A new entry in `upgrades` is taken at its word.
   const mayGuess = last.version === newestVersion(definition);
   const declared = Object.keys(types)
     .map(fieldAt)
-    .filter(({ path, names }) => !optional.has(path) && (mayGuess || names.length === 1));
-  // The digest covers the names.
-  const unseen = new Set(last.digest === definition.release() ? [] : declared);
+    .filter(({ path }) => !optional.has(path));
+  const unseen = new Set(
+    last.digest === definition.release() ? [] : declared.filter(({ names }) => names.length === 1),
+  );
   const unconfirmed = new Set(declared.filter(({ path }) => mayGuess && types[path] !== OPEN));
   const retyped = new Map<Field, Finding>();
   /** For each field that the last release did not store, the undeclared ones that it always stored beside it. */
@@ -50,17 +55,18 @@ export async function inferChanges(
     for (const holder of holders) {
       const isOwn = (field: Field) => field.owner === holder.owner;
       for (const field of [...unconfirmed].filter(isOwn)) {
-        const from = typeOfValue(valueIn(holder.data, field));
+        const value = valueIn(holder.data, field);
+        const from = typeOfValue(value);
         const to = types[field.path]!;
-        if (from === to) unconfirmed.delete(field);
-        else if (from !== OPEN) retyped.set(field, { change: { field, from, to, isInferred: true }, key });
+        if (from === OPEN) continue;
+        if (from === to || mayMeanNone(to, value)) unconfirmed.delete(field);
+        else retyped.set(field, { change: { field, from, to, isInferred: true }, key });
       }
       for (const field of [...unseen].filter(isOwn)) {
-        if (!parentIn(holder.data, field)) continue;
         if (!isMissing(holder, field)) unseen.delete(field);
         // An idle actor lacks the fields that were added after its last message.
         else if (digest === last.digest) {
-          const removed = replaced.get(field)?.removed ?? undeclaredBeside(field, holder, definition);
+          const removed = replaced.get(field)?.removed ?? undeclaredIn(holder, definition);
           replaced.set(field, {
             removed: removed.filter((one) => valueIn(holder.data, one) !== undefined),
             key,
@@ -70,25 +76,28 @@ export async function inferChanges(
     }
     if (unseen.size + unconfirmed.size === 0) break;
   }
-  const renamed = [...unseen].flatMap((field): Finding[] => {
+  const renamed = new Map<string, { change: { removed: Field[]; added: Field[] }; key: string }>();
+  for (const field of unseen) {
     const { removed = [], key = '' } = replaced.get(field) ?? {};
-    return removed.length > 0 ? [{ change: { removed, added: [field], isInferred: true }, key }] : [];
-  });
-  return [...renamed, ...[...unconfirmed].flatMap((field) => retyped.get(field) ?? [])];
+    if (removed.length === 0) continue;
+    if (!renamed.has(field.owner)) renamed.set(field.owner, { change: { removed, added: [] }, key });
+    renamed.get(field.owner)!.change.added.push(field);
+  }
+  return [...renamed.values(), ...[...unconfirmed].flatMap((field) => retyped.get(field) ?? [])];
 }
 
-function undeclaredBeside(field: Field, holder: Holder, { fields, handlers }: DurableDefinition): Field[] {
+/** An initial `false`, `0` or `''` often stands for no value. A number in another form is a changed type. */
+function mayMeanNone(declared: string, stored: unknown): boolean {
+  const isNumeric =
+    NUMERIC.includes(typeOfValue(stored)) && (typeof stored !== 'string' || /^-?[\d.]+$/.test(stored));
+  return declared === 'boolean' || (NUMERIC.includes(declared) && !isNumeric);
+}
+
+function undeclaredIn({ data, owner, cleared }: Holder, { fields, handlers }: DurableDefinition): Field[] {
   const { types } = fields();
-  const prefix = field.path.slice(0, -field.names.at(-1)!.length);
-  // Handlers list the fields that were ever declared at the top. A nested object may be one case of a union.
-  const wasDeclared = (name: string, value: unknown) =>
-    field.names.length === 1
-      ? !handlers || holder.cleared.includes(name)
-      : [OPEN, typeOfValue(value)].includes(types[field.path]!);
-  return Object.entries(parentIn(holder.data, field)!)
-    .filter(
-      ([name, value]) =>
-        !/[./]/.test(name) && !Object.hasOwn(types, prefix + name) && wasDeclared(name, value),
-    )
-    .map(([name]) => fieldAt(prefix + name));
+  // Handlers list the fields that were ever declared.
+  return Object.keys(data)
+    .filter((name) => !/[./]/.test(name) && !Object.hasOwn(types, owner + name))
+    .filter((name) => !handlers || cleared.includes(name))
+    .map((name) => fieldAt(owner + name));
 }

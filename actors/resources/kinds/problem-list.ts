@@ -6,9 +6,9 @@ export const MAX_PROBLEMS = 5;
 export class ProblemList {
   private readonly found = new Map<string, { readonly key: string; count: number }>();
 
-  add(text: string, key: string): void {
+  add(text: string, key: string, count = 1): void {
     const problem = this.found.get(text) ?? { key, count: 0 };
-    problem.count += 1;
+    problem.count += count;
     if (this.found.size < MAX_PROBLEMS) this.found.set(text, problem);
   }
 

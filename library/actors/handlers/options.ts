@@ -102,7 +102,7 @@ export interface CommonOptions<
   Members extends string,
   Internal extends string = never,
 > extends KindOptions {
-  /** A new actor starts with this state. If a later release adds a top-level field, existing actors get it too. */
+  /** A new actor starts with this state. Existing actors get each field that a later release adds, at any depth. */
   readonly state: State;
   /**
    * These synchronous functions change the state, and must have no outside effects. Waiting calls share a commit, which

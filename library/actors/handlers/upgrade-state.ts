@@ -1,6 +1,6 @@
 // `upgradeState`: an entry of `upgrades` that converts the state of a kind from `defineHandlers`.
 
-import { fromJson, toJson } from '../../../actors/machines/index.ts';
+import { checkPlaceholders, fromJson, toJson } from '../../../actors/machines/index.ts';
 import type { RecordUpgrade } from '../../../actors/runtime/index.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkDefinition, fields, mandatory, ofType } from '../../../schemas/options.ts';
@@ -27,10 +27,12 @@ export const UPGRADE_STATE_OPTIONS = fields<StateUpgrade<object, object>>({
  *   down: ({ total, ...others }) => ({ ...others, cents: total }),
  * });
  */
-export function upgradeState<Former extends object, Next extends object>(
+// biome-ignore lint/suspicious/noExplicitAny: functions without types may use any field.
+export function upgradeState<Former extends object = any, Next extends object = Former>(
   options: StateUpgrade<Former, Next>,
 ): RecordUpgrade {
   checkDefinition(UPGRADE_STATE_OPTIONS, options, 'upgradeState');
+  checkPlaceholders(options, 'upgradeState');
   return { up: onState('up', options.up), down: onState('down', options.down) };
 }
 

@@ -42,6 +42,50 @@ const SORTS = {
   },
 };
 
+const REFUSED = 'a refusal';
+const HARMLESS = '{ up: (record) => record, down: (record) => record }';
+
+/** The initial and the stored fields, the new initial fields, and the result. */
+type Deploy = [before: object, stored: object, after: object, expected: object | typeof REFUSED];
+
+const pairsOf = <T>(all: T[]) =>
+  all.flatMap((one) => all.flatMap((other) => (one === other ? [] : [[one, other] as const])));
+
+/** Places for one value. An entry is complete between two that have a group in common. */
+const PLACES = [
+  { groups: ['top', 'cents'], with: (value: number) => ({ cents: value }) },
+  { groups: ['top'], with: (value: number) => ({ total: value }) },
+  { groups: ['cents'], with: (value: number) => ({ balance: { cents: value } }) },
+  { groups: ['cents'], with: (value: number) => ({ account: { euro: { cents: value } } }) },
+  { groups: [] as string[], with: (value: number) => ({ count: 0, sum: value }) },
+];
+
+const VALUES = [
+  { initial: 0, stored: 500, isNumber: true },
+  { initial: '', stored: '500', isNumber: true },
+  { initial: '', stored: 'vip' },
+  { initial: false, stored: true },
+  { initial: [], stored: ['vip'] },
+];
+
+const DEPLOYS: Deploy[] = [
+  ...pairsOf(PLACES).map(([from, to]): Deploy => {
+    const isCertain = from.groups.some((group) => to.groups.includes(group));
+    return [from.with(0), from.with(500), to.with(0), isCertain ? to.with(500) : REFUSED];
+  }),
+  ...pairsOf(VALUES)
+    .filter(([from, to]) => from.initial !== to.initial && to.stored !== 'vip')
+    .map(([from, to]): Deploy => {
+      const expected = from.isNumber && to.isNumber ? { value: to.stored } : REFUSED;
+      return [{ value: from.initial }, { value: from.stored }, { value: to.initial }, expected];
+    }),
+  [{ cents: null }, { cents: '500' }, { cents: 0 }, { cents: 500 }],
+  [{ zip: '' }, { zip: '007' }, { zip: 0 }, REFUSED],
+  [{ cents: '0' }, { cents: '500' }, { total: 0 }, REFUSED],
+  [{ debit: 0, credit: 0 }, { debit: 7, credit: 500 }, { totalCredit: 0, totalDebit: 0 }, REFUSED],
+  [{ sum: { cents: '0' } }, { sum: { cents: '500' } }, { sum: { cents: 0 } }, { sum: { cents: 500 } }],
+];
+
 describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
   async function start(initial: object) {
     const Wallet: any = define(initial, []);
@@ -76,40 +120,97 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     };
   }
 
-  /** The entry that the error shows. */
-  function upgradeIn({ code, message }: any): unknown {
+  /** The entries that the error shows. */
+  function entriesIn({ code, message }: any): string[] {
     expect(code).toBe('INVALID');
-    const [, source] = /an entry such as `(.*?)`/.exec(message)!;
-    return new Function('upgradeState', 'structuredClone', `return (${source})`)(
-      upgradeState,
-      (value: unknown) => JSON.parse(JSON.stringify(value)),
-    );
+    return [...message.matchAll(/the entry `(.*?)`/g)].map(([, source]) => source);
   }
 
-  describe.each(['this release', '0.11'])('over a store of %s', (writer) => {
-    test.each([
-      [{ cents: 0 }, { cents: 500 }, { total: 0 }, { total: 500 }],
-      [{ cents: '0' }, { cents: '500' }, { cents: 0 }, { cents: 500 }],
-      [{ sum: { cents: 0 } }, { sum: { cents: 500 } }, { sum: { total: 0 } }, { sum: { total: 500 } }],
-      [{ sum: { cents: '0' } }, { sum: { cents: '500' } }, { sum: { cents: 0 } }, { sum: { cents: 500 } }],
-    ])(
-      '%j is refused until it has the upgrade that the error shows',
-      async (before, stored, after, expected) => {
-        const { apply, deploy, forgetFields } = await start(before);
-        await apply((data) => Object.assign(data, stored));
-        if (writer === '0.11') await forgetFields();
-        const upgrade = upgradeIn(await deploy(after).catch((error) => error));
-        await deploy(after, [upgrade]);
-        expect(await apply()).toEqual(expected);
-      },
+  const pasted = (source: string): unknown =>
+    new Function('upgradeState', 'structuredClone', `return (${source})`)(upgradeState, (value: unknown) =>
+      JSON.parse(JSON.stringify(value)),
     );
+  const upgradeIn = (error: unknown) => pasted(entriesIn(error)[0]!);
 
+  test.each(DEPLOYS)(
+    'from %j with %j to %j, the printed entry gives %j',
+    async (before, stored, after, expected) => {
+      const { apply, deploy } = await start(before);
+      await apply((data) => Object.assign(data, stored));
+      const entries = entriesIn(await deploy(after).catch((error) => error));
+      expect(entries).toHaveLength(1);
+      const result = (async () => deploy(after, entries.map(pasted)).then(() => apply()))();
+      if (expected === REFUSED) await expect(result).rejects.toThrow('still has the placeholder TODO_VALUE');
+      else expect(await result).toEqual(expected);
+    },
+  );
+
+  test('the printed entry has to suit every actor', async () => {
+    const { apply, deploy } = await start({ zip: '' });
+    for (const [id, zip] of Object.entries({ ada: '1', bob: 'SW1', eve: '2' }))
+      await apply((data) => Object.assign(data, { zip }), id);
+    const entries = entriesIn(await deploy({ zip: 0 }).catch((error) => error));
+    expect(entries).toEqual([expect.stringContaining('TODO_VALUE')]);
+  });
+
+  test('a release starts once its placeholders are replaced', async () => {
+    const { apply, deploy } = await start({ cents: 0 });
+    await apply((data) => Object.assign(data, { cents: 500 }));
+    const [entry] = entriesIn(await deploy({ count: 0, total: 0 }).catch((error) => error));
+    const filled = entry!
+      .replace('count = TODO_VALUE', 'count = 0')
+      .replace(/([\w.]+)\.total = TODO_VALUE/, '$1.total = $1.cents');
+    await expect(async () => deploy({ count: 0, total: 0 }, [pasted(filled)])).rejects.toThrow(
+      'down still has',
+    );
+    const whole = filled.replace(/([\w.]+)\.cents = TODO_VALUE/, '$1.cents = $1.total');
+    await deploy({ count: 0, total: 0 }, [pasted(whole)]);
+    expect(await apply()).toEqual({ count: 0, total: 500 });
+  });
+
+  test('a release whose `down` throws is refused', async () => {
+    const { apply, deploy } = await start({ cents: 0 });
+    await apply();
+    const upgrade = pasted('{ up: (record) => record, down: (record) => convert(record) }');
+    await expect(deploy({ cents: 0 }, [upgrade])).rejects.toThrow(/`down` .* convert is not defined/);
+  });
+
+  test.each([
+    [{ users: { root: 1 } }, { users: { admin: 1, ada: 2, root: 1 } }],
+    [
+      { users: {}, count: 0 },
+      { users: { admin: 1, ada: 2 }, count: 0 },
+    ],
+  ])('other initial entries, as in %j, get the harmless entry first', async (after, expected) => {
+    const { apply, deploy } = await start({ users: { admin: 1 } });
+    await apply((data) => Object.assign(data.users, { ada: 2 }));
+    const entries = entriesIn(await deploy(after).catch((error) => error));
+    expect(entries).toEqual([HARMLESS, expect.stringContaining('TODO_VALUE')]);
+    await deploy(after, [pasted(HARMLESS)]);
+    expect(await apply()).toEqual(expected);
+  });
+
+  test.each([
+    [{ cents: '0' }, { cents: 0 }, [HARMLESS]],
+    [{ tags: '' }, { tags: [] }, [HARMLESS]],
+    [{ cents: 0 }, { count: 0, total: 0 }, []],
+  ])(
+    'over a store of 0.11, %j to %j gets no conversion that is ready to paste',
+    async (before, after, ready) => {
+      const { apply, deploy, forgetFields } = await start(before);
+      await apply().then(forgetFields);
+      const entries = entriesIn(await deploy(after).catch((error) => error));
+      expect(entries).toEqual([...ready, expect.stringContaining('TODO_VALUE')]);
+    },
+  );
+
+  describe.each(['this release', '0.11'])('over a store of %s', (writer) => {
     test('an unchanged program starts, although an actor has other fields and types', async () => {
-      const initial = { cents: 0, owner: null, stock: { tea: 1 }, step: { name: 'new', since: 0 } };
+      const initial = { cents: 0, coupon: false, paid: 0, owner: null, users: { guest: 0 } };
       const { apply, deploy, forgetFields } = await start(initial);
-      const odd = { cents: 'many', owner: 7, stock: { coffee: 2 }, step: { name: 'paid', at: 3 }, extra: 1 };
+      const odd = { cents: 'many', coupon: 'TEA', paid: { at: 3 }, owner: 7, users: { ada: 500 }, extra: 1 };
       await apply((data) => Object.assign(data, odd));
-      if (writer === '0.11') await apply(undefined, 'bob').then(forgetFields);
+      if (writer === '0.11') await forgetFields();
       await deploy(initial);
       await deploy(initial);
       expect(await apply()).toEqual(odd);
@@ -150,16 +251,6 @@ describe.each(Object.entries(SORTS))('%s', (_, { define }) => {
     await expect(deploy({ sum: { cents: 0 }, tags: new Set() }, upgrades)).rejects.toThrow(
       /sum" in place of "(child\/)?cents".*\n.*tags" has changed its type from array to Set/,
     );
-  });
-
-  test('a field that is renamed and has another type needs both conversions', async () => {
-    const { apply, deploy } = await start({ cents: '500' });
-    await apply();
-    const upgrades: unknown[] = [];
-    for (const _problem of ['name', 'type'])
-      upgrades.push(upgradeIn(await deploy({ total: 0 }, [...upgrades]).catch((error) => error)));
-    await deploy({ total: 0 }, upgrades);
-    expect(await apply()).toEqual({ total: 500 });
   });
 
   test('the upgrade that the error shows converts no missing value', async () => {
