@@ -2,7 +2,13 @@
 import { hasCode } from '../schemas/errors.ts';
 import type { JetStreamObject, NatsConsumer, NatsStream } from '../schemas/jetstream/kinds.ts';
 import { ownerIn } from '../schemas/jetstream/ownership.ts';
-import { consumerOf, type Moment, type Positions, positionKey } from '../schemas/jetstream/positions.ts';
+import {
+  consumerOf,
+  firstPosition,
+  type Moment,
+  type Positions,
+  positionKey,
+} from '../schemas/jetstream/positions.ts';
 import { keyOf } from './identity.ts';
 import type { Account, JetStream, ManageRequest } from './jetstream.ts';
 import { type MessageInfo, storedMessageOf } from './nats/stored-message.ts';
@@ -19,6 +25,7 @@ export interface ConsumerProgress {
   readonly delivered?: { readonly stream_seq?: number };
   readonly ack_floor?: { readonly stream_seq?: number };
   readonly num_ack_pending?: number;
+  readonly created?: string;
 }
 
 interface ConsumerPage {
@@ -43,7 +50,7 @@ export interface Gap {
   readonly canRewind: boolean;
   /** The number of those that the stream has removed. */
   readonly lost: number;
-  /** True if `lost` may include messages that the consumer would not have received. */
+  /** True if `lost` may include messages that the consumer does not need. */
   readonly isUpperBound: boolean;
 }
 
@@ -105,15 +112,15 @@ export async function gapSince(
     name: object.metadata.name,
   });
   if (live && !object.spec!.adopt && ownerIn(live.config.description)?.key !== key) return undefined;
-  const isFromStart = (object.spec!.deliver_policy ?? 'all') === 'all';
   const recorded = positions?.[positionKey(object)];
-  const known = positions && recorded === undefined && isFromStart ? 0 : recorded;
   // The time also limits a known position, because a stream that was restored or created again reuses sequences.
+  // Without a position, any message can have been waiting, so the consumer goes back to where it began.
   const position =
-    typeof known === 'number'
-      ? await endAt(jetStream, place, Math.min(known, last), at + CLOCK_SKEW_MS)
-      : await endAt(jetStream, place, last, at - CLOCK_SKEW_MS);
-  const gap = await gapAfter(jetStream, place, consumer, position);
+    typeof recorded === 'number'
+      ? await endAt(jetStream, place, Math.min(recorded, last), at + CLOCK_SKEW_MS)
+      : (firstPosition(object) ?? (await endAt(jetStream, place, last, beganAt(object, live, at))));
+  const found = await gapAfter(jetStream, place, consumer, position);
+  const gap = found && typeof recorded !== 'number' ? { ...found, isUpperBound: true } : found;
   if (!gap?.canRewind || gap.lost > 0) return gap;
   // A consumer with a filter also moves past the messages of others.
   for (const filter of filtersOf(consumer)) {
@@ -121,6 +128,12 @@ export async function gapSince(
     if (next && next.sequence <= consumer.delivered!.stream_seq!) return gap;
   }
   return undefined;
+}
+
+/** A time before the first message of a consumer that has no {@link firstPosition}, and before `atMs`. */
+function beganAt({ metadata, spec }: NatsConsumer, live: ConsumerProgress | undefined, atMs: number): number {
+  const times = [spec!.opt_start_time, metadata.creationTimestamp, live?.created];
+  return Math.min(atMs, ...times.flatMap((time) => (time ? Date.parse(time) : []))) - CLOCK_SKEW_MS;
 }
 
 /**

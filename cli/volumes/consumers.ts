@@ -119,11 +119,8 @@ export function describeAhead(
   const lines = [];
   if (gap.canRewind) lines.push(`${ahead}, and gets ${messages} again`);
   if (gap.lost > 0) lines.push(`Warning: ${ahead}, but ${stream} ${describeLoss(gap)}`);
-  if (!moment.positions || moment.positions[positionKey(object)] === null)
-    lines.push(
-      `Warning: only the time of that data is known, so consumer ${pathOf(object)} skips the messages that were ` +
-        'waiting then, and those that the stream has removed',
-    );
+  if (typeof moment.positions?.[positionKey(object)] !== 'number')
+    lines.push(`that data records no position of consumer ${pathOf(object)}, so it counts from its start`);
   return lines;
 }
 

@@ -2,7 +2,13 @@
 // moment, as they do in `troupe volume restore`. Pure.
 import { encodeRecord } from '../../actors/runtime/index.ts';
 import type { NatsConsumer } from '../../schemas/jetstream/kinds.ts';
-import { LAST_MOMENT, parseMoment, positionKey, REWIND_TO } from '../../schemas/jetstream/positions.ts';
+import {
+  firstPosition,
+  LAST_MOMENT,
+  parseMoment,
+  positionKey,
+  REWIND_TO,
+} from '../../schemas/jetstream/positions.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import type { Backup } from './backup-file.ts';
@@ -14,7 +20,7 @@ import type { Snapshot } from './snapshot.ts';
 export interface AffectedConsumer {
   readonly consumer: NatsConsumer;
   readonly claim: VolumeClaim;
-  /** Undefined if the volume does not record it. */
+  /** Undefined if neither the volume nor the consumer's spec has one. */
   readonly position: number | undefined;
 }
 
@@ -33,7 +39,11 @@ export function affectedConsumers(
       const { positions } = parseMoment(volume?.metadata.annotations?.[LAST_MOMENT]) ?? {};
       return consumers
         .filter(({ metadata }) => metadata.namespace === claim.metadata.namespace)
-        .map((consumer) => ({ consumer, claim, position: positions?.[positionKey(consumer)] ?? undefined }));
+        .map((consumer) => ({
+          consumer,
+          claim,
+          position: positions?.[positionKey(consumer)] ?? firstPosition(consumer),
+        }));
     });
 }
 

@@ -27,6 +27,13 @@ export function positionKey(object: NatsConsumer): string {
   return `${stream}/${consumer}`;
 }
 
+/** The position at which the consumer began. Undefined if that depends on a time. */
+export function firstPosition({ spec }: NatsConsumer): number | undefined {
+  const { deliver_policy = 'all', opt_start_seq = 1 } = spec!;
+  if (deliver_policy === 'all') return 0;
+  return deliver_policy === 'by_start_sequence' ? Math.max(0, opt_start_seq - 1) : undefined;
+}
+
 /** Undefined for any other value. */
 export function asPositions(value: unknown): Positions | undefined {
   const isPosition = (one: unknown) => one === null || (Number.isSafeInteger(one) && Number(one) >= 0);

@@ -1,12 +1,14 @@
 // The consumers of a real nats-server go back with a volume, or the restore says what their stream has lost.
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { supports } from '../../messaging/nats/features.ts';
+import { REWIND_TO } from '../../schemas/jetstream/positions.ts';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
-import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass } from '../support/storage-world.ts';
 
 jest.setTimeout(300_000);
+const root = mkdtempSync('/tmp/troupe-consumers-');
 let cluster: RealCluster;
 let apps: AccountClient;
 
@@ -28,10 +30,42 @@ async function take(name: string, count: number): Promise<string> {
   return texts;
 }
 
-beforeAll(async () => {
-  cluster = await startRealCluster({ runtime: 'simulated' });
+async function connect(): Promise<void> {
   const { server } = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
   apps = await accountClient(join(cluster.directory, 'nats'), [server]);
+}
+
+async function must(line: string): Promise<string> {
+  const { code, stdout, stderr } = await troupe([...line.split(' '), '--directory', cluster.directory]);
+  expect(code === 0 ? '' : `${line}: ${stdout}${stderr}`).toBe('');
+  return stdout + stderr;
+}
+
+const getJson = async (what: string) =>
+  JSON.parse((await cluster.troupe(...`get ${what} -o json`.split(' '))).stdout);
+
+/** Resolves to the command's output when the restarted cluster has set the consumers back. */
+async function restoreWhole(file: string): Promise<string> {
+  await apps[Symbol.asyncDispose]();
+  await must('stop');
+  const output = await must(`restore ${file} --yes`);
+  expect(await cluster.up()).toMatchObject({ code: 0 });
+  await connect();
+  const isDone = async () => !JSON.stringify(await getJson('natsconsumers')).includes(`"${REWIND_TO}"`);
+  await until('the consumers have gone back', async () => (await isDone()) || undefined, 90_000);
+  return output;
+}
+
+const volumeOtherThan = (former?: string) =>
+  until('the claim is bound', async () => {
+    const { spec, status } = await getJson('pvc data');
+    return status.phase === 'Bound' && spec.volumeName !== former ? (spec.volumeName as string) : undefined;
+  });
+let firstVolume: string;
+
+beforeAll(async () => {
+  cluster = await startRealCluster({ runtime: 'simulated' });
+  await connect();
   const create = (kind: string, name: string, spec: object) =>
     cluster.client.create({ apiVersion: 'jetstream.troupe.dev/v1', kind, metadata: { name }, spec });
   for (const [name, spec] of Object.entries(STREAMS)) {
@@ -52,10 +86,11 @@ beforeAll(async () => {
     provisioner: driver,
   });
   await cluster.client.create(claim('data', '1Mi', { storageClassName: 'now' }));
-  await untilStatus('persistentvolumeclaims', 'data', ({ phase }) => phase === 'Bound');
+  firstVolume = await volumeOtherThan();
 });
 
 afterAll(async () => {
+  rmSync(root, { recursive: true });
   await apps?.[Symbol.asyncDispose]();
   expect(await cluster?.remove()).toEqual([]);
 });
@@ -103,4 +138,36 @@ test('a rollback delivers the later messages again, and counts those that are go
   expect(deliver_policy).toBe(isReset ? 'all' : 'by_start_sequence');
   expect(await take('purged', 2)).toBe('df');
   expect((await cluster.troupe('get', 'events')).stdout).not.toContain('DataLost');
+});
+
+test('a whole restore sets the consumers back with an earlier volume, and so does its undo', async () => {
+  const secondVolume = await volumeOtherThan(firstVolume);
+  const file = join(root, 'second.backup');
+  await must(`backup ${file}`);
+  await apps.publish('plain', 'gh');
+  expect(await take('plain', 2)).toBe('gh');
+  await must(`volume restore data --volume ${firstVolume} --yes`);
+  await volumeOtherThan(secondVolume);
+  await apps.publish('plain', 'ij');
+  expect(await take('plain', 4)).toBe('ghij');
+  await apps.publish('queue', 'xyz');
+  await take('queue', 3);
+
+  const output = await restoreWhole(file);
+  expect(output).toMatch(
+    /default\/plain goes back with the earlier volume of claim default\/data to sequence 8/,
+  );
+  expect(await take('plain', 2)).toBe('ij');
+  const hasLoss = async () =>
+    (await cluster.troupe('get', 'events')).stdout.includes(
+      'stream "queue" has lost 3 messages after sequence 6',
+    );
+  await until('an Event counts the lost messages', async () => (await hasLoss()) || undefined);
+
+  // The backup has brought back the first volume's moment from the first rollback, which only repeats more.
+  await restoreWhole(/troupe restore (\S+)/.exec(output)![1]!);
+  expect(await take('plain', 4)).toBe('ghij');
+  expect((await getJson('natsconsumers plain')).status.conditions).toMatchObject([
+    { type: 'Ready', status: 'True' },
+  ]);
 });

@@ -6,7 +6,7 @@ import { affectedConsumers, withRewinds } from '../../../daemon/store/restored-c
 import { volumeChanges } from '../../../daemon/store/restored-volumes.ts';
 import { savedObjects } from '../../../daemon/store/saved-objects.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
-import { REWIND_TO } from '../../../schemas/jetstream/positions.ts';
+import { LAST_MOMENT, REWIND_TO } from '../../../schemas/jetstream/positions.ts';
 import { originOf } from '../../../schemas/volume/snapshot-tags.ts';
 import { Shop } from '../../support/shop-namespace.ts';
 import { CLAIM } from '../../support/snapshot-world.ts';
@@ -113,6 +113,19 @@ test('a rollback names the consumers that are ahead and asks, and so does the wa
   expect(await shop.work()).toEqual([17, 18]);
 });
 
+test('a whole restore starts a consumer again if the earlier volume has no positions', async () => {
+  const shop = await new Orders().start();
+  const { volumeName } = (await shop.get('pvc', CLAIM)).spec;
+  const backup = shop.backup;
+  await shop.command(`${ROLL_BACK} --yes`);
+  await shop.patch('persistentvolumes', volumeName, { metadata: { annotations: { [LAST_MOMENT]: null } } });
+  await shop.advanceSeconds(15);
+  await shop.backUp();
+  expect(affectedConsumers(shop.backup, backup, volumeChanges(shop.backup, backup))).toMatchObject([
+    { position: 0 },
+  ]);
+});
+
 test('--keep-consumers names them, and leaves them where they are', async () => {
   const shop = await new Orders().start();
   const { code, text } = await shop.command(`${ROLL_BACK} --keep-consumers --yes`);
@@ -129,17 +142,29 @@ test('a deleted namespace comes back with its labels, and the consumers that hav
   expect((await shop.read('namespaces', 'shop')).metadata.labels).toMatchObject(ENFORCE);
 });
 
-test('a snapshot of an earlier release has only its time, and creates no namespace', async () => {
+test('a snapshot of an earlier release has no positions, so a consumer starts again, and creates no namespace', async () => {
   takeSnapshotsOfEarlierRelease();
   const shop = await new Orders().start();
-  expect((await shop.command(`${ROLL_BACK} --yes`)).text).toContain('only the time of that data is known');
-  expect(await shop.work()).toEqual(from(9));
+  expect((await shop.command(`${ROLL_BACK} --yes`)).text).toContain(
+    'records no position of consumer shop/booker',
+  );
+  expect(await shop.work()).toEqual(from(1));
   await shop.deleteShop();
   expect(await shop.command(`${ROLL_BACK} --yes`)).toEqual({
     code: 1,
     text: expect.stringContaining('create it first, with its labels for Pod Security'),
   });
   expect(await shop.read('namespaces', 'shop')).toBeUndefined();
+});
+
+test.each([
+  [{ deliver_policy: 'new' }, 1],
+  [{ deliver_policy: 'by_start_sequence', opt_start_seq: 3 }, 3],
+])('without positions, a consumer with %j skips no message that was waiting', async (spec, first) => {
+  takeSnapshotsOfEarlierRelease();
+  const shop = await new Orders().start(spec);
+  expect(await shop.command(`${ROLL_BACK} --yes`)).toMatchObject({ code: 0 });
+  expect(await shop.work()).toEqual(from(first));
 });
 
 test.each(['x', btoa('[1]'), btoa('{"a/b":-1}'), btoa('{"a/b":"1"}')])(
