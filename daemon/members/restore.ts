@@ -6,9 +6,12 @@ import type { Backup } from '../store/backup-file.ts';
 import { StoreAccounts } from '../store/inventory.ts';
 import { type PrivateStore, withConnection } from '../store/maintenance.ts';
 import {
+  deleteIfUnused,
+  infoIfExists,
   missingStreams,
   type RestoreOptions,
   replaceStreams,
+  replacesUnused,
   verifyStreams,
 } from '../store/restore-streams.ts';
 import type { SavedStream } from '../store/saved-stream.ts';
@@ -75,7 +78,8 @@ export async function restoreMembers(
     throw new TroupeError('CONFLICT', `a host of cluster "${cluster}" is still running: ${fix}`, { cause });
   }
   try {
-    // Publishers may have used an empty stream meanwhile.
+    // Publishers may have used an empty stream meanwhile, and can until it is deleted.
+    if (transfer.keepsLiveStreams) await deleteUnusedStreams(store, accounts, streams);
     await omitLiveStreams();
     const aligned = await replaceStreams(
       accounts,
@@ -94,4 +98,17 @@ export async function restoreMembers(
   }
   await mark(undefined);
   return streams;
+}
+
+async function deleteUnusedStreams(
+  { clock, signal }: PrivateStore & { readonly signal: AbortSignal },
+  accounts: StoreAccounts,
+  streams: readonly SavedStream[],
+): Promise<void> {
+  for (const stream of streams)
+    await retry(unlessRefused(clock, ELECTION_MS), signal, async () => {
+      const admin = await accounts.admin(stream.account);
+      const live = await infoIfExists(admin, stream.name);
+      if (live && replacesUnused(stream, live)) await deleteIfUnused(admin, live);
+    });
 }

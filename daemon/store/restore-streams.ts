@@ -49,6 +49,8 @@ const ASSIGNMENT = { delayMs: 100, withinMs: 5_000 };
 const CATCH_UP_BYTES_PER_MS = 1_000;
 /** A stream that must get a size has at least this multiple of its bytes. */
 const ROOM_TO_GROW = 1.25;
+/** The prefix of the subjects of a stream that is about to be deleted. */
+const CLOSED = '_TROUPE_RESTORE';
 
 interface Accounts {
   admin(account: Account): Promise<NatsAdmin>;
@@ -218,6 +220,28 @@ async function deleteStream(admin: NatsAdmin, name: string): Promise<void> {
 }
 
 /**
+ * JetStream has no conditional deletion, so the stream gives up its subjects before it is read again. Resolves to the
+ * stream if it stays, because it has had a message by then.
+ */
+export async function deleteIfUnused(
+  admin: NatsAdmin,
+  { config }: Pick<StreamInfo, 'config'>,
+): Promise<StreamInfo | undefined> {
+  const { name, subjects = [] } = config;
+  let isOpen = subjects.length > 0 && !config.sealed;
+  try {
+    if (isOpen) await admin.update({ ...config, subjects: subjects.map((one) => `${CLOSED}.${one}`) });
+    const live = await admin.info(name);
+    if (live.state.last_seq > 0) return live;
+    await deleteStream(admin, name);
+    isOpen = false;
+    return undefined;
+  } finally {
+    if (isOpen) await admin.update(config);
+  }
+}
+
+/**
  * For servers that Troupe does not run. Resolves to the backup with the restored streams and the records that agree
  * with them, and warns of each other stream.
  */
@@ -234,16 +258,18 @@ export async function restoreMissingStreams(
     const { account, name, config, state } = stream;
     try {
       const admin = await accounts.admin(account);
-      const live = await infoIfExists(admin, name);
-      if (live && !replacesUnused(stream, live)) {
+      let live = await infoIfExists(admin, name);
+      if (!live || replacesUnused(stream, live)) {
+        checkCanRead(admin, stream);
+        live &&= await deleteIfUnused(admin, live);
+      }
+      if (live) {
         const ends = `It ends at sequence ${live.state.last_seq}, and the backup's at ${state.last_seq}`;
         transfer.warn(
           `kept the live ${describeStream(stream)}. ${ends}: to replace it, delete it and restore again`,
         );
         continue;
       }
-      checkCanRead(admin, stream);
-      if (live) await deleteStream(admin, name);
       const { isClustered } = admin.connectedServer;
       const replicas = isClustered ? allowedReplicas(await admin.account(), config.num_replicas) : 1;
       if (isClustered && replicas !== config.num_replicas)

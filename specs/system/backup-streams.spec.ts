@@ -304,12 +304,17 @@ test('a backup of three members restores on them, also with one down, and on a s
   await using admin = await connectAdmin(store, members.urls);
   expect((await readList(admin, cluster))!.list.restoring).toBeUndefined();
   await on(store, servers, checkAndChange);
+  await on(store, servers, async (apps) => {
+    await apps.streams.delete('NEWS');
+    await apps.create('NEWS', '', { num_replicas: 3 });
+  });
 
   const missing = await restoreMembers(store, m1!.membership, backup, {
     ...transfer,
     keepsLiveStreams: true,
   });
-  expect(missing.map(({ name }) => name)).toEqual(['KV_carts']);
+  expect(missing.map(({ name }) => name).sort()).toEqual(['KV_carts', 'NEWS']);
+  expect(await on(store, servers, (apps) => apps.read('NEWS'))).toBe('-bc');
   expect(await on(store, servers, (apps) => apps.read('ORDERS'))).toBe('ab-de');
   expect(warnings.splice(0)).toEqual([expect.stringContaining('kept the live streams')]);
 

@@ -81,6 +81,27 @@ describe.each([
       const restored = await restoreMissingStreams(accounts, backup, transfer);
       await withConnection(store, servers, (access) => loadSnapshot(access, restored));
     }
+    /** Restores over a new stream, and publishes just before the restore's first call of the method. */
+    async function restoreWhilePublishing(backup: Backup, method: 'update' | 'deleteIfExists') {
+      await streams.delete('OUT');
+      await streams.add({ name: 'OUT', subjects: ['out.>'], description });
+      const original = NatsAdmin.prototype[method] as (...args: unknown[]) => Promise<never>;
+      let isAcknowledged: boolean | undefined;
+      const spy = jest.spyOn(NatsAdmin.prototype, method).mockImplementation(async function (
+        this: NatsAdmin,
+        ...args: unknown[]
+      ) {
+        isAcknowledged ??= await publish('first').then(
+          () => true,
+          () => false,
+        );
+        return original.apply(this, args);
+      });
+      await using accounts = new BackupAccounts(store, servers);
+      await restoreMissingStreams(accounts, backup, transfer).finally(() => spy.mockRestore());
+      await publish('next');
+      return { isAcknowledged, ids: await idsIn('OUT') };
+    }
     const put = (name: string, value: Uint8Array) =>
       inBucket((bucket) => bucket.put(`things.default.${name}`, value));
     const get = (name: string) => inBucket((bucket) => bucket.get(`things.default.${name}`));
@@ -100,6 +121,7 @@ describe.each([
       idsIn,
       backUp,
       restore,
+      restoreWhilePublishing,
       [Symbol.asyncDispose]: close,
     };
   }
@@ -223,6 +245,18 @@ describe.each([
       decode(marker(6)),
     ]);
   });
+
+  test.each([
+    ['update', { isAcknowledged: true, ids: ['first', 'next'] }],
+    ['deleteIfExists', { isAcknowledged: false, ids: ['saved', 'next'] }],
+  ] as const)(
+    'an unused stream keeps or refuses a first message that comes before %s',
+    async (method, outcome) => {
+      await using spec = await fixture();
+      await spec.publish('saved');
+      expect(await spec.restoreWhilePublishing(await spec.backUp(), method)).toEqual(outcome);
+    },
+  );
 
   test('a backup beyond its limit warns, and is restored with all its messages', async () => {
     injectLimits(COMMIT_LIMITS, { bytes: 200 });
