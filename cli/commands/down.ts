@@ -4,7 +4,9 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Command } from 'commander';
+import { realNodePaths } from '../../actors/node/agent/real/real-paths.ts';
 import { persistentVolumes } from '../../actors/node/agent/real/real-removal.ts';
+import { hasVolumeFolders } from '../../actors/node/drivers/storage/real-locations.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { membershipPath } from '../../daemon/members/list.ts';
 import { staleNatsContexts } from '../../daemon/nats-context.ts';
@@ -15,7 +17,7 @@ import {
   type StateDirectory,
   statePaths,
 } from '../../daemon/state/state-directory.ts';
-import { DEFAULT_BACKUPS, namesIn, stateFiles } from '../../daemon/state/state-files.ts';
+import { DEFAULT_BACKUPS, namesIn, REPLACED_STORES, stateFiles } from '../../daemon/state/state-files.ts';
 import { streamsOnDisk } from '../../daemon/store/copy.ts';
 import { roleProcesses } from '../../daemon/supervision/roles.ts';
 import { takeDown } from '../../daemon/take-down.ts';
@@ -90,17 +92,24 @@ export const command: CommandDefinition<DownFlags> = {
 };
 
 function dataToErase(paths: StateDirectory, plan: ClusterPlan | undefined, keepVolumes: boolean): string[] {
+  const volumes = keepVolumes ? undefined : volumeCount(paths);
+  const hasCluster = plan !== undefined || roleProcesses(paths.directory).length > 0;
+  if (!hasCluster && (keepVolumes || !hasVolumeFolders(realNodePaths(paths.node).persistent))) return [];
   const data: string[] = [];
-  if (plan?.privateServer)
+  // A restore into an erased directory leaves a store without a plan.
+  const managed = orElse([], () => stateFiles(paths.directory, plan).managed);
+  const hasFiles = (name: string) =>
+    managed.includes(name) && namesIn(join(paths.directory, name)).length > 0;
+  if (plan?.privateServer || hasFiles('nats/jetstream'))
     data.push(
       existsSync(membershipPath(paths.nats))
         ? "this member's copy of the store"
         : 'the store with all objects',
     );
-  if (plan && namesIn(join(paths.directory, DEFAULT_BACKUPS)).length > 0) data.push('its default backups');
+  if (hasFiles(DEFAULT_BACKUPS)) data.push('its default backups');
+  if (hasFiles(REPLACED_STORES)) data.push('the stores that restores have replaced');
   if (plan?.runtime === 'containerd') data.push(plan.criSocket ? 'containers' : 'containers, images');
-  if (plan || roleProcesses(paths.directory).length > 0) data.push('credentials, settings, logs');
-  const volumes = keepVolumes ? undefined : volumeCount(paths);
+  if (hasCluster) data.push('credentials, settings, logs');
   return volumes ? [...data, volumes] : data;
 }
 

@@ -59,7 +59,8 @@ export function down(session: Session, line: DockerInvocation): Promise<number> 
     // With --yes, the command in the container names what it erases.
     if (!options.yes) {
       const volumes = options.volumes ? ', persistent volumes, hostPath volumes' : '';
-      const erased = `the store with its streams and default backups, containers, images, credentials${volumes}`;
+      const store = 'the store with its streams, its default backups, the stores that restores have replaced';
+      const erased = `${store}, containers, images, credentials${volumes}`;
       await requireConsent(io, {
         command: 'down',
         yes: false,

@@ -180,6 +180,23 @@ test('down names the streams and volumes first, and without a terminal needs --y
   expect(files()).toEqual(['backups/b.backup']);
 });
 
+test('down --volumes names a restored store that has never been started', async () => {
+  write(
+    'nats/trust.json',
+    'nats/jetstream/jetstream/A/streams/ORDERS/msgs/1.blk',
+    'replaced-stores/a.backup',
+  );
+  write(VOLUME);
+  const before = files();
+  expect(await troupe('down')).not.toContain('erased');
+  expect(await troupe('down --volumes --grace-period 0')).toMatch(
+    /the store with all objects, the stores that restores have replaced.*"ORDERS".*pass --yes.*exit 1$/s,
+  );
+  expect(files()).toEqual(before);
+  await troupe('down --volumes --yes');
+  expect(fs.existsSync(directory)).toBe(false);
+});
+
 test.each([
   ['down', 'n\n', true, 1],
   ['down', '\n', true, 1],
