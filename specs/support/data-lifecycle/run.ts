@@ -5,6 +5,7 @@ import { seededRandom } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import { isApiValidFor } from '../api-certificate.ts';
 import { DATA, type Data, emptyModel } from './data.ts';
+import { defaultBackups } from './default-backups.ts';
 import { keptImages } from './kept-images.ts';
 import { API_NAME, eventually, MAX_PODS, type Site, STORE, TODAY } from './site.ts';
 import { volumeSnapshots } from './volume-snapshots.ts';
@@ -22,7 +23,12 @@ export class Run {
 
   constructor(site: Site, seed: number) {
     this.site = site;
-    this.#data = { 'kept images': keptImages(site), 'volume snapshots': volumeSnapshots(site), ...DATA };
+    this.#data = {
+      'kept images': keptImages(site),
+      'volume snapshots': volumeSnapshots(site),
+      ...DATA,
+      'default backups': defaultBackups(site),
+    };
     this.random = seededRandom(seed).fork('run');
   }
 

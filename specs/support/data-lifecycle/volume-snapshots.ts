@@ -1,5 +1,6 @@
 // Snapshots of local volumes, their schedules, and the claims restored from them. A simulated node loses its files at a
 // restart, so each round has new claims, and only the objects are compared. bad-week.spec.ts compares the data.
+import { LAST_MOMENT } from '../../../schemas/jetstream/positions.ts';
 import {
   LOCAL_PATH,
   RELEASED_FOR_RESTORE,
@@ -88,7 +89,8 @@ async function createWithSnapshot(round: Round, name: string, storageClassName: 
 /** The writes of `troupe volume restore`. */
 async function restore(round: Round, name: string, volume: string): Promise<void> {
   const spec = { persistentVolumeReclaimPolicy: 'Retain', claimRef: { uid: RELEASED_FOR_RESTORE } };
-  await round.troupe.patch('persistentvolumes', volume, { spec });
+  const annotations = { [LAST_MOMENT]: JSON.stringify({ at: Date.now(), positions: { 'GONE/reader': 6 } }) };
+  await round.troupe.patch('persistentvolumes', volume, { metadata: { annotations }, spec });
   await waitFor(round, CLAIMS, name, ({ status }) => status.phase === 'Lost');
   await round.troupe.patch(CLAIMS, name, {
     metadata: { annotations: { [RESTORE_FROM]: name, [RESTORE_ID]: name } },
