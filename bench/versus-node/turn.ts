@@ -30,6 +30,8 @@ function startTroupeNode(directory: string, mirror: string): string {
     '--detach',
     '--wait=180s',
     '--sync-always',
+    // The first default backup would fall into a measurement.
+    '--backup-interval=0',
     '--proxy-mode=nftables',
     `--registry-mirror=${mirror}`,
   ];

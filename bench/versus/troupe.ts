@@ -24,7 +24,16 @@ export async function startTroupe(): Promise<Side> {
   };
   process.once('exit', stop);
   const history = `--history-max-bytes=${SHORT_HISTORY.maxBytes}`;
-  troupe('up', '--detach', '--runtime=simulated', '--node=local', '--sync-always', history);
+  // The first default backup would fall into a measurement.
+  troupe(
+    'up',
+    '--detach',
+    '--runtime=simulated',
+    '--node=local',
+    '--sync-always',
+    '--backup-interval=0',
+    history,
+  );
   // It is much larger than the other nodes, and would get most pods.
   troupe('cordon', 'local');
   const context = (await loadContext(stateDirectory.context))!;
